@@ -34,8 +34,11 @@ export function sliceBytes(buffer: Buffer, start: number, end: number): Bytes {
   return (buffer as LatinBuffer).latin1Slice(start, end);
 }
 
-/** Bun, Deno and Node have `latin1Slice`, but Deno's types lack it. */
-type LatinBuffer = Buffer & { latin1Slice(start: number, end: number): string };
+/** Methods of Buffer in Bun, Deno and Node that Deno's types lack. */
+export type LatinBuffer = Buffer & {
+  latin1Slice(start: number, end: number): string;
+  latin1Write(text: string, offset: number, length: number): number;
+};
 
 /** A fresh buffer with the bytes of `parts`, one after the other. */
 export function joinBuffers(parts: readonly Buffer[]): Buffer {
@@ -68,10 +71,10 @@ const FREED_BYTES_MIN = 16 * 1024;
  * time, which the allocator returns to the system: then each page costs a fault again.
  */
 export function freeMemory(array: Uint8Array): void {
+  // This comes first: the engine makes the buffer of a small array only when it is asked for.
+  if (array.length < FREED_BYTES_MIN) return;
   const { buffer } = array;
-  const isWhole = array.byteLength === buffer.byteLength;
-  if (array.byteLength < FREED_BYTES_MIN || !isWhole || !(buffer instanceof ArrayBuffer)) return;
-  buffer.transfer(0);
+  if (array.length === buffer.byteLength && buffer instanceof ArrayBuffer) buffer.transfer(0);
 }
 
 /** A fresh buffer that holds `bytes`. */

@@ -93,3 +93,39 @@ export interface ContainerCommand extends CommandBase {
 export type Command = DataCommand | LocalCommand | ContainerCommand;
 /** A command that can run: what a container resolves to. */
 export type RunnableCommand = DataCommand | LocalCommand;
+
+/** The fields of all kinds of commands. */
+type Field = keyof DataCommand | keyof LocalCommand | keyof ContainerCommand;
+
+/**
+ * Returns a command with the fields of all kinds, in one order. The loop reads many of them for
+ * each request. With several shapes, the engine drops its compiled code whenever a new one comes.
+ * `run` takes the place of the command's own.
+ */
+export function inOneShape<C extends Command>(command: C, run?: DataCommand["run"]): C {
+  const from: Partial<Record<Field, unknown>> = command;
+  const shaped: Record<Field, unknown> = {
+    name: from.name,
+    path: from.path,
+    arity: from.arity,
+    run: run ?? from.run,
+    isQuick: from.isQuick,
+    isStep: from.isStep,
+    isApart: from.isApart,
+    noAuth: from.noAuth,
+    waiting: from.waiting,
+    needsVersion: from.needsVersion,
+    onlyReads: from.onlyReads,
+    noopReply: from.noopReply,
+    tries: from.tries,
+    prepare: from.prepare,
+    onData: from.onData,
+    since: from.since,
+    keys: from.keys,
+    findKeys: from.findKeys,
+    keysAndFlags: from.keysAndFlags,
+    subcommands: from.subcommands,
+    alone: from.alone,
+  };
+  return shaped as C;
+}

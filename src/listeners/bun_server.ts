@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import type { LatinBuffer } from "../base/bytes.ts";
 import type { ClientSocket, ListenOptions, StreamServer } from "./stream_server.ts";
 
 /** The parts of Bun's API that this file uses. */
@@ -30,7 +31,7 @@ interface BunApi {
 
 /** Memory for short output, which a socket takes at once, or copies. */
 const SHORT_OUTPUT_BYTES = 64 * 1024;
-const shortOutput = Buffer.allocUnsafeSlow(SHORT_OUTPUT_BYTES);
+const shortOutput = Buffer.allocUnsafeSlow(SHORT_OUTPUT_BYTES) as LatinBuffer;
 
 type Listener = (value?: unknown) => void;
 
@@ -81,7 +82,7 @@ class BunClient implements ClientSocket {
     if (this.writableLength > 0 || data.length > SHORT_OUTPUT_BYTES) {
       return this.#write(Buffer.from(data, "latin1"), data.length);
     }
-    const length = shortOutput.write(data, 0, "latin1");
+    const length = shortOutput.latin1Write(data, 0, data.length);
     const taken = Math.max(0, this.#socket.write(shortOutput, 0, length));
     if (taken < length) this.#keep(Buffer.from(shortOutput.subarray(taken, length)));
   }

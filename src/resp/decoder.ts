@@ -127,20 +127,19 @@ export class RequestDecoder {
   #readWhole(buffer: Buffer): Bytes[] | undefined {
     const start = this.#at;
     const count = this.authenticated ? this.#readHeader(buffer, STAR) : -1;
-    const argv: Bytes[] = [];
-    while (argv.length < count && count <= WHOLE_ARGUMENTS_MAX) {
+    const argv: Bytes[] = new Array(count > 0 && count <= WHOLE_ARGUMENTS_MAX ? count : 0);
+    let read = 0;
+    for (; read < argv.length; read++) {
       const length = this.#readHeader(buffer, DOLLAR);
       const at = this.#at;
       if (length < 0 || at + length + 2 > buffer.length || length >= this.bulkBytesMax) break;
-      argv.push(
-        argv.length === 0
-          ? this.#readName(buffer, at, length)
-          : sliceBytes(buffer, at, at + length),
-      );
+      argv[read] = read === 0
+        ? this.#readName(buffer, at, length)
+        : sliceBytes(buffer, at, at + length);
       this.#at = at + length + 2;
     }
     const bytes = this.#at - start + count * ARGUMENT_OVERHEAD_BYTES;
-    if (argv.length === count && count > 0 && bytes <= this.requestBytesMax) return argv;
+    if (read === count && count > 0 && bytes <= this.requestBytesMax) return argv;
     this.#at = start;
     return undefined;
   }

@@ -7,6 +7,7 @@ import {
   ErrorReply,
   MapReply,
   NilArray,
+  OK,
   type PushReply,
   type Reply,
   Status,
@@ -23,17 +24,25 @@ export type { Protocol } from "./contents.ts";
  */
 export function encodeReply(reply: Reply, protocol: Protocol, bytesMax = Infinity): Bytes {
   if (typeof reply === "string") {
-    return reply.length > bytesMax ? "" : "$" + reply.length + "\r\n" + reply + "\r\n";
+    return reply.length > bytesMax ? "" : bulkHead(reply.length) + reply + "\r\n";
   }
+  if (reply === 0 || reply === 1) return reply === 0 ? ":0\r\n" : ":1\r\n";
   if (typeof reply === "number" || typeof reply === "bigint") return ":" + reply + "\r\n";
   if (reply === null) return protocol === 2 ? "$-1\r\n" : "_\r\n";
-  if (reply instanceof Status) return "+" + reply.text + "\r\n";
+  if (reply instanceof Status) return reply === OK ? "+OK\r\n" : "+" + reply.text + "\r\n";
   if (reply instanceof ErrorReply) return "-" + reply.text + "\r\n";
   if (isArray(reply)) return encodeItems("*", reply, protocol, bytesMax);
   const contents = contentsOf(reply, protocol);
   return contents === undefined
     ? encodeScalar(reply, protocol)
     : encodeContents(contents, protocol, bytesMax);
+}
+
+/** The headers of short strings, by their length. */
+const BULK_HEADS = Array.from({ length: 512 }, (_, length) => `$${length}\r\n`);
+
+function bulkHead(length: number): Bytes {
+  return length < BULK_HEADS.length ? BULK_HEADS[length] : `$${length}\r\n`;
 }
 
 /** Array.isArray does not narrow readonly arrays. */

@@ -40,6 +40,8 @@ export class LuaEngine {
   /** The memory after compiling, by script, least recently used first. */
   readonly #images = new Map<string, Uint8Array>();
   #imagesBytes = 0;
+  /** The last one of `#images`. */
+  #latest: Uint8Array | undefined;
   /** The size of the largest memory copy. */
   #largestBytes = 0;
 
@@ -139,7 +141,9 @@ export class LuaEngine {
 
   #image(id: string): Uint8Array {
     const image = this.#images.get(id)!;
+    if (image === this.#latest) return image;
     // Move the script to the end, as the most recently used one.
+    this.#latest = image;
     this.#images.delete(id);
     this.#images.set(id, image);
     return image;
@@ -149,6 +153,7 @@ export class LuaEngine {
     const old = this.#images.get(id);
     if (old !== undefined) this.#drop(id, old);
     this.#images.set(id, image);
+    this.#latest = image;
     this.#imagesBytes += image.length;
     for (const [other, bytes] of this.#images) {
       if (this.#imagesBytes <= SCRIPT_IMAGES_BYTES_MAX || other === id) break;

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { AssertionError } from "../base/assert.ts";
-import type { Bytes } from "../base/bytes.ts";
+import type { Bytes, LatinBuffer } from "../base/bytes.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
 
 /** What a running script needs from the server. */
@@ -86,7 +86,7 @@ export class LuaInstance {
 
   /** The size of the memory in bytes. WebAssembly memory never shrinks. */
   get memoryBytes(): number {
-    return this.lua.memory.buffer.byteLength;
+    return this.#memory().length;
   }
 
   /** Copies the memory, so that `restore` can continue from this state. */
@@ -128,8 +128,8 @@ export class LuaInstance {
 
   /** Returns the current memory. Growing replaces the underlying buffer. */
   #memory(): LatinBuffer {
-    const { buffer } = this.lua.memory;
-    if (this.#view.buffer !== buffer) this.#view = Buffer.from(buffer);
+    // A view of a replaced buffer is empty.
+    if (this.#view.length === 0) this.#view = Buffer.from(this.lua.memory.buffer);
     return this.#view as LatinBuffer;
   }
 
@@ -199,12 +199,6 @@ export class LuaInstance {
     }
   }
 }
-
-/** Methods of Buffer in Bun, Deno and Node that Deno's types lack. */
-type LatinBuffer = Buffer & {
-  latin1Slice(start: number, end: number): string;
-  latin1Write(text: string, offset: number, length: number): number;
-};
 
 /**
  * The system functions that the module imports. They are never called, as scripts can't reach them.

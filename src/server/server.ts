@@ -259,7 +259,8 @@ export class Server {
       this.features.refusal(session, command, argv);
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     if (this.features.holdsBack(session, command, argv)) return false;
-    [command, argv] = this.features.marked(session, command, argv) ?? [command, argv];
+    const marked = this.features.marked(session, command, argv);
+    if (marked !== undefined) [command, argv] = marked;
     if (session.transaction !== undefined) {
       return this.features.transactions.take(session, command, argv);
     }
@@ -344,9 +345,7 @@ export class Server {
   }
 
   #pending(session: Session, command: DataCommand, argv: readonly Bytes[]): Pending {
-    if (session.tracking !== undefined) {
-      command = this.features.tracking.noting(session, command);
-    }
+    if (session.tracking !== undefined) command = this.features.tracking.noting(session, command);
     const startMs = this.answers.turnMs();
     const times = { startMs, deadlineMs: startMs + this.#options.requestTimeoutMs };
     const pending = makePending(session, command, argv, times);

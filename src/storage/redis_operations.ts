@@ -117,6 +117,8 @@ export interface RedisOperations {
    * changes nothing.
    */
   prefetch?(db: number, keys: readonly Bytes[], count: number): void;
+  /** Like `prefetch`, for elements of the collection at a key. */
+  prefetchElements?(db: number, key: Bytes, names: readonly Bytes[], count: number): void;
   /** Like `find`, but does not count as a use of the key. */
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined;
   /**

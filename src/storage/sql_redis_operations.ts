@@ -29,13 +29,13 @@ import { CreatedKeys } from "./keys/created_keys.ts";
 import { KeyMap } from "./keys/key_map.ts";
 import { KeyNames } from "./keys/key_names.ts";
 import { randomKeyOf } from "./keys/random_key.ts";
+import { type StoredDetails } from "./flush/details.ts";
 import {
   dueAtMsOf,
   EMPTY_DATABASE,
   freeSlot,
   StateTables,
   type StoredDatabase,
-  type StoredDetails,
   type StoredId,
   type StoredKey,
 } from "./flush/tables.ts";

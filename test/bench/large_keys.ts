@@ -27,6 +27,9 @@ function commands(n: number): readonly Words[] {
   return [
     ["COPY", "list", "new"],
     ["COPY", "zset", "new"],
+    ["COPY", "stream", "new"],
+    ["DUMP", "list"],
+    ["DUMP", "stream"],
     ["DUMP", "hash"],
     ["DUMP", "zset"],
     ["SINTERCARD", 2, "set", "other"],
@@ -38,6 +41,8 @@ function commands(n: number): readonly Words[] {
     ["LPOS", "list", `element:${n - 1}`],
     ["LREM", "list", 0, "none"],
     ["LPOP", "list", n / 10],
+    ["LTRIM", "list", n / 10, -1],
+    ["XTRIM", "stream", "MAXLEN", n / 2],
     ["SRANDMEMBER", "set", n / 10],
     ["SPOP", "set", n / 4],
     ["HRANDFIELD", "hash", n / 10],
@@ -90,6 +95,12 @@ async function fill(client: Connection, elements: number): Promise<void> {
       const words = Array.from({ length }, (_, at) => wordsOf(from + at, elements));
       await client.send(request(command, key, ...words.flat()));
     }
+  }
+  const entries = Array.from({ length: ELEMENTS_PER_REQUEST }, (_, n) => `value:${n}`)
+    .map((value) => request("XADD", "stream", "*", "field", value));
+  for (let left = elements; left > 0; left -= entries.length) {
+    const some = entries.slice(0, left);
+    await client.send(some.join(""), some.length);
   }
   await client.send(request("SETBIT", "bitmap", 8 * BITMAP_BYTES - 1, 1));
 }

@@ -24,7 +24,8 @@ const doubleBytes = new Uint8Array(double.buffer);
 
 function encodeNumber(tag: string, value: number): Bytes {
   double[0] = value;
-  return tag + String.fromCharCode(...doubleBytes);
+  const b = doubleBytes;
+  return String.fromCharCode(tag.charCodeAt(0), b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]);
 }
 
 /**

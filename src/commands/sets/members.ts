@@ -179,11 +179,13 @@ function popSome(
   }
   const random = () => context.prng.next();
   set.willDraw?.(count);
-  return Array.from({ length: count }, () => {
+  const popped: Bytes[] = [];
+  while (popped.length < count) {
     const member = set.random(random);
     set.remove(member);
-    return member;
-  });
+    popped.push(member);
+  }
+  return popped;
 }
 
 /** SRANDMEMBER key [count] */

@@ -27,7 +27,7 @@ function zpop(end: ZsetEnd): DataRun {
     if (count instanceof ErrorReply) return count;
     const popped = popMembers(context, argv[1], end, count ?? 1);
     if (popped instanceof ErrorReply) return popped;
-    return count === undefined ? popped.flat() : new PairsReply(popped);
+    return count === undefined ? popped[0] ?? [] : new PairsReply(popped);
   };
 }
 
@@ -40,11 +40,11 @@ export function popMembers(
 ): (readonly [Bytes, Reply])[] | ErrorReply {
   const zset = context.edit(key, "zset");
   if (zset instanceof ErrorReply) return zset;
-  const members = Array.from(
-    end === "min"
+  const members = [
+    ...end === "min"
       ? zset.range(0, count - 1)
       : zset.range(Math.max(0, zset.size - count), zset.size - 1, true),
-  );
+  ];
   const popped = members.map(({ name, score }) => [name, doubleReply(score)] as const);
   zset.removeAll(members);
   if (popped.length > 0) notifyRemoved(context, key, `zpop${end}`, zset);

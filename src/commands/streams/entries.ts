@@ -77,7 +77,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (compareIds(stream.lastId, ID_MAX) === 0) return IDS_EXHAUSTED;
   const id = newId(wanted, stream.lastId, context.wallMs);
   if (id === undefined || compareIds(id, stream.lastId) <= 0) return ID_TOO_SMALL;
-  stream.append({ ...id, words }, options.limits);
+  stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);
   if (produced !== undefined) {
     stream.produced.add(produced.producer, produced.iid, id, context.wallMs);
   }

@@ -342,7 +342,7 @@ function setPairs(context: DataContext, argv: readonly Bytes[]): void {
   const pairs: [Bytes, Bytes][] = [];
   for (let index = 1; index < argv.length; index += 2) pairs.push([argv[index], argv[index + 1]]);
   context.ops.mset(context.db, pairs);
-  for (const [key] of pairs) context.notify("string", "set", key);
+  for (let index = 1; index < argv.length; index += 2) context.notify("string", "set", argv[index]);
 }
 
 /** The commands on whole string values. */

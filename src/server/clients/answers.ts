@@ -151,7 +151,8 @@ export class Answers {
     const command = pending.command.tries ?? pending.command;
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, lack) === false) return false;
-    for (const next of session.answered()) session.deliver(next);
+    const waiting = session.answered();
+    for (let i = 0; i < waiting.length; i++) session.deliver(waiting[i]);
     this.touch(session);
     if (command.isStep) return true;
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);

@@ -1,6 +1,11 @@
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { DataCommand, LocalCommand, RunnableCommand } from "../../commands/command.ts";
+import {
+  type DataCommand,
+  inOneShape,
+  type LocalCommand,
+  type RunnableCommand,
+} from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { parseInt32 } from "../../commands/parse.ts";
@@ -133,7 +138,12 @@ export class Transactions {
     }
     const writes = queue.filter((each) => each.command.path === "write");
     const path = writes.length > 0 || run.hasLocal ? "write" : "read";
-    const exec: DataCommand = { name: "exec", arity: 1, path, run: (context) => run.run(context) };
+    const exec = inOneShape<DataCommand>({
+      name: "exec",
+      arity: 1,
+      path,
+      run: (context) => run.run(context),
+    });
     if (!submit(session, exec, encodeTransaction(path, watched, writes))) return false;
     session.endTransaction();
     run.submitted();

@@ -1,6 +1,6 @@
 import { Prng } from "../../base/prng.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { DataCommand } from "../../commands/command.ts";
+import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import type { SourceTable } from "../../storage/beside_keys/source.ts";
@@ -42,7 +42,7 @@ export class Noops {
       return command;
     }
     let read = this.#tries.get(command);
-    if (read === undefined) this.#tries.set(command, read = this.#asRead(command));
+    if (read === undefined) this.#tries.set(command, read = inOneShape(this.#asRead(command)));
     return read;
   }
 

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import { type DataCommand, inOneShape, type RunnableCommand } from "../../commands/command.ts";
 import { parseHead } from "../../commands/scripting/source.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { WRITES } from "../../commands/scripting/eval.ts";
@@ -73,8 +73,8 @@ export function isReadNoMore({ name }: RunnableCommand, reply: Reply | undefined
 export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
   const { command } = pending;
   if (command.tries !== undefined) return { ...pending, command: command.tries };
-  const isWriter = command.name === "fcall" || command.onlyReads !== undefined;
   if (command.path !== "read") return pending;
+  const isWriter = command.name === "fcall" || command.onlyReads !== undefined;
   if (!isWriter) return { ...pending, command: bounded(command, unread) };
   return { ...pending, command: { ...command, path: "write" } };
 }
@@ -83,7 +83,7 @@ export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
 function bounded(command: DataCommand, unread: UnreadReplies): Pending["command"] {
   if (command.waiting !== undefined) return command;
   const run: DataCommand["run"] = (context, argv) => readWithin(unread, context, command, argv);
-  return { ...command, run };
+  return inOneShape(command, run);
 }
 
 /** Whether a request runs a script without a shebang, which does not say what it does. */

@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
-import { type Bytes, fromUint8Array, sliceBytes, toBuffer } from "../../base/bytes.ts";
+import { ByteWriter } from "../../base/byte_writer.ts";
+import { type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { readWord, word } from "../../base/word.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
@@ -47,90 +48,73 @@ const BATCH_HEADER_BYTES = 14;
 const WALL_BYTES = 8;
 const SEGMENT_HEADER_BYTES = 24;
 const SEGMENTS_MAX = 255;
-/** Longer parts are copied into an entry one by one, and not joined to a string before. */
-const PART_BYTES_MIN = 4096;
 /** Longer arguments are not joined, since that would block the loop. */
 const JOINED_BYTES_MIN = 1024 * 1024;
 
-/** An encoded segment, whole or in parts. */
-export type EncodedSegment = Bytes | readonly (Bytes | Uint8Array)[];
+/** A segment for an entry: its commands, or the bytes that encode them. */
+export type EntrySegment = Segment | Bytes | Uint8Array;
 
 /**
  * Encodes a segment: `node f64, incarnation u32, firstSequence f64, count u32`, then for each
  * command `db u8, argc u32`, and for each argument `length u32, bytes`; all big-endian.
- *
- * The result is built as one string and written once: a buffer write per argument costs more on
- * each runtime.
  */
 export function encodeSegment(segment: Segment): Bytes {
-  return segmentParts(segment).join("");
+  const out = new ByteWriter(segmentBytes(segment));
+  writeSegment(out, segment);
+  return out.text;
 }
 
-/** The result of `encodeSegment` in parts: long arguments are by themselves, to be copied once. */
-export function segmentParts(segment: Segment): Bytes[] {
-  const parts: Bytes[] = [];
-  const header = Buffer.alloc(SEGMENT_HEADER_BYTES);
-  header.writeDoubleBE(segment.node, 0);
-  header.writeUInt32BE(segment.incarnation, 8);
-  header.writeDoubleBE(segment.firstSequence, 12);
-  header.writeUInt32BE(segment.commands.length, 20);
-  let out = fromUint8Array(header);
-  for (const { db, argv } of segment.commands) {
-    out += String.fromCharCode(db) + word(argv.length);
-    for (let i = 0; i < argv.length; i++) {
-      out += word(argv[i].length);
-      if (argv[i].length < PART_BYTES_MIN) out += argv[i];
-      else {
-        parts.push(out, argv[i]);
-        out = "";
-      }
-    }
+function writeSegment(out: ByteWriter, segment: Segment): void {
+  const { commands } = segment;
+  out.double(segment.node);
+  out.uint32(segment.incarnation);
+  out.double(segment.firstSequence);
+  out.uint32(commands.length);
+  for (let at = 0; at < commands.length; at++) {
+    const { db, argv } = commands[at];
+    out.uint8(db);
+    out.uint32(argv.length);
+    for (let i = 0; i < argv.length; i++) out.sized(argv[i]);
   }
-  if (out !== "") parts.push(out);
-  return parts;
+}
+
+/** Size of a segment in an entry. */
+export function segmentBytes(segment: EntrySegment): number {
+  if (typeof segment === "string" || segment instanceof Uint8Array) return segment.length;
+  const { commands } = segment;
+  let bytes = SEGMENT_HEADER_BYTES;
+  for (let at = 0; at < commands.length; at++) bytes += commandBytes(commands[at].argv);
+  return bytes;
 }
 
 /**
  * Encodes a batch: `format u8, time f64, seed u32, segments u8`, in format 2 `wallAhead f64`, then
- * the encoded segments, each whole or in parts.
+ * the segments.
  */
 export function encodeBatch(
   timeMs: number,
   seed: number,
-  segments: readonly EncodedSegment[],
+  segments: readonly EntrySegment[],
   wallAheadMs?: number,
 ): Uint8Array {
   if (segments.length > SEGMENTS_MAX) {
     throw new BatchFormatError(`Cannot put ${segments.length} segments into one entry`);
   }
   const isFirst = wallAheadMs === undefined;
-  const header = Buffer.alloc(BATCH_HEADER_BYTES + (isFirst ? 0 : WALL_BYTES));
-  header.writeUInt8(isFirst ? 1 : FORMAT_NEWEST, 0);
-  header.writeDoubleBE(timeMs, 1);
-  header.writeUInt32BE(seed, 9);
-  header.writeUInt8(segments.length, 13);
-  if (!isFirst) header.writeDoubleBE(wallAheadMs, BATCH_HEADER_BYTES);
-  let out = fromUint8Array(header);
-  const parts: (Bytes | Uint8Array)[] = [];
-  for (const part of segments.flat()) {
-    if (typeof part === "string" && part.length < PART_BYTES_MIN) out += part;
-    else {
-      parts.push(out, part);
-      out = "";
-    }
+  let bytes = BATCH_HEADER_BYTES + (isFirst ? 0 : WALL_BYTES);
+  for (const segment of segments) bytes += segmentBytes(segment);
+  const out = new ByteWriter(bytes);
+  out.uint8(isFirst ? 1 : FORMAT_NEWEST);
+  out.double(timeMs);
+  out.uint32(seed);
+  out.uint8(segments.length);
+  if (!isFirst) out.double(wallAheadMs);
+  for (const segment of segments) {
+    if (typeof segment === "string") out.bytes(segment);
+    else if (segment instanceof Uint8Array) out.array(segment);
+    else writeSegment(out, segment);
   }
-  return parts.length === 0 ? toBuffer(out) : joined([...parts, out]);
-}
-
-function joined(parts: readonly (Bytes | Uint8Array)[]): Uint8Array {
-  const buffer = Buffer.allocUnsafeSlow(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const part of parts) {
-    if (typeof part === "string") buffer.write(part, at, "latin1");
-    else buffer.set(part, at);
-    at += part.length;
-  }
-  return buffer;
+  return out.written;
 }
 
 /** Size of a command in a segment. */

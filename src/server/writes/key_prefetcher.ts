@@ -1,7 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { PREFETCH_MAX, type RedisOperations } from "../../storage/redis_operations.ts";
 
-/** The part of a command with its first key, which is the second word of nearly all commands. */
+/** The bit of lower-case letters, and "z", "ev" and "fc" as numbers. */
+const LOWER = 0x20;
+const Z = 0x7a;
+const EV = 0x6576;
+const FC = 0x6663;
+
+/** The part of a command with its keys. */
 interface Keyed {
   readonly db: number;
   readonly argv: readonly Bytes[];
@@ -24,11 +30,36 @@ export class KeyPrefetcher {
     if (at % PREFETCH_MAX !== 0 || this.#ops.prefetch === undefined) return;
     const end = Math.min(commands.length, at + PREFETCH_MAX);
     const { db } = commands[at];
+    const keys = this.#keys;
     let count = 0;
     for (let i = at; i < end; i++) {
-      const command = commands[i];
-      if (command.db === db && command.argv.length > 1) this.#keys[count++] = command.argv[1];
+      const { argv, db: other } = commands[i];
+      // The first key is the second word of nearly all commands.
+      const place = argv.length > 3 && isCounted(argv[0]) ? 3 : 1;
+      if (other !== db || place >= argv.length) continue;
+      if (count === 0 || argv[place] !== keys[count - 1]) keys[count++] = argv[place];
     }
-    if (count > 1) this.#ops.prefetch(db, this.#keys, count);
+    if (count > 1) this.#ops.prefetch(db, keys, count);
+    else if (count === 1 && end - at > 1) this.#elements(commands, at, end);
   }
+
+  /** All of these commands have one key, which may be a large collection. */
+  #elements(commands: readonly Keyed[], at: number, end: number): void {
+    const names = this.#keys;
+    const key = names[0];
+    let count = 0;
+    for (let i = at; i < end; i++) {
+      const { argv } = commands[i];
+      // A score comes before the member in ZADD and ZINCRBY.
+      const place = argv.length > 3 && (argv[0].charCodeAt(0) | LOWER) === Z ? 3 : 2;
+      if (place < argv.length) names[count++] = argv[place];
+    }
+    if (count > 1) this.#ops.prefetchElements?.(commands[at].db, key, names, count);
+  }
+}
+
+/** Whether a command begins like EVAL, EVALSHA and FCALL: `name script numkeys key …`. */
+function isCounted(name: Bytes): boolean {
+  const start = (name.charCodeAt(0) | LOWER) << 8 | name.charCodeAt(1) | LOWER;
+  return start === EV || start === FC;
 }

@@ -18,10 +18,10 @@ import {
   commandBytes,
   decodeSegment,
   encodeBatch,
-  type EncodedSegment,
   encodeSegment,
+  type EntrySegment,
   type Segment,
-  segmentParts,
+  segmentBytes,
 } from "./batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED, TOO_LARGE } from "../errors.ts";
 import type { Leadership } from "../cluster/leadership.ts";
@@ -187,7 +187,7 @@ export class Writes {
       firstSequence: this.#owns + 1,
       commands: [{ db: 0, argv }],
     };
-    if (!this.#proposeEntry([segment], [encodeSegment(segment)], version)) return false;
+    if (!this.#proposeEntry([segment], [segment], version)) return false;
     this.#owns++;
     return true;
   }
@@ -338,15 +338,14 @@ export class Writes {
       const own = this.outbox.hasUnsent ? this.outbox.takeUnsent() : undefined;
       if (own !== undefined) {
         const { nodeId, incarnation } = identity;
-        segments.push({ node: nodeId, incarnation, ...own });
+        const { firstSequence, commands } = own;
+        segments.push({ node: nodeId, incarnation, firstSequence, commands });
       }
-      const encoded: EncodedSegment[] = segments.map(segmentParts);
-      const foreign = this.#takeForeign(
-        encoded.flat().reduce((sum, part) => sum + part.length, 0),
-      );
+      const encoded: EntrySegment[] = segments.slice();
+      const foreign = this.#takeForeign(segments[0]);
       for (const { segment, bytes } of foreign) {
         segments.push(segment);
-        encoded.push([bytes]);
+        encoded.push(bytes);
       }
       if (!this.#proposeEntry(segments, encoded)) {
         if (own !== undefined) this.outbox.untake(own);
@@ -376,9 +375,10 @@ export class Writes {
     return true;
   }
 
-  /** Takes other nodes' segments for an entry that already has `bytes`. */
-  #takeForeign(bytes: number): ForeignSegment[] {
-    let total = bytes;
+  /** Takes other nodes' segments for an entry that may already have one of this node. */
+  #takeForeign(own: Segment | undefined): ForeignSegment[] {
+    if (this.#foreign.length === 0) return [];
+    let total = own === undefined ? 0 : segmentBytes(own);
     let count = 0;
     while (count < this.#foreign.length && count < SEGMENTS_PER_ENTRY_MAX) {
       total += this.#foreign[count].bytes.length;
@@ -405,7 +405,7 @@ export class Writes {
   /** Returns false if the core refuses the entry: nothing was appended. */
   #proposeEntry(
     segments: readonly Segment[],
-    encoded: readonly EncodedSegment[],
+    encoded: readonly EntrySegment[],
     version = 1,
   ): boolean {
     const { raft, ops, time, prng, identity } = this.#options;

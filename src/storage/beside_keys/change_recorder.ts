@@ -1,6 +1,6 @@
-import { assert } from "../../base/assert.ts";
+import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { readWord, word } from "../../base/word.ts";
+import { readWord } from "../../base/word.ts";
 
 /**
  * What happened to a key ("expired": its time to live ended) or to a whole database ("flush":
@@ -29,67 +29,104 @@ export interface Change {
   readonly key: Bytes;
 }
 
-interface Touched {
-  kind: ChangeKind;
-  readonly db: number;
-  readonly key: Bytes;
-}
-
 const KINDS: readonly ChangeKind[] = ["set", "del", "expired", "flush", "swap"];
-const CODES = new Map(KINDS.map((kind, code) => [kind, String.fromCharCode(code)]));
+/** The memory for the changes of an entry that is kept for the next one. */
+const KEPT_BYTES = 64 * 1024;
+/** Up to so many changes of a command are compared one by one; more are found by a Set. */
+const COMPARED_MAX = 16;
 
 /**
  * Collects the changes of one log entry, each key once per command. A change is stored as `kind u8,
  * db u8, command length u8, command, key length u32, key`.
  */
 export class ChangeRecorder {
-  #touched: Touched[] = [];
-  #data: Bytes = "";
-  /** The encoded kind, database and command for the next key. They are mostly the same again. */
-  #prefix: Bytes = "";
-  #kind: ChangeKind | undefined;
-  #db = 0;
-  #name: Bytes = "";
+  /** The changes of the running command are the first `#count` of these. */
+  #kinds: ChangeKind[] = [];
+  #dbs: number[] = [];
+  #keys: Bytes[] = [];
+  #count = 0;
+  readonly #data = new ByteWriter(KEPT_BYTES);
   /** Called for each change as it happens. Undefined when no listener is needed. */
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
 
   touch(touched: TouchKind, db: number, key: Bytes): void {
     if (this.listener !== undefined) this.listener(touched, db, key);
     const kind = isAside(touched) ? "set" : touched;
-    const { length } = this.#touched;
-    const last = length > 0 ? this.#touched[length - 1] : undefined;
-    const isSame = last !== undefined && last.key === key && last.db === db;
-    if (isSame && !isOfDatabase(last.kind) && !isOfDatabase(kind)) last.kind = kind;
-    else this.#touched.push({ kind, db, key });
-  }
-
-  /** Encodes the changes since the last call as changes of the command `name`. */
-  endCommand(name: Bytes): void {
-    if (this.#touched.length === 0) return;
-    const touched = this.#touched.length > 1 ? lastOfEach(this.#touched) : this.#touched;
-    for (const { kind, db, key } of touched) {
-      if (kind !== this.#kind || db !== this.#db || name !== this.#name) this.#head(kind, db, name);
-      this.#data += this.#prefix + word(key.length) + key;
+    const last = this.#count - 1;
+    const isSame = last >= 0 && this.#keys[last] === key && this.#dbs[last] === db;
+    if (isSame && !isOfDatabase(this.#kinds[last]) && !isOfDatabase(kind)) {
+      this.#kinds[last] = kind;
+      return;
     }
-    this.#touched.length = 0;
+    const at = this.#count++;
+    this.#kinds[at] = kind;
+    this.#dbs[at] = db;
+    this.#keys[at] = key;
   }
 
-  #head(kind: ChangeKind, db: number, name: Bytes): void {
-    this.#kind = kind;
-    this.#db = db;
-    this.#name = name;
-    this.#prefix = CODES.get(kind) + String.fromCharCode(db, name.length) + name;
+  /**
+   * Encodes the changes since the last call as changes of the command `name`: the last one of each
+   * key, in the order of these changes.
+   */
+  endCommand(name: Bytes): void {
+    const count = this.#count;
+    if (count === 0) return;
+    const lasts = count > COMPARED_MAX ? this.#lasts() : undefined;
+    const data = this.#data;
+    for (let at = 0; at < count; at++) {
+      if (lasts === undefined ? this.#comesAgain(at) : lasts[at] === 0) continue;
+      data.uint8(KINDS.indexOf(this.#kinds[at]));
+      data.uint8(this.#dbs[at]);
+      data.uint8(name.length);
+      data.bytes(name);
+      data.sized(this.#keys[at]);
+    }
+    this.#forget();
+  }
+
+  /** Whether a later change of the command takes the place of this one. */
+  #comesAgain(at: number): boolean {
+    for (let later = at + 1; later < this.#count; later++) {
+      if (this.#keys[later] !== this.#keys[at]) continue;
+      if (this.#subjectOf(later) === this.#subjectOf(at)) return true;
+    }
+    return false;
+  }
+
+  /** Has a 1 for each change that does not come again. */
+  #lasts(): Uint8Array {
+    const lasts = new Uint8Array(this.#count);
+    const seen: Set<Bytes>[] = [];
+    for (let at = this.#count - 1; at >= 0; at--) {
+      const keys = seen[this.#subjectOf(at)] ??= new Set();
+      const { size } = keys;
+      lasts[at] = keys.add(this.#keys[at]).size - size;
+    }
+    return lasts;
+  }
+
+  /** Equal for changes of keys in one database, for its flushes, and for its swaps. */
+  #subjectOf(at: number): number {
+    const kind = this.#kinds[at];
+    return this.#dbs[at] * KINDS.length + (isOfDatabase(kind) ? KINDS.indexOf(kind) : 0);
+  }
+
+  #forget(): void {
+    this.#count = 0;
+    if (this.#keys.length <= COMPARED_MAX) return;
+    this.#kinds = [];
+    this.#dbs = [];
+    this.#keys = [];
   }
 
   /** Returns the encoded changes since the last call, "" when there were none. */
   take(): Bytes {
-    const data = this.#data;
-    this.#data = "";
-    this.#touched.length = 0;
-    // Reading a character makes the engine flatten the string now. Otherwise the string would keep
-    // all its parts until the next flush, which take about five times its memory.
-    if (data !== "") assert(data.charCodeAt(0) < KINDS.length, "changes begin with their kind");
-    return data;
+    const { text } = this.#data;
+    this.#data.clear();
+    this.#forget();
+    // Keys may be long.
+    this.#keys.fill("");
+    return text;
   }
 }
 
@@ -107,20 +144,6 @@ export function decodeChanges(data: Bytes): Change[] {
     at = keyEnd;
   }
   return changes;
-}
-
-/** Only the last change of each key, in the order of these changes. */
-function lastOfEach(touched: readonly Touched[]): Touched[] {
-  const seen = new Set<string>();
-  const last: Touched[] = [];
-  for (let i = touched.length - 1; i >= 0; i--) {
-    const { kind, db, key } = touched[i];
-    const name = `${isOfDatabase(kind) ? kind : ""}:${db}:${key}`;
-    if (seen.has(name)) continue;
-    seen.add(name);
-    last.push(touched[i]);
-  }
-  return last.reverse();
 }
 
 function isOfDatabase(kind: ChangeKind): boolean {

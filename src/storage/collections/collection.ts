@@ -6,9 +6,8 @@ import type { CollectionChange, CollectionHost } from "./collection_host.ts";
 import type { CopiedRows } from "./copied_rows.ts";
 import {
   type ChangedRows,
-  copyRows,
-  ElementChanges,
-  merged,
+  type ElementChanges,
+  type IdOf,
   type NewRows,
   ROW_OVERHEAD_BYTES,
   rowBytes,
@@ -18,8 +17,8 @@ import { ELEMENT_BYTES } from "../keys/data_bytes.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import { fitsPacked, isPackedType, pack, type PackedType, unpack } from "./packing.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
-import type { LongValue } from "../strings/long_value.ts";
 import type { KeyType } from "../types.ts";
+import { type CollectionChanges, NO_CHANGES, UnwrittenRows } from "./unwritten_rows.ts";
 
 /** The approximate memory of an empty collection, in bytes. */
 const COLLECTION_OVERHEAD_BYTES = 500;
@@ -28,29 +27,6 @@ const ELEMENTS_PER_CHANGE = 4;
 
 /** What a collection has in SQL that begins in memory. */
 const NOT_STORED = { size: 0, nextExpiryMs: NO_EXPIRY };
-
-/** The first rows of one table, which are deleted. */
-export interface TrimmedRows {
-  readonly table: number;
-  /** The key of the last deleted row. */
-  readonly upTo: ElementRow;
-  /** The largest possible number of deleted rows. */
-  readonly rows: number;
-}
-
-/** The changes of a collection since the last freeze. */
-export interface CollectionChanges {
-  /** Rows to copy from another collection before anything else is written. */
-  readonly copied: CopiedRows | undefined;
-  /** The value of a long string, whose parts replace all rows before the changes are written. */
-  readonly whole?: LongValue;
-  /** The changes of each table of the type. Empty when there are none. */
-  readonly changes: readonly ElementChanges[];
-  /** Rows to delete before the changes are written. */
-  readonly cleared: TrimmedRows | undefined;
-  /** Rows to delete along with writing the changes. */
-  readonly trimmed: TrimmedRows | undefined;
-}
 
 /**
  * A list, hash, set, sorted set or stream in memory, with its rows in SQL. It is loaded completely
@@ -78,14 +54,8 @@ export abstract class Collection {
   keyspace: Keyspace | undefined;
   /** The database, name and expiry for its key while it has none. */
   place: { readonly db: number; readonly key: Bytes; readonly expireAtMs?: number } | undefined;
-  /** The changes of each table of the type. Undefined when nothing changed. */
-  #changes: ElementChanges[] | undefined;
-  /** The changes that the current flush writes. */
-  #frozen: readonly ChangedRows[] | undefined;
-  #cleared: TrimmedRows | undefined;
-  #trimmed: TrimmedRows | undefined;
-  /** Set while SQL may not have this owner's rows yet, because they are copied from another one. */
-  #copied: CopiedRows | undefined;
+  /** Undefined until a row changes, so never in a packed collection. */
+  #unwritten: UnwrittenRows | undefined;
   readonly host: CollectionHost;
   /** The size of the elements' strings, and the number of elements that it stands for. */
   #stringBytes = 0;
@@ -127,6 +97,10 @@ export abstract class Collection {
   /** The present rows of all elements, in memory. For types whose small collections are packed. */
   protected presentRows(): readonly ElementRow[] {
     throw new Error(`A collection of the type ${this.type} has no packed form`);
+  }
+  /** The id of a row that is looked up, if that is not its first column. */
+  protected get idOf(): IdOf | undefined {
+    return undefined;
   }
   /** Copies the elements to an empty collection, through its methods that change it. */
   abstract copyTo(other: this): void;
@@ -238,7 +212,7 @@ export abstract class Collection {
   /** Notes the rows of all elements, which were packed. */
   #spread(): void {
     const rows = this.presentRows();
-    this.#changesOf(0).addNew({ length: rows.length, row: (at) => rows[at] });
+    this.changesOf(0).addNew({ length: rows.length, row: (at) => rows[at] });
     this.#note(0, this.#stringBytes + rows.length * ROW_OVERHEAD_BYTES, rows.length);
   }
 
@@ -257,6 +231,9 @@ export abstract class Collection {
     this.keyspace?.hold(bytes);
   }
 
+  /** A hint that the elements with the first `count` of these names are looked up next. */
+  prefetch(_names: readonly Bytes[], _count: number): void {}
+
   /** Frees the memory of a collection with more elements than this. False if it must stay. */
   shed(_elementsMax: number): boolean {
     return false;
@@ -270,34 +247,25 @@ export abstract class Collection {
   /** Returns the changes. Until `settled` is called, SQL may have them or not. */
   takeChanges(): CollectionChanges {
     if (this.isPacked) this.#unpackedIn = this.record?.details as CollectionDetails | undefined;
-    const changes = this.#changes ?? [];
-    const copied = this.#copied?.isTaken === false ? this.#copied : undefined;
-    if (copied !== undefined) copied.isTaken = true;
-    const taken = { changes, copied, cleared: this.#cleared, trimmed: this.#trimmed };
-    // After a failed flush, SQL does not have the changes taken earlier.
-    this.#frozen = merged(this.#frozen, this.#changes);
-    this.#changes = undefined;
-    this.#cleared = undefined;
-    this.#trimmed = undefined;
     this.isListed = false;
-    return taken;
+    return this.#unwritten?.take() ?? NO_CHANGES;
   }
 
   /** Called when the taken changes are in SQL, as of an applied entry. */
   settled(): void {
-    this.#copied = undefined;
+    if (this.#unwritten !== undefined) this.#unwritten.copied = undefined;
     this.#unpackedIn = undefined;
     this.forgetTaken();
   }
 
   /** Called when the taken changes are in SQL. */
   forgetTaken(): void {
-    this.#frozen = undefined;
+    if (this.#unwritten !== undefined) this.#unwritten.frozen = undefined;
   }
 
   /** Changes of one table that SQL does not have, or may not have yet. The newest come first. */
   protected overlays(table: number): readonly (ChangedRows | undefined)[] {
-    return [this.#changes?.[table], this.#frozen?.[table]];
+    return this.#unwritten?.overlays(table) ?? [];
   }
 
   /** Adjusts the number of elements of a collection that is not in memory. */
@@ -315,11 +283,7 @@ export abstract class Collection {
   release(): void {
     this.owner = 0;
     this.turns = 0;
-    this.#changes = undefined;
-    this.#frozen = undefined;
-    this.#cleared = undefined;
-    this.#trimmed = undefined;
-    this.#copied = undefined;
+    this.#unwritten?.reset();
     this.#isPacked = undefined;
     this.#unread = undefined;
     this.hasRows = false;
@@ -330,7 +294,7 @@ export abstract class Collection {
 
   /** See ReadRows. */
   protected readRows<T>(read: (owner: number) => T): T {
-    const copied = this.#copied;
+    const copied = this.#unwritten?.copied;
     if (copied === undefined) return read(this.owner);
     const { from, since } = copied;
     return this.host.elements.together((index) =>
@@ -340,14 +304,13 @@ export abstract class Collection {
 
   /** Whether SQL may lack some changes. */
   protected get isUnwritten(): boolean {
-    return [this.#changes, this.#frozen, this.#cleared, this.#trimmed, this.#copied]
-      .some((part) => part !== undefined);
+    return this.#unwritten?.isEmpty === false;
   }
 
   /** What a copy of this collection needs to share its rows. Undefined if it must read them. */
   protected shareRows(table = 0): CopiedRows | undefined {
     const { entry, copiedAbove } = this.host;
-    const copied = this.#copied;
+    const copied = this.#unwritten?.copied;
     if (entry === 0 || this.elementCount <= copiedAbove || copied?.isTaken) return undefined;
     if (!this.hasRows && copied === undefined) return undefined;
     let changes = 0;
@@ -365,12 +328,9 @@ export abstract class Collection {
    * changes that the copy stands for.
    */
   protected takeRows(source: this, copied: CopiedRows, versions: number): void {
-    const { table } = copied;
     this.#isPacked = false;
-    this.#copied = copied;
-    for (const changed of source.overlays(table).toReversed()) {
-      if (changed !== undefined) copyRows(changed, this.#changesOf(table), this.type === "stream");
-    }
+    this.#rows.copied = copied;
+    if (source.#unwritten !== undefined) this.#rows.addFrom(source.#unwritten, copied.table);
     const count = source.elementCount;
     this.#note(0, count * ROW_OVERHEAD_BYTES, count);
     this.tell("set", versions);
@@ -391,7 +351,7 @@ export abstract class Collection {
     const { isPacked } = this;
     if (!this.#staysPacked(heldBytes)) {
       if (isPacked && this.elementCount > rows.length) this.#spread();
-      else this.#changesOf(0).addNew(rows);
+      else this.changesOf(0).addNew(rows);
     }
     // `heldBytes` leaves out what is not in memory yet.
     this.#stringBytes += writtenBytes;
@@ -402,25 +362,56 @@ export abstract class Collection {
 
   /** Forgets the noted rows, as all rows will be replaced. */
   protected forgetNoted(): void {
-    this.#changes = undefined;
+    if (this.#unwritten !== undefined) this.#unwritten.changes = undefined;
   }
 
-  #changesOf(table: number): ElementChanges {
-    this.#changes ??= TABLES_OF[this.type].map(() => new ElementChanges(this.host.work));
-    return this.#changes[table];
+  get #rows(): UnwrittenRows {
+    const { type, host } = this;
+    return this.#unwritten ??= new UnwrittenRows(TABLES_OF[type].length, host.work, this.idOf);
+  }
+
+  protected changesOf(table: number): ElementChanges {
+    return this.#rows.of(table);
+  }
+
+  /** Whether the elements have rows, and changes of the first table are written in their order. */
+  protected get isAppending(): boolean {
+    return this.#isPacked === false && this.#unwritten?.changes?.[0].isAppending !== false;
   }
 
   /** Notes one of several changed rows, like `mark`. `tell` then reports all of them together. */
   protected note(table: number, id: string | number, row: ElementRow, heldBytes: number): void {
-    const { isPacked } = this;
-    if (this.#staysPacked(heldBytes)) return this.#note(heldBytes, Math.max(0, heldBytes), 0);
-    if (isPacked) this.#spread();
-    const rows = this.#changesOf(table);
+    if (!this.#needsRow(heldBytes)) return;
+    const rows = this.changesOf(table);
     const before = rows.size;
     rows.set(id, row);
-    const isFirst = rows.size > before;
-    const writtenBytes = isFirst ? rowBytes(row) : this.addedBytes(row, heldBytes);
-    this.#note(heldBytes, writtenBytes, isFirst ? 1 : 0);
+    this.#noteRow(row, heldBytes, rows.size > before);
+  }
+
+  /** Like `note`, without a lookup: see ElementChanges.append. For one table of a type only. */
+  protected noteInSlot(table: number, slot: number, row: ElementRow, heldBytes: number): number {
+    if (!this.#needsRow(heldBytes)) return slot;
+    const rows = this.changesOf(table);
+    const before = rows.size;
+    const next = rows.append(row, slot, this.#rows);
+    this.#noteRow(row, heldBytes, rows.size > before);
+    return next;
+  }
+
+  /** Whether a change has a row of its own. If not, it is noted. */
+  #needsRow(heldBytes: number): boolean {
+    const { isPacked } = this;
+    if (this.#staysPacked(heldBytes)) {
+      this.#note(heldBytes, Math.max(0, heldBytes), 0);
+      return false;
+    }
+    if (isPacked) this.#spread();
+    return true;
+  }
+
+  #noteRow(row: ElementRow, heldBytes: number, isFirst: boolean): void {
+    if (isFirst) this.#note(heldBytes, rowBytes(row), 1);
+    else this.#note(heldBytes, this.addedBytes(row, heldBytes), 0);
   }
 
   /** What a flush writes more when this row takes the place of one that no flush has written. */
@@ -430,7 +421,7 @@ export abstract class Collection {
 
   /** Sets a changed row whose size `count` has reported before. */
   protected putCounted(table: number, id: string | number, row: ElementRow): void {
-    this.#changesOf(table).set(id, row);
+    this.changesOf(table).set(id, row);
   }
 
   /** Notes the size of a change whose rows are made when they are taken. */
@@ -443,9 +434,7 @@ export abstract class Collection {
    * will be added before it. Only one table of a collection may be trimmed.
    */
   protected noteTrimmed(table: number, upTo: ElementRow, rows: number, heldBytes: number): void {
-    const before = this.#trimmed;
-    this.#trimmed = { table, upTo, rows: rows + (before?.rows ?? 0) };
-    this.#note(heldBytes, rowBytes(upTo), before === undefined ? 1 : 0);
+    this.#note(heldBytes, rowBytes(upTo), this.#rows.trim(table, upTo, rows) ? 1 : 0);
   }
 
   /**
@@ -453,11 +442,7 @@ export abstract class Collection {
    * before the deleted ones.
    */
   protected noteCleared(table: number, upTo: ElementRow): void {
-    const changed = this.#changes?.[table];
-    const rows = (changed?.size ?? 0) + (this.#trimmed?.rows ?? 0) + (this.#cleared?.rows ?? 0);
-    changed?.clear();
-    this.#trimmed = undefined;
-    if (rows > 0) this.#cleared = { table, upTo, rows };
+    this.#rows.clear(table, upTo);
   }
 
   #note(heldBytes: number, writtenBytes: number, rows: number): void {

@@ -10,34 +10,93 @@ export interface NewRows {
   row(at: number): ElementRow;
 }
 
+/** Returns the id of a row. */
+export type IdOf = (row: ElementRow) => string | number;
+
+/** Gives out the slots of a collection's appended rows, each number once. */
+export interface Slots {
+  nextSlot: number;
+}
+
+/** The slot of an element that has no appended row. */
+export const NO_SLOT = -1;
+
+const firstColumn: IdOf = (row) => row[0] as string | number;
+
 /**
- * The changed rows of one table, by id. Rows of elements that were added together are created only
- * when they are written or looked up. So adding a million elements takes a millisecond instead of
+ * The changed rows of one table, by id. Rows are put into the Map only when one is looked up, which
+ * a collection in memory never does. Rows of elements that were added together are even created
+ * only then, or when they are written. So adding a million elements takes a millisecond instead of
  * half a second.
  */
 export class ElementChanges extends Map<string | number, ElementRow> {
   readonly #work: WorkMeter;
+  readonly #idOf: IdOf;
   /** Rows that were added before all rows in the Map. */
-  #added: NewRows[] | undefined;
+  #added: (NewRows | ElementRow[])[] | undefined;
   #addedLength = 0;
+  /** The last of `#added` if it takes more rows, and the slot of its first row. */
+  #appended: ElementRow[] | undefined;
+  #firstSlot = 0;
 
-  constructor(work: WorkMeter) {
+  constructor(work: WorkMeter, idOf = firstColumn) {
     super();
     this.#work = work;
+    this.#idOf = idOf;
   }
 
-  /** Adds many rows. Later rows of an element replace earlier ones. */
-  addNew(rows: NewRows): void {
-    if (super.size === 0) {
+  /** Whether new rows are written in the order in which they come, whatever their ids. */
+  get isAppending(): boolean {
+    return super.size === 0;
+  }
+
+  /**
+   * Adds many rows. Later rows of an element replace earlier ones. `size`: how many elements they
+   * change.
+   */
+  addNew(rows: NewRows, size = rows.length): void {
+    if (this.isAppending) {
       this.#added ??= [];
       this.#added.push(rows);
-      this.#addedLength += rows.length;
-      return;
+      this.#addedLength += size;
+      this.#appended = undefined;
+    } else {
+      for (let at = 0; at < rows.length; at++) this.#put(rows.row(at));
     }
-    for (let at = 0; at < rows.length; at++) {
-      const row = rows.row(at);
-      this.set(row[0] as string | number, row);
+  }
+
+  /** Adds the present rows of another table. */
+  addAll(other: ElementChanges): this {
+    const rows = [...other.values()];
+    if (rows.length > 0) this.addNew({ length: rows.length, row: (at) => rows[at] }, other.size);
+    return this;
+  }
+
+  /**
+   * Sets the row of an element. `slot` is what the last call for this element has returned, or
+   * NO_SLOT: by it, the former row is replaced without a lookup.
+   */
+  append(row: ElementRow, slot: number, slots: Slots): number {
+    if (!this.isAppending) {
+      this.#put(row);
+      return NO_SLOT;
     }
+    if (this.#appended === undefined) {
+      this.#added ??= [];
+      this.#added.push(this.#appended = []);
+      this.#firstSlot = slots.nextSlot;
+    }
+    if (slot >= this.#firstSlot) {
+      this.#appended[slot - this.#firstSlot] = row;
+      return slot;
+    }
+    this.#appended.push(row);
+    this.#addedLength++;
+    return slots.nextSlot++;
+  }
+
+  #put(row: ElementRow): void {
+    this.set(this.#idOf(row), row);
   }
 
   /** Counts an element twice that was added and then changed, until a row is looked up. */
@@ -61,7 +120,7 @@ export class ElementChanges extends Map<string | number, ElementRow> {
   }
 
   override clear(): void {
-    this.#added = undefined;
+    this.#added = this.#appended = undefined;
     this.#addedLength = 0;
     super.clear();
   }
@@ -94,7 +153,8 @@ export class ElementChanges extends Map<string | number, ElementRow> {
 
   *#rows(): Generator<ElementRow, undefined> {
     for (const rows of this.#added ?? []) {
-      for (let at = 0; at < rows.length; at++) yield rows.row(at);
+      if (Array.isArray(rows)) yield* rows;
+      else for (let at = 0; at < rows.length; at++) yield rows.row(at);
     }
     yield* super.values();
   }
@@ -102,38 +162,16 @@ export class ElementChanges extends Map<string | number, ElementRow> {
   /** Moves all added rows into the Map. */
   #index(): void {
     const added = this.#added ?? [];
-    this.#added = undefined;
-    this.#addedLength = 0;
     const later = [...super.entries()];
-    super.clear();
+    this.clear();
     for (const rows of added) {
       for (let at = 0; at < rows.length; at++) {
-        const row = rows.row(at);
-        this.set(row[0] as string | number, row);
+        this.#put(Array.isArray(rows) ? rows[at] : rows.row(at));
         this.#work.step();
       }
     }
     for (const [id, row] of later) this.set(id, row);
   }
-}
-
-/** Adds the rows of one table to another one. `hasOtherIds`: they do not begin with their ids. */
-export function copyRows(from: ChangedRows, to: ElementChanges, hasOtherIds: boolean): void {
-  if (hasOtherIds) {
-    for (const [id, row] of from) to.set(id, row);
-  } else if (from.size > 0) {
-    const rows = [...from.values()];
-    to.addNew({ length: rows.length, row: (at) => rows[at] });
-  }
-}
-
-/** The rows of both. A newer row replaces an older one with the same id. */
-export function merged(
-  older: readonly ChangedRows[] | undefined,
-  newer: readonly ChangedRows[] | undefined,
-): readonly ChangedRows[] | undefined {
-  if (older === undefined || newer === undefined) return newer ?? older;
-  return newer.map((rows, table) => new Map([...older[table], ...rows]));
 }
 
 /** The approximate size of a row without its strings, in bytes. */
@@ -142,6 +180,9 @@ export const ROW_OVERHEAD_BYTES = 100;
 /** What a row takes in a flush. */
 export function rowBytes(row: ElementRow): number {
   let bytes = ROW_OVERHEAD_BYTES;
-  for (const value of row) if (typeof value === "string") bytes += value.length;
+  for (let at = 0; at < row.length; at++) {
+    const value = row[at];
+    if (typeof value === "string") bytes += value.length;
+  }
   return bytes;
 }

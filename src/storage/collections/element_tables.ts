@@ -1,4 +1,4 @@
-import { bytesFor } from "../flush/recorded_database.ts";
+import { bytesFor, isRecording } from "../flush/recorded_database.ts";
 import { prepareWrite, upsertOf } from "../flush/element_writes.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { createScoreIndex, ScoreRows } from "../sorted_sets/score_rows.ts";
@@ -82,6 +82,14 @@ type OrderedTableName = "list" | "stream_entry" | "string_part";
 /** An element's columns after the owner, key first. A row with only the key deletes the element. */
 export type ElementRow = readonly SqlValue[];
 
+const RANGE_COLUMNS = 3;
+const REMOVE_RANGE = "DELETE FROM list WHERE owner = ? AND position BETWEEN ? AND ?";
+
+/** The row that deletes the elements of a list from one position to another, inclusive. */
+export function rangeRow(from: number, to: number): ElementRow {
+  return [from, to, null];
+}
+
 /** The statements that create missing indexes by place and by score. */
 export function createElementIndexes(): string {
   return PLACED_TABLES.map((name) =>
@@ -102,6 +110,8 @@ export function createElementTables(): string {
 interface Statements {
   readonly keyLength: number;
   readonly put: ReturnType<typeof prepareWrite>;
+  readonly putText: string;
+  readonly removeText: string;
   readonly remove: ReturnType<SqlDatabase["prepare"]>;
   readonly read: ReturnType<SqlDatabase["prepare"]>;
   readonly purge: ReturnType<SqlDatabase["prepare"]>;
@@ -127,6 +137,7 @@ export class ElementTables {
   readonly #placedStatements = new Map<PlacedTableName, PlacedStatements>();
   readonly #orderedStatements = new Map<OrderedTableName, OrderedStatements>();
   #parts: Readonly<Record<"insert" | "remove", ReturnType<SqlDatabase["prepare"]>>> | undefined;
+  #removeRange: ReturnType<SqlDatabase["prepare"]> | undefined;
   #scores: ScoreRows | undefined;
   #committed: ReturnType<SqlDatabase["prepare"]> | undefined;
   readonly #sql: SqlDatabase;
@@ -141,13 +152,21 @@ export class ElementTables {
     return this.#scores ??= new ScoreRows(this.#sql);
   }
 
-  /** Writes or deletes one element. */
+  /** Writes or deletes one element, or deletes those of a `rangeRow`. */
   write(table: ElementTableName, owner: number, row: ElementRow): void {
-    const { keyLength, put, remove } = this.#of(table);
+    if (table === "list" && row.length === RANGE_COLUMNS) {
+      this.#removeRange ??= this.#sql.prepare(REMOVE_RANGE);
+      this.#removeRange.run(owner, row[0], row[1]);
+      return;
+    }
+    const { keyLength, put, putText, remove, removeText } = this.#of(table);
+    const isRemoved = row.length === keyLength;
+    if (isRecording(this.#sql)) {
+      return this.#sql.recordRow(isRemoved ? removeText : putText, owner, row);
+    }
     const params: SqlValue[] = [owner];
     for (const value of row) params.push(this.#param(value));
-    if (row.length === keyLength) remove.run(...params);
-    else put.run(...params);
+    (isRemoved ? remove : put).run(...params);
   }
 
   /**
@@ -331,10 +350,14 @@ export class ElementTables {
     const where = names.map((name) => `${name} = ?`).join(" AND ");
     const list = names.join(", ");
     const remove = `DELETE FROM "${table}" WHERE owner = ? AND (${list}) IN`;
+    const putText = upsertOf(table, all, namesOf(columns));
+    const removeText = `DELETE FROM "${table}" WHERE ${where}`;
     const made = {
       keyLength: key.length,
-      put: prepareWrite(this.#sql, upsertOf(table, all, namesOf(columns))),
-      remove: this.#sql.prepare(`DELETE FROM "${table}" WHERE ${where}`),
+      putText,
+      removeText,
+      put: prepareWrite(this.#sql, putText),
+      remove: this.#sql.prepare(removeText),
       read: this.#sql.prepare(`SELECT ${all.slice(1).join(", ")} FROM "${table}" WHERE owner = ?`),
       purge: this.#sql.prepare(
         `${remove} (SELECT ${list} FROM "${table}" WHERE owner = ? LIMIT ?)`,

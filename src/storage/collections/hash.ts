@@ -2,6 +2,7 @@ import type { AllRows } from "./all_rows.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CollectionHost } from "./collection_host.ts";
 import type { ElementPage, HashField, HashOperations } from "./types.ts";
+import { NO_SLOT } from "./element_changes.ts";
 import type { ElementRow } from "./element_tables.ts";
 import { encodingLimits } from "./encoding_limits.ts";
 import { ExpiryHeap } from "../keys/expiry_heap.ts";
@@ -22,6 +23,7 @@ class Field implements HashField {
   value: Bytes;
   expireAtMs: number;
   index = 0;
+  slot = NO_SLOT;
   heapIndex = -1;
 
   constructor(name: Bytes, n: number, value: Bytes, expireAtMs: number) {
@@ -97,7 +99,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
     }
     this.#setExpiry(field, expireAtMs);
     this.#grow(this.size, name, value);
-    this.mark(0, name, [name, field.n, value, timeToSql(expireAtMs)], heldBytes);
+    this.markItem(field, [name, field.n, value, timeToSql(expireAtMs)], heldBytes);
     return isNew;
   }
 
@@ -118,7 +120,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
     if (field === undefined) return false;
     this.#fields.remove(field);
     if (field.heapIndex >= 0) this.#expiring?.remove(field);
-    this.mark(0, name, [name], -field.bytes);
+    this.markItem(field, [name], -field.bytes);
     return true;
   }
 
@@ -135,6 +137,10 @@ export class CachedHash extends NamedCollection implements HashOperations {
       work.spend();
       yield [field.name, field];
     }
+  }
+
+  override prefetch(names: readonly Bytes[], count: number): void {
+    this.#fields.prefetch(names, count);
   }
 
   scan(cursor: number, count: number): ElementPage {

@@ -140,7 +140,13 @@ export class IdMap<T extends StreamId> {
   #seek(id: StreamId): boolean {
     const chunks = this.#chunks;
     const last = this.last;
-    if (last === undefined || compareIds(last, id) < 0) return false;
+    const order = last === undefined ? -1 : compareIds(last, id);
+    if (order < 0) return false;
+    if (order === 0) {
+      this.#chunk = chunks.length - 1;
+      this.#offset = chunks[this.#chunk].length - 1;
+      return true;
+    }
     let low = 0;
     let high = chunks.length - 1;
     while (low < high) {

@@ -1,6 +1,6 @@
 import { CachedHash } from "./hash.ts";
 import { CachedJson } from "../json/document.ts";
-import { CachedList } from "./list.ts";
+import { CachedList } from "../lists/list.ts";
 import { CachedSet } from "./set.ts";
 import { CachedSortedSet } from "../sorted_sets/sorted_set.ts";
 import { CachedStream } from "../streams/stream.ts";

@@ -4,6 +4,7 @@ import type { ElementPage } from "./types.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "./element_changes.ts";
 import type { ElementRow, PlacedTableName } from "./element_tables.ts";
+import type { OrderedItem } from "./ordered_map.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { type Page, type PageRequest } from "../types.ts";
@@ -46,7 +47,9 @@ export abstract class NamedCollection extends Collection {
 
   protected override presentRows(): readonly ElementRow[] {
     const { length, row } = this.snapshot();
-    return Array.from({ length }, (_, at) => row(at));
+    const rows: ElementRow[] = [];
+    for (let at = 0; at < length; at++) rows.push(row(at));
+    return rows;
   }
 
   /** Frees the elements in memory and leaves empty structures. */
@@ -147,6 +150,13 @@ export abstract class NamedCollection extends Collection {
   protected override mark(table: number, id: Bytes, row: ElementRow, heldBytes: number): void {
     if (this.host.entry !== 0) this.#follow(row[0] as Bytes, row.length === 1);
     super.mark(table, id, row, heldBytes);
+  }
+
+  /** Like `mark`, for an element in memory. */
+  protected markItem(item: OrderedItem, row: ElementRow, heldBytes: number): void {
+    if (this.host.entry !== 0) this.#follow(item.name, row.length === 1);
+    item.slot = this.noteInSlot(0, item.slot, row, heldBytes);
+    this.tell();
   }
 
   /** An element in memory has grown by as much as its row. */

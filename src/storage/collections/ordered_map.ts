@@ -12,6 +12,10 @@ export interface OrderedItem {
   readonly n: number;
   /** The item's index in the map's array. */
   index: number;
+  /** Where its changed row is: see ElementChanges.append. */
+  slot: number;
+  /** Its approximate memory, by the lengths of its strings. */
+  readonly bytes: number;
 }
 
 /** Items are counted in blocks of 2^9 array slots. */
@@ -20,6 +24,9 @@ const BLOCK_BITS = 9;
 const UNINDEXED_MAX = 16;
 /** Up to this many gaps are never closed. */
 const GAPS_MIN = 32;
+
+/** What `prefetch` has read. It is kept so that no compiler removes the reads. */
+const prefetched = { sum: 0 };
 
 /**
  * Items by name, and sorted by place. A new item gets the place after the last present one. So the
@@ -47,16 +54,25 @@ export class OrderedMap<T extends OrderedItem> {
 
   /** The place for a new item. */
   get nextPlace(): number {
-    const last = this.#order.at(-1);
-    return last === undefined ? 1 : placeOf(last) + 1;
+    return this.#size === 0 ? 1 : this.last.n + 1;
   }
 
   get(name: Bytes): T | undefined {
     if (this.#byName !== undefined) return this.#byName.get(name);
-    for (const item of this.#order) {
+    for (let at = 0; at < this.#order.length; at++) {
+      const item = this.#order[at];
       if (typeof item !== "number" && item.name === name) return item;
     }
     return undefined;
+  }
+
+  /** Fetches the memory that lookups of the first `count` names need: see KeyMap.prefetch. */
+  prefetch(names: readonly Bytes[], count: number): void {
+    const found = this.#byName?.near(names, count) ?? [];
+    let sum = 0;
+    for (let i = 0; i < found.length; i++) sum += found[i].index;
+    for (let i = 0; i < found.length; i++) sum += found[i].bytes;
+    prefetched.sum = sum;
   }
 
   /** Adds a new item. Its place must be above all others. */
@@ -76,7 +92,7 @@ export class OrderedMap<T extends OrderedItem> {
     this.#order[item.index] = item.n;
     this.#gaps += 1;
     if (this.#counts !== undefined) this.#counts[item.index >> BLOCK_BITS] -= 1;
-    while (this.#order.length > 0 && typeof this.#order.at(-1) === "number") {
+    while (this.#order.length > 0 && typeof this.#order[this.#order.length - 1] === "number") {
       this.#order.pop();
       this.#gaps -= 1;
     }

@@ -1,14 +1,16 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assertStored } from "../errors.ts";
 import type { ElementRow } from "./element_tables.ts";
-import { GAP } from "./chunked_list.ts";
+import { GAP } from "../lists/chunked_list.ts";
 import type { KeyType } from "../types.ts";
 
 /** The types whose small collections are in the rows of their keys. */
 export type PackedType = "hash" | "set" | "list" | "zset";
 
 /** How many strings an element has: a name with a value or a score, or only one of them. */
-const STRINGS: Readonly<Record<PackedType, 1 | 2>> = { hash: 2, set: 1, list: 1, zset: 2 };
+function stringsOf(type: PackedType): 1 | 2 {
+  return type === "hash" || type === "zset" ? 2 : 1;
+}
 
 /** A collection with more strings or bytes of them has a row for each element. */
 export interface PackedLimits {
@@ -20,7 +22,7 @@ export interface PackedLimits {
 export const PACKED_LIMITS: PackedLimits = { strings: 512, bytes: 8 * 1024 };
 
 export function isPackedType(type: KeyType): type is PackedType {
-  return type in STRINGS;
+  return type === "hash" || type === "set" || type === "list" || type === "zset";
 }
 
 /** Whether so many elements are few enough to be packed. `bytes`: the size of their strings. */
@@ -30,7 +32,7 @@ export function fitsPacked(
   bytes: number,
   limits = PACKED_LIMITS,
 ): boolean {
-  return size * STRINGS[type] <= limits.strings && bytes <= limits.bytes;
+  return size * stringsOf(type) <= limits.strings && bytes <= limits.bytes;
 }
 
 /**
@@ -51,7 +53,7 @@ export function pack(type: PackedType, rows: readonly ElementRow[]): Bytes {
     end += name.length;
     ends += end + ",";
     strings += name;
-    if (STRINGS[type] === 2) {
+    if (stringsOf(type) === 2) {
       const value = String(row[2]);
       end += value.length;
       ends += end + ",";
@@ -65,7 +67,7 @@ export function pack(type: PackedType, rows: readonly ElementRow[]): Bytes {
 
 /** The rows of `size` packed elements, sorted by place. */
 export function unpack(type: PackedType, size: number, packed: Bytes): ElementRow[] {
-  const width = STRINGS[type];
+  const width = stringsOf(type);
   const step = stepOf(type);
   const start = packed.indexOf("]") + 1;
   const numbers = packed.slice(1, start - 1).split(",");

@@ -4,6 +4,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { CollectionHost } from "./collection_host.ts";
 import type { ElementPage, SetOperations } from "./types.ts";
+import { NO_SLOT } from "./element_changes.ts";
 import type { ElementRow } from "./element_tables.ts";
 import { STORED_UNITS } from "../keys/work_meter.ts";
 import { encodingLimits } from "./encoding_limits.ts";
@@ -20,6 +21,7 @@ class Member implements OrderedItem {
   readonly name: Bytes;
   readonly n: number;
   index = 0;
+  slot = NO_SLOT;
 
   constructor(name: Bytes, n: number) {
     this.name = name;
@@ -64,7 +66,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
     const member = new Member(name, this.#members.nextPlace);
     this.#members.add(member);
     this.#grow(this.size, name);
-    this.mark(0, name, [name, member.n], member.bytes);
+    this.markItem(member, [name, member.n], member.bytes);
     return true;
   }
 
@@ -99,7 +101,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
     const member = this.#members.get(name);
     if (member === undefined) return false;
     this.#members.remove(member);
-    this.mark(0, name, [name], -member.bytes);
+    this.markItem(member, [name], -member.bytes);
     return true;
   }
 
@@ -141,6 +143,10 @@ export class CachedSet extends NamedCollection implements SetOperations {
     if (length > encodingLimits.setIntegers) this.encoding = "hashtable";
     else for (let at = 0; at < length; at++) this.#grow(length, row(at)[0] as Bytes);
     this.assignNew(result);
+  }
+
+  override prefetch(names: readonly Bytes[], count: number): void {
+    this.#members.prefetch(names, count);
   }
 
   scan(cursor: number, count: number): ElementPage {

@@ -75,6 +75,15 @@ export class CollectionStore implements CollectionHost {
     return collection;
   }
 
+  /** Gives a key that does not exist the elements of a loaded collection. */
+  copy(source: Collection, db: number, key: Bytes): void {
+    this.work.spend(source.elementCount / 8);
+    const copy = this.edit(db, key, source.type);
+    source.copyTo(copy);
+    copy.dataBytes = source.dataBytes;
+    copy.keyspace?.measure(copy);
+  }
+
   /** Stores a long string. The parts of one that it replaces are overwritten. */
   setString(db: number, key: Bytes, value: LongValue, expireAtMs: number): void {
     const { keyspaces, nextVersion } = this.#options;

@@ -2,7 +2,7 @@ import type { FrozenElements, FrozenPart, FrozenState } from "./frozen_state.ts"
 import { assert } from "../../base/assert.ts";
 import type { CachedKey } from "../keys/cached_key.ts";
 import { TABLES_OF } from "../collections/types.ts";
-import type { TrimmedRows } from "../collections/collection.ts";
+import type { TrimmedRows } from "../collections/unwritten_rows.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import type { Ledger } from "../keys/ledger.ts";

@@ -4,7 +4,7 @@ import type { OwnerPurge } from "../keys/ledger.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import type { StoredDatabase } from "./tables.ts";
 import type { KeyType } from "../types.ts";
-import type { CollectionChanges } from "../collections/collection.ts";
+import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 
 /** The state as of one applied index. One transaction writes it. */
 export interface FrozenState {

@@ -1,20 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { bytesToSql, LongBytes } from "../sqlite/bytes.ts";
+import { bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
+import { type Recording, RecordingWriter, UnconvertedBytes } from "./recording.ts";
 
-/** A parameter of a recorded statement. */
-export type RecordedValue = SqlValue | LongBytes;
+/** Whether a connection records its statements now. */
+export function isRecording(sql: SqlDatabase): sql is RecordedDatabase {
+  return sql instanceof RecordedDatabase && sql.isOn;
+}
 
-/** The value to store for a byte string. A recording connection takes a long one unchanged. */
+/** The value to store for a byte string. A recording connection leaves that to the other thread. */
 export function bytesFor(sql: SqlDatabase, bytes: Bytes): SqlValue {
-  const isRecorded = LongBytes.fits(bytes) && sql instanceof RecordedDatabase && sql.isOn;
   // Only `run` gets it, which records its parameters.
-  return isRecorded ? new LongBytes(bytes) as unknown as SqlValue : bytesToSql(bytes);
+  return isRecording(sql) ? new UnconvertedBytes(bytes) as unknown as SqlValue : bytesToSql(bytes);
 }
 
 /**
  * A connection that can record statements for another thread to run. While `isOn`, `run` records
- * the statement and its parameters (long byte strings unchanged) and returns that one row changed.
+ * the statement and its parameters and returns that one row changed.
  * Reads always run, and see only committed data.
  */
 export class RecordedDatabase implements SqlDatabase {
@@ -22,9 +24,9 @@ export class RecordedDatabase implements SqlDatabase {
   /** The text of each statement. Its index is the statement's number. */
   readonly texts: string[] = [];
   readonly #inner: SqlDatabase;
-  #values: RecordedValue[] = [];
+  readonly writer = new RecordingWriter();
   /** Statements by text, as the tables are opened again after the data in memory were dropped. */
-  readonly #statements = new Map<string, SqlStatement>();
+  readonly #statements = new Map<string, RecordedStatement>();
 
   constructor(inner: SqlDatabase) {
     this.#inner = inner;
@@ -56,35 +58,31 @@ export class RecordedDatabase implements SqlDatabase {
     this.#inner.close();
   }
 
-  /** Records a statement: its number, the number of its parameters, and the parameters. */
-  note(statement: number, params: readonly SqlValue[]): void {
-    const values = this.#values;
-    values.push(statement, params.length);
-    for (let i = 0; i < params.length; i++) values.push(params[i]);
+  /** Records a prepared statement with the row of an element, in a third of the time of `run`. */
+  recordRow(sql: string, owner: number, row: readonly SqlValue[]): void {
+    this.writer.row(this.#statements.get(sql)!.number, owner, row);
   }
 
   /** Returns what was recorded since the last call. */
-  take(): RecordedValue[] {
-    const values = this.#values;
-    this.#values = [];
-    return values;
+  take(): Recording {
+    return this.writer.take();
   }
 }
 
 class RecordedStatement implements SqlStatement {
   readonly #database: RecordedDatabase;
   readonly #inner: SqlStatement;
-  readonly #number: number;
+  readonly number: number;
 
   constructor(database: RecordedDatabase, inner: SqlStatement, number: number) {
     this.#database = database;
     this.#inner = inner;
-    this.#number = number;
+    this.number = number;
   }
 
   run(...params: SqlValue[]): number {
     if (!this.#database.isOn) return this.#inner.run(...params);
-    this.#database.note(this.#number, params);
+    this.#database.writer.statement(this.number, params);
     return 1;
   }
 

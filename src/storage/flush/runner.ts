@@ -1,12 +1,9 @@
 import { assert } from "../../base/assert.ts";
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import { crashPoint } from "../crash_point.ts";
 import { ElementWrites, isElementWrite, prepareWrite } from "./element_writes.ts";
 import type { FlushBatch } from "./writer.ts";
-import type { RecordedValue } from "./recorded_database.ts";
-import { fromSent, type SentValue } from "../workers/sent_value.ts";
-import { LongBytes } from "../sqlite/bytes.ts";
-import { type SqlDatabase, SqliteError, type SqlValue } from "../sqlite/types.ts";
+import { type Recording, RecordingReader } from "./recording.ts";
+import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import type { WorkerOutcome } from "../workers/outcome.ts";
 
 /** Statements that must find exactly one row. */
@@ -24,8 +21,8 @@ export class FlushRunner {
   readonly #outcome: WorkerOutcome;
   readonly #statements: FlushStatement[] = [];
   readonly #elements = new ElementWrites();
-  /** The arrays that came for the next batch. */
-  #arrays: (readonly unknown[])[] = [];
+  /** The strings that came for the next batch. */
+  #strings: readonly string[] = [];
   #isOpen = false;
 
   constructor(sql: SqlDatabase, outcome: WorkerOutcome) {
@@ -33,28 +30,25 @@ export class FlushRunner {
     this.#outcome = outcome;
   }
 
-  /** Takes an array that comes before its batch. */
-  takeArray(array: readonly unknown[]): void {
-    this.#arrays.push(array);
+  /** Takes the strings that come before their batch. */
+  takeStrings(strings: readonly string[]): void {
+    this.#strings = strings;
   }
 
   take(batch: FlushBatch): void {
-    const arrays = this.#arrays;
-    this.#arrays = [];
-    const values: RecordedValue[] = (arrays.pop() as SentValue[] | undefined ?? []).map(fromSent);
-    const long = arrays.pop() as Bytes[] | undefined ?? [];
-    for (const [i, place] of batch.places.entries()) values[place] = new LongBytes(long[i]);
-    this.run(batch, values);
+    const strings = this.#strings;
+    this.#strings = [];
+    this.run(batch, { data: batch.data, strings });
   }
 
-  /** Runs the statements of a batch with these values. */
-  run({ kind, texts, first, last }: Omit<FlushBatch, "places">, values: RecordedValue[]): void {
+  /** Runs the recorded statements of a batch. */
+  run({ kind, texts, first, last }: Omit<FlushBatch, "data">, recording: Recording): void {
     let isCommitted = false;
     try {
       for (const text of texts) this.#prepare(text);
       if (kind === "abandon") this.rollback();
       if (first) this.#begin();
-      if (this.#isOpen) this.#run(values);
+      if (this.#isOpen) this.#run(new RecordingReader(recording));
       if (this.#isOpen && last) isCommitted = this.#commit();
     } catch (error) {
       this.rollback();
@@ -98,12 +92,10 @@ export class FlushRunner {
     return true;
   }
 
-  #run(values: readonly RecordedValue[]): void {
-    for (let at = 0; at < values.length;) {
-      const { write, isKeyed, isElement } = this.#statements[values[at] as number];
-      const end = at + 2 + (values[at + 1] as number);
-      const params = values.slice(at + 2, end).map(toBound);
-      at = end;
+  #run(reader: RecordingReader): void {
+    while (!reader.isAtEnd) {
+      const { write, isKeyed, isElement } = this.#statements[reader.statement()];
+      const params = reader.params();
       if (isElement) {
         if (this.#elements.add(write, params)) this.#runElements();
         continue;
@@ -118,8 +110,4 @@ export class FlushRunner {
   #runElements(): void {
     this.#elements.run(() => this.#outcome.progress());
   }
-}
-
-function toBound(value: RecordedValue): SqlValue {
-  return value instanceof LongBytes ? toBuffer(value.bytes) : value;
 }

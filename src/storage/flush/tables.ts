@@ -14,26 +14,12 @@ import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import { ElementTables } from "../collections/element_tables.ts";
+import { detailsFromSql, detailsToSql, type StoredDetails } from "./details.ts";
 import { RowCopier } from "./row_copier.ts";
 import { RowsByName } from "./rows_by_name.ts";
 import { timeFromSql, timeToSql } from "../sqlite/time.ts";
-import type { SqlDatabase, SqlRow, SqlStatement } from "../sqlite/types.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
-
-/** The stored data of a key, except the text. */
-export interface StoredDetails {
-  /** The encoding of a collection, or "raw" for a string that was not made by SET. */
-  readonly encoding: Bytes;
-  /** The id of a collection or long string in the tables of elements. 0 for other strings. */
-  readonly owner: number;
-  /** The number of elements, and their earliest expiry. */
-  readonly size: number;
-  readonly nextExpiryMs: number;
-  /** See Collection. */
-  readonly turns?: number;
-  /** The size of the elements, as maxmemory counts it. Undefined in older files. */
-  readonly dataBytes?: number;
-}
 
 /** A row of `keys`. `id` counts within the slot: it is SCAN's cursor, not the row id. */
 export interface StoredKey {
@@ -221,7 +207,7 @@ export class StateTables {
       version: Number(row.version),
       expireAtMs: timeFromSql(row.expire_at_ms),
       text: bytesFromSql(row.value),
-      details: row.details === null ? undefined : detailsOf(row),
+      details: row.details === null ? undefined : detailsFromSql(row),
     };
   }
 
@@ -245,7 +231,7 @@ export class StateTables {
     this.#insert.run(
       slot * SLOT_STRIDE + row.id,
       slot,
-      bytesToSql(row.key),
+      bytesFor(this.sql, row.key),
       row.type,
       row.version,
       timeToSql(row.expireAtMs),
@@ -474,25 +460,4 @@ export function freeSlot(used: ReadonlySet<number>): number {
     if (!used.has(slot)) return slot;
   }
   throw new Error("Cannot flush a database: too many flushed ones wait to be purged");
-}
-
-/** The column `details`, as JSON. The owner has a column of its own. */
-export function detailsToSql(details: StoredDetails | undefined): string | null {
-  if (details === undefined) return null;
-  const { encoding, owner, size, nextExpiryMs, turns, dataBytes: data_bytes } = details;
-  if (owner === 0) return JSON.stringify({ encoding });
-  const elements_due_ms = timeToSql(nextExpiryMs) ?? undefined;
-  return JSON.stringify({ encoding, size, elements_due_ms, turns: turns || undefined, data_bytes });
-}
-
-function detailsOf(row: SqlRow): StoredDetails {
-  const { encoding, size, elements_due_ms, turns, data_bytes } = JSON.parse(String(row.details));
-  return {
-    encoding,
-    owner: Number(row.owner),
-    size: size ?? 0,
-    nextExpiryMs: elements_due_ms ?? NO_EXPIRY,
-    turns,
-    dataBytes: data_bytes,
-  };
 }

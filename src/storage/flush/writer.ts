@@ -1,8 +1,5 @@
 import type { Worker } from "node:worker_threads";
-import type { Bytes } from "../../base/bytes.ts";
-import { type SentValue, toSent } from "../workers/sent_value.ts";
-import { LongBytes } from "../sqlite/bytes.ts";
-import type { RecordedValue } from "./recorded_database.ts";
+import type { Recording } from "./recording.ts";
 import type { WorkerOutcome } from "../workers/outcome.ts";
 
 /** Runs the statements of a flush in one transaction on another thread. */
@@ -17,7 +14,7 @@ export interface FlushWriter {
    */
   write(
     texts: readonly string[],
-    values: RecordedValue[],
+    recording: Recording,
     place: { first: boolean; last: boolean },
   ): void;
   /** Whether the transaction is committed. If it failed, it was rolled back: throws the error. */
@@ -28,20 +25,16 @@ export interface FlushWriter {
   wait(): void;
 }
 
-/** What a number counts. */
-const NUMBER_BYTES = 8;
-
 /**
- * A message to the worker. Two arrays come before it: the long byte strings, if there are any, and
- * the recorded values. Bun sends plain arrays of numbers and strings in half the time, and does not
- * copy the strings of an array that has only strings.
+ * A message to the worker. The strings of its recording come before it, if there are any: Bun does
+ * not copy the strings of an array that has only strings.
  */
 export interface FlushBatch {
   readonly kind: "write" | "abandon";
   /** The texts of new statements. Their numbers follow those of the known ones. */
   readonly texts: readonly string[];
-  /** The places of the long byte strings among the values. */
-  readonly places: readonly number[];
+  /** The data of a recording. */
+  readonly data: ArrayBuffer;
   readonly first: boolean;
   readonly last: boolean;
 }
@@ -82,17 +75,17 @@ export class WorkerFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    values: RecordedValue[],
+    recording: Recording,
     { first, last }: { first: boolean; last: boolean },
   ): void {
     this.#isOpen = !last;
     if (first) this.#outcome.begin();
     const added = texts.slice(this.#textsKnown);
     this.#textsKnown = texts.length;
-    const { arrays, places, bytes } = toArrays(values);
-    this.sentBytes += bytes;
-    for (const array of arrays) this.#worker().postMessage(array);
-    this.#send({ kind: "write", texts: added, places, first, last });
+    const { data, strings } = recording;
+    this.sentBytes += strings.reduce((sum, { length }) => sum + length, data.byteLength);
+    if (strings.length > 0) this.#worker().postMessage(strings);
+    this.#send({ kind: "write", texts: added, data, first, last });
   }
 
   isCommitted(): boolean {
@@ -101,7 +94,7 @@ export class WorkerFlushWriter implements FlushWriter {
 
   abandon(): void {
     this.#isOpen = false;
-    this.#send({ kind: "abandon", texts: [], places: [], first: false, last: false });
+    this.#send({ kind: "abandon", texts: [], data: new ArrayBuffer(0), first: false, last: false });
     this.wait();
   }
 
@@ -110,31 +103,7 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   #send(batch: FlushBatch): void {
-    this.#worker().postMessage(batch);
+    this.#worker().postMessage(batch, [batch.data]);
     this.#sent = (this.#sent + 1) | 0;
   }
-}
-
-/** The arrays to send before a batch, the places of the long strings, and the size in bytes. */
-export function toArrays(
-  values: readonly RecordedValue[],
-): { arrays: (readonly unknown[])[]; places: number[]; bytes: number } {
-  const sent: SentValue[] = [];
-  const long: Bytes[] = [];
-  const places: number[] = [];
-  let bytes = 0;
-  for (let at = 0; at < values.length; at++) {
-    const value = values[at];
-    if (value instanceof LongBytes) {
-      bytes += value.bytes.length;
-      long.push(value.bytes);
-      places.push(at);
-      sent.push(null);
-      continue;
-    }
-    const isBytes = typeof value === "string" || value instanceof Uint8Array;
-    bytes += isBytes ? value.length : NUMBER_BYTES;
-    sent.push(toSent(value));
-  }
-  return { arrays: long.length > 0 ? [long, sent] : [sent], places, bytes };
 }

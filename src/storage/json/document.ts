@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { Collection, type CollectionChanges } from "../collections/collection.ts";
+import { Collection } from "../collections/collection.ts";
+import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
 import { bytesOf, type ElementTables } from "../collections/element_tables.ts";
 import { applyChange, type JsonChange, readChange, writeChange } from "./change.ts";

@@ -3,7 +3,7 @@ import type { Collection } from "../collections/collection.ts";
 import { type KeyRecord, NO_EXPIRY, type StringEncoding } from "../redis_operations.ts";
 import type { CachedString } from "../strings/long_string.ts";
 import { type KeyType } from "../types.ts";
-import type { StoredDetails } from "../flush/tables.ts";
+import type { StoredDetails } from "../flush/details.ts";
 import { elementBytesOf, KEY_BYTES } from "./data_bytes.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 

@@ -4,7 +4,6 @@ import { DATABASE_COUNT } from "../../constants.ts";
 import { CachedKey, detailsOf, stringDetails } from "./cached_key.ts";
 import { type CachedRedisOperationsOptions, FLUSH_LIMITS, WORK_LIMITS } from "./options.ts";
 import { type Checkpointer, InlineCheckpointer } from "../flush/checkpointer.ts";
-import type { Collection } from "../collections/collection.ts";
 import type { Collections, CollectionType } from "../collections/types.ts";
 import type { FlushSchedule } from "../flush/schedule.ts";
 import { expiredOf, namesIn, nextExpiryMsOf, swapDatabases } from "./keyspaces.ts";
@@ -16,6 +15,7 @@ import {
   type KeyName,
   type KeyRecord,
   NO_EXPIRY,
+  PREFETCH_MAX,
   type RedisOperations,
   type ScannedKey,
   type ScanPage,
@@ -155,8 +155,15 @@ export class CachedRedisOperations implements RedisOperations {
     this.#state.keyspaces[db].records.prefetch(keys, count);
   }
 
+  prefetchElements(db: number, key: Bytes, names: readonly Bytes[], count: number): void {
+    this.#state.keyspaces[db].records.get(key)?.collection?.prefetch(names, count);
+  }
+
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {
-    for (const [key, value] of pairs) this.set(db, key, value, NO_EXPIRY);
+    for (let at = 0; at < pairs.length; at++) {
+      if (at % PREFETCH_MAX === 0) this.#state.keyspaces[db].records.prefetchFirsts(pairs, at);
+      this.set(db, pairs[at][0], pairs[at][1], NO_EXPIRY);
+    }
   }
 
   del(db: number, key: Bytes): boolean {
@@ -196,18 +203,13 @@ export class CachedRedisOperations implements RedisOperations {
     if (long !== undefined) {
       this.work.copyBytes(long.length / 4);
       this.set(toDb, toKey, long.value, record.expireAtMs);
-      return true;
-    }
-    if (source === undefined) {
+    } else if (source === undefined) {
       this.#put(toDb, toKey, record, record.expireAtMs);
-      return true;
+    } else {
+      this.#state.isEditing = true;
+      this.#state.collections.copy(source, toDb, toKey);
+      if (record.expireAtMs !== NO_EXPIRY) this.setExpiry(toDb, toKey, record.expireAtMs);
     }
-    this.work.spend(source.elementCount / 8);
-    const copy = this.edit(toDb, toKey, source.type as CollectionType) as unknown as Collection;
-    source.copyTo(copy);
-    copy.dataBytes = source.dataBytes;
-    copy.keyspace?.measure(copy);
-    if (record.expireAtMs !== NO_EXPIRY) this.setExpiry(toDb, toKey, record.expireAtMs);
     return true;
   }
 
@@ -409,8 +411,7 @@ export class CachedRedisOperations implements RedisOperations {
     if (this.#isReplacing) return;
     this.#flushIfRoom();
     // The first round only marks records that were used since the hand's last round.
-    const { wholeElementsMax } = this.#options;
-    for (let round = 0; round < 2; round++) this.#state.evict(-1, wholeElementsMax, Infinity);
+    for (let round = 0; round < 2; round++) this.#state.evict(Infinity, -1);
   }
 
   /**
@@ -492,8 +493,6 @@ export class CachedRedisOperations implements RedisOperations {
   }
 
   #evict(stepsMax: number): void {
-    if (this.#state.isEditing) return;
-    const { cacheBytes, wholeElementsMax } = this.#options;
-    this.#state.evict(cacheBytes, wholeElementsMax, stepsMax);
+    if (!this.#state.isEditing) this.#state.evict(stepsMax, this.#options.cacheBytes);
   }
 }

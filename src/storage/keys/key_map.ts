@@ -1,7 +1,6 @@
-import { crc32 } from "node:zlib";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CachedKey } from "./cached_key.ts";
-import { HashShard } from "./hash_shard.ts";
+import { HashShard, NameHasher } from "./hash_shard.ts";
 import { PREFETCH_MAX } from "../redis_operations.ts";
 import { canRest, type CollectionKeeper, RestingRecords } from "./resting_records.ts";
 
@@ -10,8 +9,6 @@ const ENTRIES_MAX = 8_192;
 const SHARDS = 256;
 /** Fewer records than this share of those at rest may stay awake: writing all anew takes time. */
 const AWAKE_SHARE = 1 / 8;
-/** For longer names the native checksum is faster. */
-const LONG_NAME = 128;
 
 /**
  * A map from names to records. Up to some thousands of entries it is one Map. With more entries,
@@ -22,10 +19,10 @@ const LONG_NAME = 128;
  * `rest` turns records that nobody uses into bytes. Each comes back as an object when it is needed.
  */
 export class KeyMap {
-  readonly #seed: number;
+  readonly #hasher: NameHasher;
   readonly #collections: CollectionKeeper | undefined;
   #small: Map<Bytes, CachedKey> | undefined = new Map();
-  #shards: HashShard[] = [];
+  #shards: HashShard<CachedKey>[] = [];
   /** The clock hand's position: a shard and a slot in it, or an iterator over the Map. */
   #handShard = 0;
   #handSlot = 0;
@@ -48,7 +45,7 @@ export class KeyMap {
    * Records with collections need `collections`.
    */
   constructor(seed = 0, collections?: CollectionKeeper) {
-    this.#seed = seed;
+    this.#hasher = new NameHasher(seed);
     this.#collections = collections;
   }
 
@@ -56,9 +53,9 @@ export class KeyMap {
     if (this.#small !== undefined) {
       const record = this.#small.get(key);
       if (record !== undefined || this.#resting === 0) return record;
-      return this.#wake(key, hashOf(key, this.#seed));
+      return this.#wake(key, this.#hasher.of(key));
     }
-    const hash = hashOf(key, this.#seed);
+    const hash = this.#hasher.of(key);
     const record = this.#shards[hash >>> 24].get(key, hash);
     return record !== undefined || this.#resting === 0 ? record : this.#wake(key, hash);
   }
@@ -66,7 +63,7 @@ export class KeyMap {
   /** Adds or replaces a record. Call `get` before, so that no record of this name is at rest. */
   set(key: Bytes, record: CachedKey): void {
     if (this.#small === undefined) {
-      const hash = hashOf(key, this.#seed);
+      const hash = this.#hasher.of(key);
       this.#shards[hash >>> 24].set(key, hash, record);
     } else {
       this.#small.set(key, record);
@@ -79,7 +76,7 @@ export class KeyMap {
     if (this.#small !== undefined) {
       this.#small.delete(key);
     } else {
-      const hash = hashOf(key, this.#seed);
+      const hash = this.#hasher.of(key);
       this.#shards[hash >>> 24].delete(key, hash);
     }
   }
@@ -94,7 +91,7 @@ export class KeyMap {
     const hashes = this.#hashes;
     const found = this.#found;
     const shards = this.#shards;
-    for (let i = 0; i < count; i++) hashes[i] = hashOf(keys[i], this.#seed);
+    for (let i = 0; i < count; i++) hashes[i] = this.#hasher.of(keys[i]);
     for (let i = 0; i < count; i++) found[i] = shards[hashes[i] >>> 24].near(hashes[i]);
     let touched = 0;
     for (let i = 0; i < count; i++) touched += found[i]?.id ?? 0;
@@ -108,6 +105,12 @@ export class KeyMap {
       found[i] = undefined;
     }
     this.touched = touched;
+  }
+
+  /** `prefetch` for the names of pairs, from an index on. */
+  prefetchFirsts(pairs: readonly (readonly [Bytes, unknown])[], from: number): void {
+    const keys = pairs.slice(from, from + PREFETCH_MAX).map((pair) => pair[0]);
+    this.prefetch(keys, keys.length);
   }
 
   /** The sum of what `prefetch` read. It is kept so that no compiler removes the reads. */
@@ -166,7 +169,7 @@ export class KeyMap {
     for (const record of awake) (canRest(record, cleanBelow) ? idle : others).push(record);
     const before = this.#restingOf[at];
     if (idle.length > (before?.size ?? 0) * AWAKE_SHARE) {
-      if (this.#small === undefined) this.#shards[at] = new HashShard();
+      if (this.#small === undefined) this.#shards[at] = new HashShard<CachedKey>();
       else this.#small = new Map();
       this.#hand = undefined;
       this.#drawn = [];
@@ -174,7 +177,7 @@ export class KeyMap {
       this.#resting += idle.length;
       for (const { collection } of idle) if (collection) this.#collections!.disown(collection);
       for (let next = before?.takeNext(); next; next = before?.takeNext()) idle.push(next);
-      const hash = (key: Bytes) => hashOf(key, this.#seed);
+      const hash = (key: Bytes) => this.#hasher.of(key);
       this.#restingOf[at] = new RestingRecords(idle, hash, this.#collections);
       for (const record of others) this.set(record.key, record);
     }
@@ -225,7 +228,7 @@ export class KeyMap {
   }
 
   #split(small: Map<Bytes, CachedKey>): void {
-    this.#shards = Array.from({ length: SHARDS }, () => new HashShard());
+    this.#shards = Array.from({ length: SHARDS }, () => new HashShard<CachedKey>());
     this.#small = this.#hand = undefined;
     this.#drawn = [];
     const resting = this.#restingOf[0];
@@ -234,18 +237,4 @@ export class KeyMap {
     for (const [key, record] of small) this.set(key, record);
     for (let next = resting?.takeNext(); next; next = resting?.takeNext()) this.#enter(next);
   }
-}
-
-/** A 32-bit hash of a name, never 0: FNV-1a, or CRC-32 for a long name, mixed once more. */
-export function hashOf(key: Bytes, seed: number): number {
-  let hash = seed ^ key.length;
-  if (key.length > LONG_NAME) {
-    hash = crc32(key, hash >>> 0);
-  } else {
-    for (let at = 0; at < key.length; at++) {
-      hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
-    }
-  }
-  hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
-  return (hash ^ (hash >>> 12)) | 1;
 }

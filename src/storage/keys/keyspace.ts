@@ -14,7 +14,8 @@ import type { Ledger } from "./ledger.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { storedKeyNames, type StoredNames } from "./stored_names.ts";
 import { type KeyType } from "../types.ts";
-import type { StateTables, StoredDatabase, StoredDetails, StoredId } from "../flush/tables.ts";
+import type { StoredDetails } from "../flush/details.ts";
+import type { StateTables, StoredDatabase, StoredId } from "../flush/tables.ts";
 
 /** Redis's LAZYFREE_THRESHOLD: collections with more elements are worth freeing later. */
 const LAZY_ELEMENTS_MIN = 64;

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { hashOf } from "./key_map.ts";
+import { hashOf } from "./hash_shard.ts";
 
 /** The first layer has at least so many words of 32 bits, each later one four times as many. */
 const WORDS_MIN = 4096;

@@ -1,14 +1,21 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { HashShard, NameHasher } from "./hash_shard.ts";
+import { PREFETCH_MAX } from "../redis_operations.ts";
 
-/** With more names there are several Maps: one with a million blocks the event loop as it grows. */
+/** With more names there are several tables: one with a million blocks the event loop as it grows. */
 const SINGLE_MAX = 8192;
-const SHARDS = 128;
-/** The number of characters at each end of a name that determine its shard. */
-const LOOKED_AT = 8;
+const SHARD_BITS = 7;
+
+/** New maps take this seed, which clients do not know. Nothing but their speed depends on it. */
+export const nameMaps = { seed: 0 };
+
+const hashes = new Int32Array(PREFETCH_MAX);
 
 /** A Map with names as keys. No change takes long, whatever the number of names. */
 export class NameMap<T> {
-  #maps: Map<Bytes, T>[] = [new Map()];
+  #small: Map<Bytes, T> | undefined = new Map();
+  #shards: HashShard<T>[] = [];
+  readonly #hasher = new NameHasher(nameMaps.seed);
   #size = 0;
 
   get size(): number {
@@ -16,39 +23,51 @@ export class NameMap<T> {
   }
 
   get(name: Bytes): T | undefined {
-    return this.#mapOf(name).get(name);
+    if (this.#small !== undefined) return this.#small.get(name);
+    const hash = this.#hasher.of(name);
+    return this.#shardOf(hash).get(name, hash);
   }
 
   /** Adds a name that is not in the map yet. */
   add(name: Bytes, value: T): void {
-    this.#mapOf(name).set(name, value);
     this.#size += 1;
-    if (this.#size === SINGLE_MAX && this.#maps.length === 1) this.#split();
+    if (this.#small === undefined) return this.#put(name, value);
+    this.#small.set(name, value);
+    if (this.#size === SINGLE_MAX) this.#split(this.#small);
   }
 
   delete(name: Bytes): void {
-    if (this.#mapOf(name).delete(name)) this.#size -= 1;
+    const hash = this.#small === undefined ? this.#hasher.of(name) : 0;
+    if (this.#small?.delete(name) ?? this.#shardOf(hash).delete(name, hash)) this.#size -= 1;
   }
 
-  #mapOf(name: Bytes): Map<Bytes, T> {
-    return this.#maps.length === 1 ? this.#maps[0] : this.#maps[shardOf(name)];
+  /**
+   * The probable values of the first `count` names, at most PREFETCH_MAX; none while the map is
+   * small. See KeyMap.prefetch.
+   */
+  near(names: readonly Bytes[], count: number): T[] {
+    const found: T[] = [];
+    if (this.#small !== undefined) return found;
+    for (let i = 0; i < count; i++) hashes[i] = this.#hasher.of(names[i]);
+    for (let i = 0; i < count; i++) {
+      const value = this.#shardOf(hashes[i]).near(hashes[i]);
+      if (value !== undefined) found.push(value);
+    }
+    return found;
   }
 
-  #split(): void {
-    const [all] = this.#maps;
-    this.#maps = Array.from({ length: SHARDS }, () => new Map());
-    for (const [name, value] of all) this.#mapOf(name).set(name, value);
+  #put(name: Bytes, value: T): void {
+    const hash = this.#hasher.of(name);
+    this.#shardOf(hash).set(name, hash, value);
   }
-}
 
-function shardOf(name: Bytes): number {
-  const { length } = name;
-  let hash = length;
-  for (let at = 0; at < length && at < LOOKED_AT; at++) {
-    hash = Math.imul(hash, 31) + name.charCodeAt(at);
+  #shardOf(hash: number): HashShard<T> {
+    return this.#shards[hash >>> (32 - SHARD_BITS)];
   }
-  for (let at = Math.max(LOOKED_AT, length - LOOKED_AT); at < length; at++) {
-    hash = Math.imul(hash, 31) + name.charCodeAt(at);
+
+  #split(small: Map<Bytes, T>): void {
+    this.#small = undefined;
+    this.#shards = Array.from({ length: 1 << SHARD_BITS }, () => new HashShard<T>());
+    for (const [name, value] of small) this.#put(name, value);
   }
-  return (Math.imul(hash, 0x9e3779b1) >>> 16) % SHARDS;
 }

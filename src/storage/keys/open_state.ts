@@ -14,6 +14,7 @@ import type { SqlDatabase } from "../sqlite/types.ts";
 import { ClockHand } from "./clock_hand.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Ledger } from "./ledger.ts";
+import { nameMaps } from "./name_map.ts";
 import type { CachedRedisOperationsOptions } from "./options.ts";
 import type { WorkMeter } from "./work_meter.ts";
 
@@ -57,6 +58,7 @@ export class OpenState {
     if (remote !== undefined) sql = remote.recorder;
     this.tables = new StateTables(sql);
     this.ledger = new Ledger(options.hashSeed, options.former);
+    nameMaps.seed = options.hashSeed;
     this.unwritten = new UnwrittenData(this.ledger, options.cacheBytes);
     const { applied, version } = this.tables.applied();
     this.applied = applied;
@@ -80,7 +82,8 @@ export class OpenState {
   }
 
   /** See ClockHand. */
-  evict(cacheBytes: number, wholeElementsMax: number, stepsMax: number): void {
+  evict(stepsMax: number, cacheBytes: number): void {
+    const wholeElementsMax = this.collections.copiedAbove;
     this.#hand.evict(this.keyspaces, this.ledger, cacheBytes, wholeElementsMax, stepsMax);
   }
 

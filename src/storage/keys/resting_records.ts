@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { Collection } from "../collections/collection.ts";
-import type { StoredDetails } from "../flush/tables.ts";
+import type { StoredDetails } from "../flush/details.ts";
 import type { StringEncoding } from "../redis_operations.ts";
 import type { KeyType } from "../types.ts";
 import { CachedKey, stringDetails } from "./cached_key.ts";

@@ -13,7 +13,8 @@ import {
 } from "../collections/packing.ts";
 import { type Collections, type CollectionType, TABLES_OF } from "../collections/types.ts";
 import type { Disk } from "../disk_interface.ts";
-import { detailsToSql, dueAtMsOf, StateTables, type StoredKey } from "../flush/tables.ts";
+import { detailsToSql } from "../flush/details.ts";
+import { dueAtMsOf, StateTables, type StoredKey } from "../flush/tables.ts";
 import { type CollectionDetails, detailsOf } from "../keys/cached_key.ts";
 import { ELEMENT_BYTES, elementBytesOf, KEY_BYTES } from "../keys/data_bytes.ts";
 import { WorkMeter } from "../keys/work_meter.ts";

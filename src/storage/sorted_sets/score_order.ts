@@ -202,6 +202,10 @@ export class ScoreOrder<T extends ScoredItem> {
 
   /** The place of the item with this rank, which must exist. */
   #seek(rank: number): Place {
+    // Pops need no tree.
+    if (rank === 0) return FIRST;
+    const last = this.#chunks.length - 1;
+    if (rank === this.#size - 1) return { chunk: last, index: this.#chunks[last].items.length - 1 };
     const tree = this.#tree ??= this.#makeTree();
     let chunk = 0;
     let left = rank;

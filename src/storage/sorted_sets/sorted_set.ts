@@ -5,6 +5,7 @@ import type { CollectionHost } from "../collections/collection_host.ts";
 import type { ReadRows } from "../collections/copied_rows.ts";
 import type { ElementPage, SortedSetOperations } from "../collections/types.ts";
 import type { ScoredMember } from "./compare_scored.ts";
+import { NO_SLOT } from "../collections/element_changes.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
 import { STORED_UNITS } from "../keys/work_meter.ts";
 import { encodingLimits } from "../collections/encoding_limits.ts";
@@ -35,6 +36,7 @@ class Member implements ScoredMember {
   readonly n: number;
   score: number;
   index = 0;
+  slot = NO_SLOT;
 
   constructor(name: Bytes, n: number, score: number) {
     this.name = name;
@@ -92,7 +94,7 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
       member.score = value;
     }
     this.#order.insert(member);
-    this.mark(0, name, [name, member.n, value], isNew ? member.bytes : 0);
+    this.markItem(member, [name, member.n, value], isNew ? member.bytes : 0);
     return isNew;
   }
 
@@ -102,7 +104,7 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
     if (member === undefined) return false;
     this.#members.remove(member);
     this.#order.remove(member);
-    this.mark(0, name, [name], -member.bytes);
+    this.markItem(member, [name], -member.bytes);
     return true;
   }
 
@@ -200,6 +202,10 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
       return [name, n, score === 0 ? 0 : score];
     };
     this.assignNew({ length, row: stored, stringBytes });
+  }
+
+  override prefetch(names: readonly Bytes[], count: number): void {
+    this.#members.prefetch(names, count);
   }
 
   scan(cursor: number, count: number): ElementPage {

@@ -1,7 +1,8 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import type { SqlValue } from "./types.ts";
 
-const TEXT_LENGTH_MAX = 1024;
+/** Longer byte strings are BLOBs. */
+export const TEXT_LENGTH_MAX = 1024;
 // deno-lint-ignore no-control-regex -- the whole ASCII range without NUL is meant.
 const PLAIN = /^[\x01-\x7f]*$/;
 
@@ -17,23 +18,6 @@ export function bytesToSql(bytes: Bytes): string | Uint8Array {
 /** Whether SQLite stores a byte string as TEXT. */
 export function isText(bytes: Bytes): boolean {
   return bytes.length <= TEXT_LENGTH_MAX && PLAIN.test(bytes);
-}
-
-/**
- * A byte string that another thread will convert to a BLOB. Bun sends strings to a thread without a
- * copy.
- */
-export class LongBytes {
-  readonly bytes: Bytes;
-
-  constructor(bytes: Bytes) {
-    this.bytes = bytes;
-  }
-
-  /** Whether a byte string is a BLOB by its length alone. */
-  static fits(bytes: Bytes): boolean {
-    return bytes.length > TEXT_LENGTH_MAX;
-  }
 }
 
 /** The byte string that `bytesToSql` stored. "" for NULL. */

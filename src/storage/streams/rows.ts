@@ -51,7 +51,7 @@ export function idOf(ms: SqlValue, seq: SqlValue): StreamId {
 }
 
 export function entryRow(entry: StreamEntry): ElementRow {
-  return [...idRow(entry), wordsToSql(entry.words)];
+  return [wide(entry.ms), wide(entry.seq), wordsToSql(entry.words)];
 }
 
 export function entryOf(row: SqlRow): StreamEntry {
@@ -76,7 +76,7 @@ export function nodeOf(row: SqlRow): StreamNode {
 }
 
 export function groupRow(name: Bytes, lastId: StreamId, entriesRead: Uint64): ElementRow {
-  return [name, ...idRow(lastId), wide(entriesRead)];
+  return [name, wide(lastId.ms), wide(lastId.seq), wide(entriesRead)];
 }
 
 export function consumerRow(
@@ -96,12 +96,12 @@ export function consumerOf(row: SqlRow): Omit<StreamConsumer, "pendingCount"> {
 }
 
 export function pendingKey(group: Bytes, id: StreamId): ElementRow {
-  return [group, ...idRow(id)];
+  return [group, wide(id.ms), wide(id.seq)];
 }
 
 export function pendingRow(group: Bytes, entry: PendingEntry): ElementRow {
-  const { consumer, deliveredAtMs, deliveries } = entry;
-  return [...pendingKey(group, entry), consumer ?? null, deliveredAtMs, wide(deliveries)];
+  const { ms, seq, consumer, deliveredAtMs, deliveries } = entry;
+  return [group, wide(ms), wide(seq), consumer ?? null, deliveredAtMs, wide(deliveries)];
 }
 
 export function pendingOf(row: SqlRow): PendingEntry {

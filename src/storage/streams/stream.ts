@@ -3,8 +3,10 @@ import type { Int64 } from "../../base/int64.ts";
 import { addUint64, type Uint64 } from "../../base/uint64.ts";
 import type { AsideKind } from "../beside_keys/change_recorder.ts";
 import { CachedGroup, GROUP_OVERHEAD_BYTES, type GroupHost, type GroupTable } from "./group.ts";
-import { Collection, type CollectionChanges } from "../collections/collection.ts";
+import { Collection } from "../collections/collection.ts";
+import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
+import { type IdOf, NO_SLOT } from "../collections/element_changes.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import {
   bytesOf,
@@ -48,7 +50,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   entriesAdded: Uint64 = 0;
   readonly #entries = new StreamEntries({
     read: (from, to, slice) => this.#read(from, to, slice),
-    changes: () => this.overlays(ENTRIES),
+    changes: () => this.#hasDeleted || this.#hadDeleted ? this.overlays(ENTRIES) : [],
   });
   readonly #nodes = new StreamNodes();
   readonly #groups = new Map<Bytes, CachedGroup>();
@@ -65,6 +67,9 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   /** Each new entry changes the last node and the counters: their rows are made when taken. */
   #grown: StreamNode | undefined;
   #areCountersNoted = false;
+  /** Whether single entries were deleted since the last freeze, and in the frozen changes. */
+  #hasDeleted = false;
+  #hadDeleted = false;
 
   constructor(host: CollectionHost) {
     super(host, "stream");
@@ -76,6 +81,11 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   protected get loadedSize(): number {
     return this.#entries.size;
+  }
+
+  /** Only entries are looked up. */
+  protected override get idOf(): IdOf {
+    return (row) => idText(rows.idOf(row[0], row[1]));
   }
 
   /** A stream is never deleted for being empty, only by a command that deletes keys. */
@@ -107,7 +117,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     this.#entries.set(entry);
     this.lastId = idOf(entry);
     this.entriesAdded = addUint64(this.entriesAdded, 1);
-    this.#noteEntry(entry, rows.entryRow(entry), heldBytes(entry));
+    this.#noteEntry(entry);
     this.#noteGrown(this.#nodes.append(entry, entry.words, limits));
     this.#noteCounters();
     this.tell();
@@ -117,7 +127,8 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     const node = this.#nodes.of(id);
     const held = this.#entries.remove(id);
     if (held === undefined || node === undefined) return false;
-    this.#noteEntry(id, rows.idRow(id), -held);
+    this.#hasDeleted = true;
+    this.note(ENTRIES, idText(id), rows.idRow(id), -held);
     this.#setNode({ ...node, live: node.live - 1, deleted: node.deleted + 1 }, node.live === 1);
     if (compareIds(id, this.maxDeletedId) > 0) this.maxDeletedId = idOf(id);
     this.#noteCounters();
@@ -246,7 +257,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     this.#assign(contents, () => {
       for (const entry of contents.entries) {
         this.#entries.set(entry);
-        this.#noteEntry(entry, rows.entryRow(entry), heldBytes(entry));
+        this.#noteEntry(entry);
       }
       this.tell();
     });
@@ -308,6 +319,8 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     if (this.#areCountersNoted) this.putCounted(COUNTERS, 0, rows.countersRow(this));
     this.#areCountersNoted = false;
     this.#frozenTo = this.lastId;
+    this.#hadDeleted ||= this.#hasDeleted;
+    this.#hasDeleted = false;
     return super.takeChanges();
   }
 
@@ -320,6 +333,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   override settled(): void {
     super.settled();
     this.#settledTo = this.#frozenTo;
+    this.#hadDeleted = false;
     this.#shedAbove = 0;
   }
 
@@ -369,8 +383,8 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     this.bytes += this.#produced.fill(produced);
   }
 
-  #noteEntry(id: StreamId, row: ElementRow, held: number): void {
-    this.note(ENTRIES, idText(id), row, held);
+  #noteEntry(entry: StreamEntry): void {
+    this.noteInSlot(ENTRIES, NO_SLOT, rows.entryRow(entry), heldBytes(entry));
   }
 
   #noteNode(node: StreamNode, isGone = false): void {

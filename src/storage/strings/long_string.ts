@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
-import { Collection, type CollectionChanges } from "../collections/collection.ts";
+import { Collection } from "../collections/collection.ts";
+import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
 import type { LongValue } from "./long_value.ts";
 import { bytesOf, type ElementTables, PART_BYTES } from "../collections/element_tables.ts";

@@ -9,7 +9,7 @@ import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { WorkerOutcome } from "./outcome.ts";
 
 // The thread of WorkerCheckpointer. "checkpoint" runs a checkpoint and "close" closes the file. A
-// FlushBatch is a part of a flush, and the arrays before it have its values.
+// FlushBatch is a part of a flush, and an array before it has its long strings.
 assert(parentPort !== null, "the state worker is started as a worker");
 // There is no top-level await, as Bun's bytecode does not support it.
 void run(parentPort, workerData as StateWorkerData);
@@ -36,7 +36,7 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
   port.off("message", early);
   const take = (message: unknown) => {
     if (message === "checkpoint") return port.postMessage(checkpoint(sql));
-    if (Array.isArray(message)) return flush.takeArray(message);
+    if (Array.isArray(message)) return flush.takeStrings(message);
     if (message !== "close") return flush.take(message as FlushBatch);
     flush.rollback();
     sql.close();

@@ -2,7 +2,7 @@ import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder
 import { IdempotencyTable } from "../../../src/storage/beside_keys/idempotency.ts";
 import { RowsTable } from "../../../src/storage/beside_keys/rows_table.ts";
 import { UsersTable } from "../../../src/storage/beside_keys/users.ts";
-import { ChunkedList } from "../../../src/storage/collections/chunked_list.ts";
+import { ChunkedList } from "../../../src/storage/lists/chunked_list.ts";
 import { IdMap } from "../../../src/storage/collections/id_map.ts";
 import { OrderedMap } from "../../../src/storage/collections/ordered_map.ts";
 import { CollectionStore } from "../../../src/storage/collections/store.ts";

@@ -1,6 +1,6 @@
 import { sleep } from "../../../src/base/clock.ts";
 import type { Checkpointer } from "../../../src/storage/flush/checkpointer.ts";
-import type { RecordedValue } from "../../../src/storage/flush/recorded_database.ts";
+import type { Recording } from "../../../src/storage/flush/recording.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
 import type { FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { type SqlDatabase, SqliteError } from "../../../src/storage/sqlite/types.ts";
@@ -37,7 +37,7 @@ export class SimCheckpointer implements Checkpointer {
 }
 
 interface Batch {
-  readonly values: RecordedValue[];
+  readonly values: Recording;
   readonly last: boolean;
 }
 
@@ -70,7 +70,7 @@ class SimFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    values: RecordedValue[],
+    values: Recording,
     { first, last }: { readonly first: boolean; readonly last: boolean },
   ): void {
     if (first) this.#outcome.begin();

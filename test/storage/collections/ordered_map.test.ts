@@ -6,6 +6,8 @@ class Item implements OrderedItem {
   readonly name: string;
   readonly n: number;
   index = 0;
+  slot = 0;
+  bytes = 0;
   constructor(name: string, n: number) {
     this.name = name;
     this.n = n;

@@ -1,7 +1,7 @@
 import { type Checkpointer, InlineCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import type { RecordedValue } from "../../../src/storage/flush/recorded_database.ts";
-import { type FlushBatch, type FlushWriter, toArrays } from "../../../src/storage/flush/writer.ts";
+import type { Recording } from "../../../src/storage/flush/recording.ts";
+import type { FlushBatch, FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
 
@@ -11,7 +11,7 @@ class FakeFlushWriter implements FlushWriter {
   readonly #outcome = new WorkerOutcome();
   readonly #runner: FlushRunner;
   readonly #isRunning: () => boolean;
-  readonly #batches: { arrays: (readonly unknown[])[]; batch: FlushBatch }[] = [];
+  readonly #batches: { strings: readonly string[]; batch: FlushBatch }[] = [];
   #textsKnown = 0;
 
   constructor(sql: SqlDatabase, isRunning: () => boolean) {
@@ -26,13 +26,12 @@ class FakeFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    values: RecordedValue[],
+    { data, strings }: Recording,
     place: { first: boolean; last: boolean },
   ) {
     if (place.first) this.#outcome.begin();
     const added = texts.slice(this.#textsKnown);
-    const { arrays, places } = toArrays(values);
-    this.#batches.push({ arrays, batch: { kind: "write", texts: added, places, ...place } });
+    this.#batches.push({ strings, batch: { kind: "write", texts: added, data, ...place } });
     this.#textsKnown = texts.length;
   }
 
@@ -41,8 +40,9 @@ class FakeFlushWriter implements FlushWriter {
   }
 
   abandon(): void {
-    const batch: FlushBatch = { kind: "abandon", texts: [], places: [], first: false, last: false };
-    this.#batches.push({ arrays: [], batch });
+    const data = new ArrayBuffer(0);
+    const batch: FlushBatch = { kind: "abandon", texts: [], data, first: false, last: false };
+    this.#batches.push({ strings: [], batch });
     this.wait();
   }
 
@@ -55,8 +55,8 @@ class FakeFlushWriter implements FlushWriter {
   }
 
   #runOne(): void {
-    const { arrays, batch } = structuredClone(this.#batches.shift()!);
-    for (const array of arrays) this.#runner.takeArray(array);
+    const { strings, batch } = structuredClone(this.#batches.shift()!);
+    if (strings.length > 0) this.#runner.takeStrings(strings);
     this.#runner.take(batch);
   }
 }

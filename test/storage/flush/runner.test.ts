@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FlushBatch } from "../../../src/storage/flush/writer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
+import { RecordingWriter, UnconvertedBytes } from "../../../src/storage/flush/recording.ts";
 import { fromUint8Array } from "../../../src/base/bytes.ts";
 import { type SqlDatabase, SqliteError, type SqlValue } from "../../../src/storage/sqlite/types.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
@@ -22,13 +23,15 @@ test("long values of a flush that has failed are none of the next one's", () => 
   };
   const runner = new FlushRunner(sql as SqlDatabase, new WorkerOutcome());
   const take = (key: string, long: string, more: Partial<FlushBatch>) => {
-    runner.takeArray([long]);
-    // Statement 0 with two values. The second one was sent separately.
-    runner.takeArray([0, 2, key, null]);
+    const writer = new RecordingWriter();
+    writer.statement(0, [key, new UnconvertedBytes(long.repeat(2000))]);
+    const { data, strings } = writer.take();
+    expect(strings).toHaveLength(1);
+    runner.takeStrings(strings);
     runner.take({
       kind: "write",
       texts: [],
-      places: [3],
+      data,
       first: false,
       last: false,
       ...more,
@@ -40,5 +43,5 @@ test("long values of a flush that has failed are none of the next one's", () => 
   isFull = false;
   take("d", "D", { first: true });
   take("e", "E", { last: true });
-  expect(written.map(([key, value]) => `${key}${value}`)).toEqual(["dD", "eE"]);
+  expect(written).toEqual([["d", "D".repeat(2000)], ["e", "E".repeat(2000)]]);
 });

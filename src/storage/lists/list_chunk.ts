@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { NewRows } from "./element_changes.ts";
-import type { ElementRow } from "./element_tables.ts";
+import type { NewRows } from "../collections/element_changes.ts";
+import type { ElementRow } from "../collections/element_tables.ts";
 
 /** Elements that are only in SQL: all those from position `first` to `last`, inclusive. */
 export interface UnreadRun {
@@ -90,6 +90,41 @@ export function rowsOfChunks(chunks: readonly Chunk[]): NewRows {
     return [positions[at - before], values[at - before]];
   };
   return { length, row };
+}
+
+/** Like `rowsOfChunks`, for `count` elements from an offset of the chunk number `first` on. */
+export function rowsOfRange(
+  chunks: readonly Chunk[],
+  first: number,
+  offset: number,
+  count: number,
+): NewRows {
+  const parts: Chunk[] = [];
+  for (let c = first, left = count; left > 0; c++, offset = 0) {
+    const { values, positions, unread } = chunks[c];
+    assert(unread === undefined, "elements without rows are in memory");
+    const end = Math.min(values.length, offset + left);
+    parts.push(new Chunk(values.slice(offset, end), positions.slice(offset, end)));
+    left -= end - offset;
+  }
+  return rowsOfChunks(parts);
+}
+
+/** The chunks without empty ones. Neighbours are merged if they have at most `lengthMax` elements. */
+export function joinedChunks(chunks: readonly Chunk[], lengthMax: number, epoch: number): Chunk[] {
+  const joined: Chunk[] = [];
+  for (const chunk of chunks) {
+    const before = joined[joined.length - 1];
+    const isInMemory = chunk.unread === undefined && before?.unread === undefined;
+    if (isInMemory && before !== undefined && before.length + chunk.length <= lengthMax) {
+      before.change(epoch);
+      before.values.push(...chunk.values);
+      before.positions.push(...chunk.positions);
+    } else if (chunk.length > 0) {
+      joined.push(chunk);
+    }
+  }
+  return joined;
 }
 
 /** The elements of a run to read: `limit` after the first (`reverse`: before the last) `skip`. */

@@ -1,16 +1,18 @@
 import { assert } from "../../base/assert.ts";
 import { assertStored } from "../errors.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { NewRows } from "./element_changes.ts";
-import type { ElementRow } from "./element_tables.ts";
+import type { NewRows } from "../collections/element_changes.ts";
+import type { ElementRow } from "../collections/element_tables.ts";
 import {
   Chunk,
   copiedChunks,
+  joinedChunks,
   type ListSource,
   type MovedElement,
   type RemovedElements,
   removeFrom,
   rowsOfChunks,
+  rowsOfRange,
   standingChunk,
   unreadChunk,
   type UnreadRun,
@@ -104,6 +106,12 @@ export class ChunkedList {
   /** The rows of all elements, which are in memory. From now on, SQL is said to lack them. */
   rows(): ElementRow[] {
     return this.#chunks.flatMap((chunk) => chunk.rows(this.epoch));
+  }
+
+  /** The rows of `count` elements in memory, from an index on. Later changes do not affect them. */
+  rowsFrom(index: number, count: number): NewRows {
+    this.#seek(index);
+    return rowsOfRange(this.#chunks, this.#chunk, this.#offset, count);
   }
 
   get length(): number {
@@ -294,25 +302,8 @@ export class ChunkedList {
       passed += isIn ? removeFrom(chunk, value, limit, reverse, removed) : chunk.length;
     }
     this.#length -= removed.length;
-    if (removed.length > 0) this.#join();
+    if (removed.length > 0) this.#chunks = joinedChunks(this.#chunks, CHUNK_MAX / 2, this.epoch);
     return { positions: removed, passed };
-  }
-
-  /** Removes empty chunks and merges small ones with the chunk before. */
-  #join(): void {
-    const chunks: Chunk[] = [];
-    for (const chunk of this.#chunks) {
-      const before = chunks[chunks.length - 1];
-      const isInMemory = chunk.unread === undefined && before?.unread === undefined;
-      if (isInMemory && before !== undefined && before.length + chunk.length <= CHUNK_MAX / 2) {
-        before.change(this.epoch);
-        before.values.push(...chunk.values);
-        before.positions.push(...chunk.positions);
-      } else if (chunk.length > 0) {
-        chunks.push(chunk);
-      }
-    }
-    this.#chunks = chunks;
   }
 
   /** Loads the values into memory that `removeEqual` is going to remove. */

@@ -1,10 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { CHUNK_MAX, ChunkedList, GAP } from "./chunked_list.ts";
-import { Collection, type CollectionChanges } from "./collection.ts";
-import type { CollectionHost } from "./collection_host.ts";
-import type { ListEnd, ListOperations } from "./types.ts";
-import { bytesOf, type ElementRow, type ElementTables } from "./element_tables.ts";
+import { Collection } from "../collections/collection.ts";
+import type { CollectionChanges } from "../collections/unwritten_rows.ts";
+import type { CollectionHost } from "../collections/collection_host.ts";
+import type { ListEnd, ListOperations } from "../collections/types.ts";
+import { bytesOf, type ElementRow, type ElementTables } from "../collections/element_tables.ts";
 import { STORED_UNITS } from "../keys/work_meter.ts";
+import { ROW_OVERHEAD_BYTES } from "../collections/element_changes.ts";
+import { EndChanges } from "./end_changes.ts";
 import type { RunSlice, UnreadRun } from "./list_chunk.ts";
 
 /** The approximate memory of an element without its value, in bytes. */
@@ -33,6 +36,8 @@ export class CachedList extends Collection implements ListOperations {
   #cleanBelow = 1;
   /** `shed` does nothing while the list takes less memory than this, in bytes. */
   #shedAbove = 0;
+  /** Call `#noteEnds` before any other change, which would move them. */
+  #ends: EndChanges | undefined;
 
   constructor(host: CollectionHost) {
     super(host, "quicklist");
@@ -70,6 +75,7 @@ export class CachedList extends Collection implements ListOperations {
 
   replace(index: number, value: Bytes): void {
     this.#spendOn(index);
+    this.#noteEnds();
     const heldBytes = value.length - this.#list.at(index).length;
     this.#list.replace(index, value);
     const position = this.#list.positionAt(index);
@@ -78,7 +84,10 @@ export class CachedList extends Collection implements ListOperations {
 
   push(end: ListEnd, value: Bytes): void {
     const position = end === "head" ? this.#list.unshift(value) : this.#list.push(value);
-    this.mark(0, position, [position, value], bytesOfElement(value));
+    if (!this.isAppending) return this.mark(0, position, [position, value], bytesOfElement(value));
+    (this.#ends ??= new EndChanges()).pushed(end);
+    this.count(bytesOfElement(value), ROW_OVERHEAD_BYTES + value.length, 1);
+    this.tell();
   }
 
   append(values: readonly Bytes[]): void {
@@ -88,6 +97,7 @@ export class CachedList extends Collection implements ListOperations {
     for (const value of values) bytes += value.length;
     // SORT … GET may store a large value many times.
     this.host.work.spend(length * STORED_UNITS + bytes / 4096);
+    this.#noteEnds();
     const first = this.#list.pushAll(values);
     const row = (at: number) => [first + at * GAP, values[at]];
     this.markNew({ length, row }, bytes + length * ELEMENT_OVERHEAD_BYTES, bytes);
@@ -96,14 +106,25 @@ export class CachedList extends Collection implements ListOperations {
   pop(end: ListEnd): Bytes {
     const position = end === "head" ? this.#list.firstPosition : this.#list.lastPosition;
     const value = end === "head" ? this.#list.shift() : this.#list.pop();
-    this.mark(0, position, [position], -bytesOfElement(value));
+    const heldBytes = -bytesOfElement(value);
+    if (!this.isAppending) this.note(0, position, [position], heldBytes);
+    else if ((this.#ends ??= new EndChanges()).popped(end, position, this.length)) {
+      this.count(heldBytes, ROW_OVERHEAD_BYTES, 1);
+    } else this.count(heldBytes, -ROW_OVERHEAD_BYTES - value.length, -1);
+    this.tell();
     return value;
+  }
+
+  #noteEnds(): void {
+    this.#ends?.addTo(this.changesOf(0), this.#list);
+    this.#ends = undefined;
   }
 
   insert(index: number, value: Bytes): void {
     if (index === 0) return this.push("head", value);
     if (index === this.length) return this.push("tail", value);
     this.#spendOn(index);
+    this.#noteEnds();
     let position = this.#list.roomBefore(index);
     if (position === undefined) {
       const moved = this.#list.spread(index);
@@ -118,6 +139,7 @@ export class CachedList extends Collection implements ListOperations {
 
   removeEqual(value: Bytes, limit: number, reverse: boolean): number {
     const { length } = this;
+    this.#noteEnds();
     const { positions, passed } = this.#list.removeEqual(value, limit, reverse);
     this.host.work.spend(passed / 16 + length / PASSED_PER_UNIT);
     const heldBytes = -bytesOfElement(value);
@@ -134,6 +156,7 @@ export class CachedList extends Collection implements ListOperations {
   /** In version 1 of the data, the positions begin anew. They affect the versions of LINSERT. */
   copyTo(other: this): void {
     if (this.host.entry === 0) return other.append(this.range(0, this.length - 1));
+    this.#noteEnds();
     const copied = this.shareRows();
     if (copied === undefined) {
       const { rows, read } = this.#list.copyTo(other.#list);
@@ -169,8 +192,14 @@ export class CachedList extends Collection implements ListOperations {
   }
 
   override takeChanges(): CollectionChanges {
+    this.#noteEnds();
     this.#list.epoch += 1;
     return super.takeChanges();
+  }
+
+  override release(): void {
+    super.release();
+    this.#ends = undefined;
   }
 
   override settled(): void {

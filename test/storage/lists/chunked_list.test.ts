@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { ChunkedList } from "../../../src/storage/collections/chunked_list.ts";
+import { ChunkedList } from "../../../src/storage/lists/chunked_list.ts";
 
 /** A ChunkedList with an array that must have the same values. */
 class Pair {

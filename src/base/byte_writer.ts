@@ -1,0 +1,91 @@
+import { Buffer } from "node:buffer";
+import type { Bytes, LatinBuffer } from "./bytes.ts";
+
+/** Up to this length, a loop copies a string faster than a call of the runtime. */
+const LOOPED_LENGTH_MAX = 24;
+
+/**
+ * Writes numbers (big-endian) and strings one after the other into a buffer that grows. It takes a
+ * third of the time of joining strings, and leaves no garbage.
+ */
+export class ByteWriter {
+  /** The number of written bytes. */
+  length = 0;
+  readonly #initialBytes: number;
+  #buffer: Buffer;
+
+  constructor(initialBytes: number) {
+    this.#initialBytes = initialBytes;
+    this.#buffer = Buffer.allocUnsafeSlow(initialBytes);
+  }
+
+  uint8(value: number): void {
+    const at = this.#take(1);
+    this.#buffer[at] = value;
+  }
+
+  uint32(value: number): void {
+    const at = this.#take(4);
+    const buffer = this.#buffer;
+    buffer[at] = value >>> 24;
+    buffer[at + 1] = value >>> 16;
+    buffer[at + 2] = value >>> 8;
+    buffer[at + 3] = value;
+  }
+
+  double(value: number): void {
+    const at = this.#take(8);
+    this.#buffer.writeDoubleBE(value, at);
+  }
+
+  bytes(bytes: Bytes): void {
+    const { length } = bytes;
+    const at = this.#take(length);
+    const buffer = this.#buffer;
+    if (length > LOOPED_LENGTH_MAX) (buffer as LatinBuffer).latin1Write(bytes, at, length);
+    else for (let i = 0; i < length; i++) buffer[at + i] = bytes.charCodeAt(i);
+  }
+
+  /** Writes a string after its length in 32 bits. */
+  sized(bytes: Bytes): void {
+    this.uint32(bytes.length);
+    this.bytes(bytes);
+  }
+
+  array(array: Uint8Array): void {
+    const at = this.#take(array.length);
+    this.#buffer.set(array, at);
+  }
+
+  /** The written bytes, without a copy: they are valid until `clear`. */
+  get written(): Buffer {
+    const buffer = this.#buffer;
+    return this.length === buffer.length ? buffer : buffer.subarray(0, this.length);
+  }
+
+  /** The written bytes as a string. */
+  get text(): Bytes {
+    return (this.#buffer as LatinBuffer).latin1Slice(0, this.length);
+  }
+
+  /** Starts again. Memory beyond the initial size is given up. */
+  clear(): void {
+    this.length = 0;
+    if (this.#buffer.length === this.#initialBytes) return;
+    this.#buffer = Buffer.allocUnsafeSlow(this.#initialBytes);
+  }
+
+  /** Makes room for more bytes. Returns where they begin. */
+  #take(count: number): number {
+    const at = this.length;
+    this.length = at + count;
+    if (this.length > this.#buffer.length) this.#grow(at);
+    return at;
+  }
+
+  #grow(used: number): void {
+    const grown = Buffer.allocUnsafeSlow(Math.max(this.length, this.#buffer.length * 2));
+    this.#buffer.copy(grown, 0, 0, used);
+    this.#buffer = grown;
+  }
+}
