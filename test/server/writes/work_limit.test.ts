@@ -33,6 +33,8 @@ function open(node: number, limits: WorkLimits): ApplyingNode {
   const opening = new ApplyingNode(node, limits);
   const { ops } = opening.storage;
   ops.setApplied({ ...ops.applied, version: 2 });
+  // No entry has this version: a node that undoes a command must find it in state.db.
+  ops.flushAll();
   opened.push(opening);
   return opening;
 }
