@@ -53,7 +53,7 @@ export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): Du
     case "string":
       return { type: "string", value: record.value };
     case "list":
-      return { type: "list", items: [...ops.collection(db, key, "list")?.values(0) ?? []] };
+      return { type: "list", items: ops.collection(db, key, "list")?.all() ?? [] };
     case "set":
       return { type: "set", items: [...ops.collection(db, key, "set")?.members(true) ?? []] };
     case "zset":

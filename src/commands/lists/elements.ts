@@ -176,8 +176,8 @@ function ltrim(context: DataContext, argv: readonly Bytes[]): Reply {
   else if (dropped > TRIM_ANEW_MIN && dropped > kept * 2) {
     replaceList(context, argv[1], list.range(start, stop));
   } else {
-    for (let left = list.length - 1 - stop; left > 0; left--) list.pop("tail");
-    for (let left = start; left > 0; left--) list.pop("head");
+    list.drop("tail", list.length - 1 - stop);
+    list.drop("head", start);
   }
   context.notify("list", "ltrim", argv[1]);
   if (kept === 0) context.notify("generic", "del", argv[1]);
@@ -213,12 +213,8 @@ function linsert(context: DataContext, argv: readonly Bytes[]): Reply {
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   if (list.length === 0) return 0;
-  let index = 0;
-  for (const value of list.values(0)) {
-    if (value === argv[3]) break;
-    index += 1;
-  }
-  if (index === list.length) return -1;
+  const [index] = list.offsetsOf(argv[3], false);
+  if (index === undefined) return -1;
   list.insert(where === "before" ? index : index + 1, argv[4]);
   context.notify("list", "linsert", argv[1]);
   return list.length;

@@ -58,16 +58,27 @@ function indexesOf(list: ListOperations, value: Bytes, search: Search): number[]
   const last = list.length - 1;
   const found: number[] = [];
   let skip = Math.abs(rank) - 1;
-  let seen = 0;
-  for (const element of list.values(reverse ? last : 0, reverse)) {
-    if (maxLength !== 0 && seen === maxLength) break;
-    if (element === value && skip-- <= 0) {
-      found.push(reverse ? last - seen : seen);
-      if (found.length === count) break;
-    }
-    seen += 1;
+  const offsets = maxLength === 0
+    ? list.offsetsOf(value, reverse)
+    : offsetsWithin(list.values(reverse ? last : 0, reverse), value, maxLength);
+  for (const offset of offsets) {
+    if (skip-- <= 0 && found.push(reverse ? last - offset : offset) === count) break;
   }
   return found;
+}
+
+/** The offsets of `value` among the first `maxLength` elements. */
+function* offsetsWithin(
+  elements: Iterable<Bytes>,
+  value: Bytes,
+  maxLength: number,
+): Iterable<number> {
+  let offset = 0;
+  for (const element of elements) {
+    if (offset === maxLength) return;
+    if (element === value) yield offset;
+    offset += 1;
+  }
 }
 
 /** LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len] */

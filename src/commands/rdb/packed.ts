@@ -1,5 +1,6 @@
+import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
+import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
 import { BadDump, Reader } from "./reader.ts";
 
@@ -42,54 +43,64 @@ function readListpackElement(reader: Reader, first: number): Bytes {
   return String(reader.signed(size));
 }
 
+/** Each call of `writeListpack` uses it, and keeps this much memory. */
+const listpack = new ByteWriter(16 * 1024);
+
 /** Writes a listpack with these elements. */
-export function writeListpack(items: readonly Bytes[]): Bytes {
-  const parts: Bytes[] = [];
-  let size = LISTPACK_HEADER + 1;
-  for (const item of items) {
-    const element = listpackElement(item);
-    const back = backLength(element.length);
-    parts.push(element, back);
-    size += element.length + back.length;
+export function writeListpack(items: readonly (Bytes | Int64)[]): Bytes {
+  const out = listpack;
+  for (let at = 0; at < items.length; at++) {
+    const item = items[at];
+    const start = out.length;
+    const number = typeof item === "string" ? parseInt64(item) : item;
+    if (number === undefined) writeListpackString(out, item as Bytes);
+    else writeListpackInteger(out, number);
+    writeBackLength(out, out.length - start);
   }
+  out.uint8(END);
+  const { text } = out;
+  out.clear();
   const count = Math.min(items.length, COUNT_UNKNOWN);
-  return littleEndian(size, 4) + littleEndian(count, 2) + parts.join("") + "\xff";
+  return littleEndian(LISTPACK_HEADER + text.length, 4) + littleEndian(count, 2) + text;
 }
 
-function listpackElement(item: Bytes): Bytes {
-  const number = parseInt64(item);
-  if (number !== undefined) return listpackInteger(BigInt(number));
+function writeListpackString(out: ByteWriter, item: Bytes): void {
   const { length } = item;
-  if (length < 64) return String.fromCharCode(0x80 | length) + item;
-  if (length < 4096) return String.fromCharCode(0xe0 | (length >> 8), length & 0xff) + item;
-  return "\xf0" + littleEndian(length, 4) + item;
+  if (length < 64) out.uint8(0x80 | length);
+  else if (length < 4096) {
+    out.uint8(0xe0 | (length >> 8));
+    out.uint8(length);
+  } else out.bytes("\xf0" + littleEndian(length, 4));
+  out.bytes(item);
 }
 
-function listpackInteger(value: bigint): Bytes {
-  if (value >= 0n && value < 128n) return String.fromCharCode(Number(value));
-  if (value >= -4096n && value < 4096n) {
-    const bits = Number(BigInt.asUintN(13, value));
-    return String.fromCharCode(0xc0 | (bits >> 8), bits & 0xff);
+function writeListpackInteger(out: ByteWriter, value: Int64): void {
+  if (value >= 0 && value < 128) return out.uint8(Number(value));
+  if (value >= -4096 && value < 4096) {
+    const bits = Number(value) & 0x1fff;
+    out.uint8(0xc0 | (bits >> 8));
+    return out.uint8(bits);
   }
-  for (const [kind, size] of [[0xf1, 2], [0xf2, 3], [0xf3, 4]]) {
-    const limit = 1n << BigInt(8 * size - 1);
-    if (value >= -limit && value < limit) return String.fromCharCode(kind) + signed(value, size);
+  for (let size = 2; size <= 4; size++) {
+    const limit = 2 ** (8 * size - 1);
+    if (value < -limit || value >= limit) continue;
+    // 0xf1 stands for two bytes.
+    out.uint8(0xef + size);
+    for (let at = 0; at < size; at++) out.uint8(Number(value) >> (8 * at));
+    return;
   }
-  return "\xf4" + signed(value, 8);
+  out.bytes("\xf4" + signed(BigInt(value), 8));
 }
 
 /**
  * The length that follows an element, with 7 bits a byte. All bytes but the first have the highest
  * bit set.
  */
-function backLength(size: number): Bytes {
-  let text = "";
-  let left = size;
-  for (let count = backLengthBytes(size); count > 0; count--) {
-    text = String.fromCharCode((left % 128) | (count > 1 ? 128 : 0)) + text;
-    left = Math.floor(left / 128);
+function writeBackLength(out: ByteWriter, size: number): void {
+  const count = backLengthBytes(size);
+  for (let left = count - 1; left >= 0; left--) {
+    out.uint8((size >>> (7 * left)) % 128 | (left < count - 1 ? 128 : 0));
   }
-  return text;
 }
 
 /** Reads the elements of a ziplist, the format before Redis 7.0. */

@@ -1,5 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { Int64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
 import { hasNodeFields, type StreamNode } from "../../storage/streams/nodes.ts";
@@ -86,22 +87,23 @@ export function shiftGroups(groups: Groups, byMs: number): Groups {
 
 function writeNode(node: StreamNode, entries: readonly StreamEntry[]): Bytes {
   const { fields } = node;
-  const items: Bytes[] = [String(entries.length), "0", String(fields.length), ...fields, "0"];
+  const items: (Bytes | Int64)[] = [entries.length, 0, fields.length, ...fields, 0];
   for (const entry of entries) {
     const { words } = entry;
     const isSame = hasNodeFields(node, words);
     const start = items.length;
-    items.push(isSame ? String(SAME_FIELDS) : "0");
+    items.push(isSame ? SAME_FIELDS : 0);
     items.push(difference(entry.ms, node.ms), difference(entry.seq, node.seq));
-    if (!isSame) items.push(String(words.length / 2));
-    for (const [i, word] of words.entries()) if (!isSame || i % 2 === 1) items.push(word);
-    items.push(String(items.length - start));
+    if (!isSame) items.push(words.length / 2);
+    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) items.push(words[i]);
+    items.push(items.length - start);
   }
   return writeListpack(items);
 }
 
-function difference(a: Uint64, b: Uint64): Bytes {
-  return String(BigInt.asIntN(64, BigInt(a) - BigInt(b)));
+function difference(a: Uint64, b: Uint64): Int64 {
+  if (typeof a === "number" && typeof b === "number") return a - b;
+  return BigInt.asIntN(64, BigInt(a) - BigInt(b));
 }
 
 function writeGroup(group: DumpedGroup, type: number): Bytes {

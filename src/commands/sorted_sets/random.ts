@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Prng } from "../../base/prng.ts";
 import { INT64_MAX, parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
@@ -32,22 +31,25 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset === undefined || count === 0) return [];
   if (count < -REPEATED_MAX) return OUT_OF_RANGE;
   const members = count < 0
-    ? Array.from({ length: -Number(count) }, () => randomMember(zset, context.prng))
-    : distinctMembers(zset, Number(count), context.prng);
+    ? Array.from({ length: -Number(count) }, () => randomMember(context, zset))
+    : distinctMembers(context, zset, Number(count));
   return membersReply(context, members, withScores);
 }
 
 function oneMember(context: DataContext, key: Bytes): Reply {
   const zset = context.read(key, "zset");
   if (zset instanceof ErrorReply) return zset;
-  return zset === undefined ? null : randomMember(zset, context.prng).name;
+  return zset === undefined ? null : randomMember(context, zset).name;
 }
 
-function randomMember(zset: SortedSetOperations, prng: Prng): ScoredMember {
-  return memberAt(zset, prng.below(zset.size));
+function randomMember(context: DataContext, zset: SortedSetOperations): ScoredMember {
+  return memberAt(context, zset, context.prng.below(zset.size));
 }
 
-function memberAt(zset: SortedSetOperations, rank: number): ScoredMember {
+function memberAt(context: DataContext, zset: SortedSetOperations, rank: number): ScoredMember {
+  // A script that writes must draw the same member on all nodes.
+  const numbered = context.isLocal ? zset.numbered?.(rank) : undefined;
+  if (numbered !== undefined) return numbered;
   const [member] = zset.range(rank, rank);
   return member;
 }
@@ -57,19 +59,19 @@ function memberAt(zset: SortedSetOperations, rank: number): ScoredMember {
  * Redis.
  */
 function distinctMembers(
+  context: DataContext,
   zset: SortedSetOperations,
   count: number,
-  prng: Prng,
 ): Iterable<ScoredMember> {
   const { size } = zset;
   if (count >= size) return zset.range(0, size - 1, true);
   // Floyd's sampling algorithm: each set of `count` ranks is equally likely.
   const ranks = new Set<number>();
   for (let limit = size - count; limit < size; limit++) {
-    const rank = prng.below(limit + 1);
+    const rank = context.prng.below(limit + 1);
     ranks.add(ranks.has(rank) ? limit : rank);
   }
-  return Array.from(ranks, (rank) => memberAt(zset, rank));
+  return Array.from(ranks, (rank) => memberAt(context, zset, rank));
 }
 
 /** The command ZRANDMEMBER. */

@@ -1,6 +1,7 @@
 import { bytesFor, isRecording } from "../flush/recorded_database.ts";
 import { prepareWrite, upsertOf } from "../flush/element_writes.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { ListRows } from "../lists/list_rows.ts";
 import { createScoreIndex, ScoreRows } from "../sorted_sets/score_rows.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { cutParts, type LongValue } from "../strings/long_value.ts";
@@ -82,12 +83,13 @@ type OrderedTableName = "list" | "stream_entry" | "string_part";
 /** An element's columns after the owner, key first. A row with only the key deletes the element. */
 export type ElementRow = readonly SqlValue[];
 
-const RANGE_COLUMNS = 3;
-const REMOVE_RANGE = "DELETE FROM list WHERE owner = ? AND position BETWEEN ? AND ?";
-
 /** The row that deletes the elements of a list from one position to another, inclusive. */
 export function rangeRow(from: number, to: number): ElementRow {
   return [from, to, null];
+}
+
+export function isRangeRow(table: ElementTableName, row: ElementRow): boolean {
+  return table === "list" && row.length === 3;
 }
 
 /** The statements that create missing indexes by place and by score. */
@@ -137,7 +139,7 @@ export class ElementTables {
   readonly #placedStatements = new Map<PlacedTableName, PlacedStatements>();
   readonly #orderedStatements = new Map<OrderedTableName, OrderedStatements>();
   #parts: Readonly<Record<"insert" | "remove", ReturnType<SqlDatabase["prepare"]>>> | undefined;
-  #removeRange: ReturnType<SqlDatabase["prepare"]> | undefined;
+  #lists: ListRows | undefined;
   #scores: ScoreRows | undefined;
   #committed: ReturnType<SqlDatabase["prepare"]> | undefined;
   readonly #sql: SqlDatabase;
@@ -152,13 +154,14 @@ export class ElementTables {
     return this.#scores ??= new ScoreRows(this.#sql);
   }
 
+  /** Ranges of the rows of lists. */
+  get lists(): ListRows {
+    return this.#lists ??= new ListRows(this.#sql);
+  }
+
   /** Writes or deletes one element, or deletes those of a `rangeRow`. */
   write(table: ElementTableName, owner: number, row: ElementRow): void {
-    if (table === "list" && row.length === RANGE_COLUMNS) {
-      this.#removeRange ??= this.#sql.prepare(REMOVE_RANGE);
-      this.#removeRange.run(owner, row[0], row[1]);
-      return;
-    }
+    if (isRangeRow(table, row)) return this.lists.remove(owner, row[0] as number, row[1] as number);
     const { keyLength, put, putText, remove, removeText } = this.#of(table);
     const isRemoved = row.length === keyLength;
     if (isRecording(this.#sql)) {

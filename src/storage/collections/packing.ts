@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assertStored } from "../errors.ts";
 import type { ElementRow } from "./element_tables.ts";
-import { GAP } from "../lists/chunked_list.ts";
+import { GAP } from "../lists/list_chunk.ts";
 import type { KeyType } from "../types.ts";
 
 /** The types whose small collections are in the rows of their keys. */

@@ -58,13 +58,16 @@ export class PlaceCounts {
   }
 
   /**
-   * Finds the block of the element with this rank. `after` is the place before the block, `skip`
-   * the number of elements in it before this one.
+   * Finds the element with this rank: `skip` elements are between it and the place `after`, all of
+   * them in one block.
    */
   find(rank: number): { after: number; skip: number } {
     let block = 0;
     for (; rank >= this.#counts[block]; block++) rank -= this.#counts[block];
-    return { after: this.span.first + block * 2 ** this.bits - 1, skip: rank };
+    const after = this.span.first + block * 2 ** this.bits - 1;
+    // In a block without gaps, the place is known.
+    const isFull = this.#counts[block] === 2 ** this.bits;
+    return isFull ? { after: after + rank, skip: 0 } : { after, skip: rank };
   }
 
   #blockOf(place: number): number {

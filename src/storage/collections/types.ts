@@ -108,6 +108,13 @@ export interface ListOperations {
   /** Appends many elements. The caller must not change the array afterwards. */
   append(values: readonly Bytes[]): void;
   pop(end: ListEnd): Bytes;
+  /** Pops `count` elements that nobody needs: fewer than the list has. */
+  drop(end: ListEnd, count: number): void;
+  /**
+   * For each element equal to `value`, how many come before it from the head or (`reverse`) the
+   * tail. Do not change the list during the iteration.
+   */
+  offsetsOf(value: Bytes, reverse: boolean): Iterable<number>;
   /** Inserts before the element at `index`. An index of `length` appends. */
   insert(index: number, value: Bytes): void;
   /**
@@ -117,6 +124,8 @@ export interface ListOperations {
   removeEqual(value: Bytes, limit: number, reverse: boolean): number;
   /** The elements from index `start` to `stop`, inclusive. */
   range(start: number, stop: number): Bytes[];
+  /** All elements. It counts as much work as `values`. */
+  all(): Bytes[];
   /** The elements from index `start` on, towards the tail or (`reverse`) the head. */
   values(start: number, reverse?: boolean): Iterable<Bytes>;
 }
@@ -142,6 +151,11 @@ export interface SortedSetOperations extends PagedOperations, CombinedInput, New
    * returned member is valid until it changes. Do not change the set during the iteration.
    */
   range(start: number, stop: number, reverse?: boolean): Iterable<ScoredMember>;
+  /**
+   * Another member for each number below `size`, in the order that is the fastest on this node.
+   * Undefined where that is the order of ranks.
+   */
+  numbered?(number: number): ScoredMember | undefined;
 }
 
 /** The operations of each collection type, by its name. */

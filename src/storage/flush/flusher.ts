@@ -3,7 +3,7 @@ import { assert } from "../../base/assert.ts";
 import type { CachedKey } from "../keys/cached_key.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import type { TrimmedRows } from "../collections/unwritten_rows.ts";
-import type { ElementRow } from "../collections/element_tables.ts";
+import { type ElementRow, isRangeRow } from "../collections/element_tables.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import type { Ledger } from "../keys/ledger.ts";
 import type { AppliedState } from "../redis_operations.ts";
@@ -324,7 +324,7 @@ export class StateFlusher {
         for (const row of rows.values()) {
           elements.write(table, owner, row);
           bytes += BYTES_PER_ROW + bytesOf(row);
-          if (bytes < bytesPerLook) continue;
+          if (bytes < bytesPerLook && !isRangeRow(table, row)) continue;
           bytes = 0;
           yield;
         }

@@ -6,6 +6,7 @@ import type { ElementRow } from "../collections/element_tables.ts";
 import {
   Chunk,
   copiedChunks,
+  GAP,
   joinedChunks,
   type ListSource,
   type MovedElement,
@@ -17,13 +18,12 @@ import {
   unreadChunk,
   type UnreadRun,
 } from "./list_chunk.ts";
+import { dropFrom, type DroppedRun, offsetsOf, valuesInRun } from "./list_scans.ts";
 
 /** The most elements of a chunk: enough for few chunks, but few enough to move them cheaply. */
 export const CHUNK_MAX = 256;
 /** The most elements that SQL skips to read one of them, in chunks. */
 const HOP_CHUNKS = 4;
-/** The distance between neighbours' positions. LINSERT can insert there without moving others. */
-export const GAP = 256;
 /** The first number of elements to move around an insertion when there is no room left … */
 const SPREAD_MIN = 16;
 /** … which doubles until the moved elements are at least this far apart. */
@@ -309,12 +309,25 @@ export class ChunkedList {
   /** Loads the values into memory that `removeEqual` is going to remove. */
   #reachEqual(value: Bytes, limit: number, reverse: boolean): void {
     const found: number[] = [];
-    let index = reverse ? this.#length - 1 : 0;
-    for (const other of this.values(index, reverse)) {
-      if (other === value && found.push(index) === limit) break;
-      index += reverse ? -1 : 1;
+    for (const offset of this.offsetsOf(value, reverse)) {
+      if (found.push(reverse ? this.#length - 1 - offset : offset) === limit) break;
     }
     for (const index of found) this.#reach(index);
+  }
+
+  /** For each element equal to `value`, how many come before it from the head, or the tail. */
+  offsetsOf(value: Bytes, reverse: boolean): Iterable<number> {
+    return offsetsOf(this.#chunks, () => this.#sourceOf(), value, reverse);
+  }
+
+  /** Removes one to `limit` elements from the head or (`reverse`) the tail, without reading them. */
+  drop(limit: number, reverse: boolean): DroppedRun {
+    const at = reverse ? this.#chunks.length - 1 : 0;
+    const options = { limit, reverse, epoch: this.epoch };
+    const dropped = dropFrom(this.#chunks[at], () => this.#sourceOf(), options);
+    if (this.#chunks[at].length === 0) this.#chunks.splice(at, 1);
+    this.#length -= dropped.length;
+    return dropped;
   }
 
   /** The values from index `start` to `stop`, inclusive. */
@@ -351,25 +364,13 @@ export class ChunkedList {
       const { values, unread } = chunks[c];
       if (unread !== undefined) {
         const skip = offset < 0 ? 0 : reverse ? unread.length - 1 - offset : offset;
-        yield* this.#unreadValues(unread, skip, reverse);
+        yield* valuesInRun(unread, this.#sourceOf(), { skip, limit: this.#chunkMax, reverse });
         offset = -1;
         continue;
       }
       if (offset < 0) offset = reverse ? values.length - 1 : 0;
       for (; offset >= 0 && offset < values.length; offset += step) yield values[offset];
       offset = -1;
-    }
-  }
-
-  /** The values of an unread run, page by page, but not the first (`reverse`: last) `skip`. */
-  *#unreadValues(run: UnreadRun, skip: number, reverse: boolean): Iterable<Bytes> {
-    const limit = this.#chunkMax;
-    for (let [rest, left] = [run, run.length - skip]; left > 0; skip = 0) {
-      const rows = this.#sourceOf().read(rest, { skip, limit, reverse });
-      for (const [, value] of rows) yield value;
-      const [last] = rows[rows.length - 1];
-      left -= rows.length;
-      rest = reverse ? { ...rest, last: last - 1 } : { ...rest, first: last + 1 };
     }
   }
 

@@ -4,7 +4,7 @@ import { type ElementRow, rangeRow } from "../collections/element_tables.ts";
 import type { ListEnd } from "../collections/types.ts";
 
 /** The most elements that one statement deletes, so that a flush can work in steps. */
-const RANGE_MAX = 64;
+export const RANGE_MAX = 1024;
 
 /** What has happened at one end. */
 class End {

@@ -1,20 +1,28 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { CHUNK_MAX, ChunkedList, GAP } from "./chunked_list.ts";
+import { CHUNK_MAX, ChunkedList } from "./chunked_list.ts";
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
 import type { ListEnd, ListOperations } from "../collections/types.ts";
-import { bytesOf, type ElementRow, type ElementTables } from "../collections/element_tables.ts";
+import {
+  bytesOf,
+  type ElementRow,
+  type ElementTables,
+  rangeRow,
+} from "../collections/element_tables.ts";
 import { STORED_UNITS } from "../keys/work_meter.ts";
 import { ROW_OVERHEAD_BYTES } from "../collections/element_changes.ts";
-import { EndChanges } from "./end_changes.ts";
-import type { RunSlice, UnreadRun } from "./list_chunk.ts";
+import { EndChanges, RANGE_MAX } from "./end_changes.ts";
+import { GAP, type RunSlice, type SearchedRun, type UnreadRun } from "./list_chunk.ts";
 
 /** The approximate memory of an element without its value, in bytes. */
 const ELEMENT_OVERHEAD_BYTES = 48;
 
 /** Elements that are passed in a unit of work, a chunk at a time. */
 const PASSED_PER_UNIT = 2048;
+
+/** `all` reports its work after so many elements. */
+const READ_AT_ONCE = 16_384;
 
 /** If all unchanged elements are freed, a list must grow by this many bytes before another try. */
 const SHED_BYTES_MIN = 256 * 1024;
@@ -30,6 +38,8 @@ export class CachedList extends Collection implements ListOperations {
   protected readonly elementOverheadBytes = ELEMENT_OVERHEAD_BYTES;
   readonly #list = new ChunkedList({
     read: (run, slice) => this.#read(run, slice),
+    search: (from, to, value) => this.#search(from, to, value),
+    measure: (...run) => this.readRows((owner) => this.host.elements.lists.measure(owner, ...run)),
     loaded: (values) => this.#holdValues(values, 1),
   });
   /** SQL has all changes made before this epoch of the list. */
@@ -69,8 +79,29 @@ export class CachedList extends Collection implements ListOperations {
     return values;
   }
 
+  all(): Bytes[] {
+    const values: Bytes[] = [];
+    for (let start = 0; start < this.length; start += READ_AT_ONCE) {
+      const some = this.#list.range(start, Math.min(this.length, start + READ_AT_ONCE) - 1);
+      this.host.work.spend(some.length);
+      for (let at = 0; at < some.length; at++) values.push(some[at]);
+    }
+    return values;
+  }
+
   values(start: number, reverse = false): Iterable<Bytes> {
     return this.host.work.through(this.#list.values(start, reverse));
+  }
+
+  *offsetsOf(value: Bytes, reverse: boolean): Iterable<number> {
+    const { work } = this.host;
+    let compared = 0;
+    for (const offset of this.#list.offsetsOf(value, reverse)) {
+      work.spend(offset + 1 - compared);
+      compared = offset + 1;
+      yield offset;
+    }
+    work.spend(this.length - compared);
   }
 
   replace(index: number, value: Bytes): void {
@@ -113,6 +144,25 @@ export class CachedList extends Collection implements ListOperations {
     } else this.count(heldBytes, -ROW_OVERHEAD_BYTES - value.length, -1);
     this.tell();
     return value;
+  }
+
+  drop(end: ListEnd, count: number): void {
+    if (count < CHUNK_MAX || !this.isAppending) {
+      for (let left = count; left > 0; left--) this.pop(end);
+      return;
+    }
+    this.#noteEnds();
+    for (let left = count; left > 0;) {
+      const run = this.#list.drop(Math.min(left, RANGE_MAX), end === "tail");
+      const bytes = run.valueBytes + run.length * ELEMENT_OVERHEAD_BYTES;
+      // They are counted as though they had been read.
+      if (!run.wasRead) this.#hold(bytes);
+      this.changesOf(0).addNew({ length: 1, row: () => rangeRow(run.first, run.last) }, run.length);
+      this.count(-bytes, run.length * ROW_OVERHEAD_BYTES, run.length);
+      this.host.work.step(run.length);
+      left -= run.length;
+    }
+    this.tell("set", count);
   }
 
   #noteEnds(): void {
@@ -215,11 +265,22 @@ export class CachedList extends Collection implements ListOperations {
     return rows.map((row) => [Number(row.position), bytesOf(row.value)]);
   }
 
+  #search(from: number, to: number, value: Bytes): SearchedRun {
+    const { elements, work } = this.host;
+    const searched = this.readRows((owner) => elements.lists.search(owner, from, to, value));
+    work.step(searched.length);
+    return searched;
+  }
+
   #holdValues(values: readonly Bytes[], sign: 1 | -1): void {
     let bytes = 0;
     for (const value of values) bytes += bytesOfElement(value);
-    this.bytes += sign * bytes;
-    this.keyspace?.hold(sign * bytes);
+    this.#hold(sign * bytes);
+  }
+
+  #hold(bytes: number): void {
+    this.bytes += bytes;
+    this.keyspace?.hold(bytes);
   }
 
   protected fill(elements: ElementTables): void {

@@ -3,11 +3,25 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "../collections/element_changes.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
 
+/** The distance between neighbours' positions. LINSERT can insert there without moving others. */
+export const GAP = 256;
+
 /** Elements that are only in SQL: all those from position `first` to `last`, inclusive. */
 export interface UnreadRun {
   readonly first: number;
   readonly last: number;
   readonly length: number;
+}
+
+/** A run with the size of its values. */
+export interface MeasuredRun extends UnreadRun {
+  readonly valueBytes: number;
+}
+
+/** How many elements were searched, and whether one has the value. */
+export interface SearchedRun {
+  readonly length: number;
+  readonly has: boolean;
 }
 
 /** The positions of removed elements, and how many elements were compared to find them. */
@@ -138,6 +152,10 @@ export interface RunSlice {
 export interface ListSource {
   /** Returns positions and values, in reading order. */
   read(run: UnreadRun, slice: RunSlice): (readonly [number, Bytes])[];
+  /** Looks for a value from one position to another, inclusive. */
+  search(from: number, to: number, value: Bytes): SearchedRun;
+  /** The first `limit` elements of a run, or (`reverse`) the last ones. */
+  measure(run: UnreadRun, limit: number, reverse: boolean): MeasuredRun;
   /** Called with the values that are kept in memory after a read. */
   loaded(values: readonly Bytes[]): void;
 }

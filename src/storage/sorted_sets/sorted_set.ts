@@ -150,6 +150,12 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
     return last - start < LONG_RANGE ? members : this.host.work.through(members);
   }
 
+  /** Ranks of members in SQL are known only after all were counted. Their places often are. */
+  numbered(number: number): ScoredMember | undefined {
+    const row = this.sparse?.ranked(number, this.size);
+    return row && { name: row[0] as Bytes, score: Number(row[2]) };
+  }
+
   #scoresOf(): SparseScores {
     return this.#scores ??= this.#makeScores();
   }

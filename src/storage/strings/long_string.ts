@@ -3,6 +3,8 @@ import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
+import { assertStored } from "../errors.ts";
+import type { SqlRow } from "../sqlite/types.ts";
 import type { LongValue } from "./long_value.ts";
 import { bytesOf, type ElementTables, PART_BYTES } from "../collections/element_tables.ts";
 
@@ -17,6 +19,12 @@ export interface LongString {
   /** Writes `patch` from byte `offset` on. A gap before it is filled with zero bytes. */
   write(offset: number, patch: Bytes): void;
 }
+
+/**
+ * So many parts are read together when they are asked for in order. To find a row, SQLite reads a
+ * dozen others whole.
+ */
+const PARTS_AHEAD = 32;
 
 /** A part that is being changed. */
 const SCRATCH = Buffer.alloc(PART_BYTES);
@@ -34,6 +42,8 @@ export class CachedString extends Collection implements LongString {
   #whole: Bytes | undefined;
   /** The parts while `#whole` is undefined. An undefined part is only in SQL. */
   #parts: (Bytes | undefined)[] = [];
+  /** The last part that was read from SQL. */
+  #readTo = -Infinity;
   /** The value that the next flush writes before it writes changed parts. */
   #unwritten: LongValue | undefined;
 
@@ -149,22 +159,30 @@ export class CachedString extends Collection implements LongString {
   #part(n: number): Bytes {
     const known = this.#parts[n];
     if (known !== undefined) return known;
-    const slice = { skip: 0, limit: 1 };
-    const [row] = this.host.elements.slice("string_part", this.owner, [n], [n], slice);
-    return this.#hold(n, bytesOf(row.data));
+    const limit = n === this.#readTo + 1 ? PARTS_AHEAD : 1;
+    this.#readTo = n + limit - 1;
+    const { elements } = this.host;
+    this.#holdRows(
+      elements.slice("string_part", this.owner, [n], [this.#readTo], { skip: 0, limit }),
+    );
+    const part = this.#parts[n];
+    assertStored(part !== undefined, "SQL has the parts that are not in memory");
+    return part;
   }
 
   #readMissing(): void {
-    for (const { n, data } of this.host.elements.each("string_part", this.owner)) {
-      if (this.#parts[Number(n)] === undefined) this.#hold(Number(n), bytesOf(data));
-    }
+    this.#holdRows(this.host.elements.each("string_part", this.owner));
   }
 
-  #hold(n: number, part: Bytes): Bytes {
-    this.#parts[n] = part;
-    this.bytes += part.length;
-    this.keyspace?.hold(part.length);
-    return part;
+  /** Keeps the parts that are not in memory. */
+  #holdRows(rows: Iterable<SqlRow>): void {
+    for (const row of rows) {
+      const n = Number(row.n);
+      if (n >= this.#parts.length || this.#parts[n] !== undefined) continue;
+      const part = this.#parts[n] = bytesOf(row.data);
+      this.bytes += part.length;
+      this.keyspace?.hold(part.length);
+    }
   }
 }
 

@@ -64,6 +64,10 @@ export const LIST_FUZZ: CollectionFuzz<ListOperations, Step> = {
     same([list.at(index)], [all[index]]);
     same(list.range(index, stop), all.slice(index, stop + 1));
     same(list.values(index), all.slice(index));
+    for (const [reverse, values] of [[false, all], [true, all.toReversed()]] as const) {
+      const offsets = values.flatMap((value, at) => value === all[index] ? [String(at)] : []);
+      same(Array.from(list.offsetsOf(all[index], reverse), String), offsets);
+    }
     same(list.values(index, true), all.slice(0, index + 1).reverse());
   },
 };

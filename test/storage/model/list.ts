@@ -40,6 +40,15 @@ export class ModelList extends ModelCollection implements ListOperations {
     return value as Bytes;
   }
 
+  drop(end: ListEnd, count: number): void {
+    for (let left = count; left > 0; left--) this.pop(end);
+  }
+
+  offsetsOf(value: Bytes, reverse: boolean): Iterable<number> {
+    const values = reverse ? this.#values.toReversed() : this.#values;
+    return values.flatMap((other, offset) => other === value ? [offset] : []);
+  }
+
   insert(index: number, value: Bytes): void {
     this.#values.splice(index, 0, value);
     this.changed();
@@ -58,6 +67,10 @@ export class ModelList extends ModelCollection implements ListOperations {
 
   range(start: number, stop: number): Bytes[] {
     return this.#values.slice(start, stop + 1);
+  }
+
+  all(): Bytes[] {
+    return this.#values.slice();
   }
 
   values(start: number, reverse = false): Iterable<Bytes> {

@@ -1,0 +1,110 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { assertStored } from "../errors.ts";
+import {
+  type Chunk,
+  GAP,
+  type ListSource,
+  type MeasuredRun,
+  type RunSlice,
+  type UnreadRun,
+} from "./list_chunk.ts";
+
+/* Passes over many elements of a list. SQL compares them four times as fast as it returns them. */
+
+/** The range of positions that one statement searches: 4,096 elements as they were pushed. */
+const SEARCHED_POSITIONS = 4096 * GAP;
+
+/** Consecutive elements that were removed. */
+export interface DroppedRun extends MeasuredRun {
+  /** Whether they were in memory. */
+  readonly wasRead: boolean;
+}
+
+/** The values of an unread run in pages of `limit`, but not the first (`reverse`: last) `skip`. */
+export function* valuesInRun(
+  run: UnreadRun,
+  source: ListSource,
+  { skip, limit, reverse }: RunSlice,
+): Iterable<Bytes> {
+  for (let [rest, left] = [run, run.length - skip]; left > 0; skip = 0) {
+    const rows = source.read(rest, { skip, limit, reverse });
+    for (const [, value] of rows) yield value;
+    const [last] = rows[rows.length - 1];
+    left -= rows.length;
+    rest = reverse ? { ...rest, last: last - 1 } : { ...rest, first: last + 1 };
+  }
+}
+
+/** For each element equal to `value`, how many come before it from the head, or the tail. */
+export function* offsetsOf(
+  chunks: readonly Chunk[],
+  source: () => ListSource,
+  value: Bytes,
+  reverse: boolean,
+): Iterable<number> {
+  let passed = 0;
+  for (let c = 0; c < chunks.length; c++) {
+    const { values, unread, length } = chunks[reverse ? chunks.length - 1 - c : c];
+    if (unread !== undefined) {
+      for (const offset of offsetsInRun(unread, source(), value, reverse)) yield passed + offset;
+    } else if (values.includes(value)) {
+      for (let at = 0; at < length; at++) {
+        if (values[reverse ? length - 1 - at : at] === value) yield passed + at;
+      }
+    }
+    passed += length;
+  }
+}
+
+/** `offsetsOf` for elements in SQL. Only the parts that have the value are read. */
+function* offsetsInRun(
+  run: UnreadRun,
+  source: ListSource,
+  value: Bytes,
+  reverse: boolean,
+): Iterable<number> {
+  let { first, last } = run;
+  for (let passed = 0; passed < run.length;) {
+    const [row] = source.read({ ...run, first, last }, { skip: 0, limit: 1, reverse });
+    assertStored(row !== undefined, "SQL has the elements that are not in memory");
+    const from = reverse ? Math.max(first, row[0] - SEARCHED_POSITIONS) : row[0];
+    const to = reverse ? row[0] : Math.min(last, row[0] + SEARCHED_POSITIONS);
+    const { length, has } = source.search(from, to, value);
+    if (has) {
+      const rows = source.read({ first: from, last: to, length }, {
+        skip: 0,
+        limit: length,
+        reverse,
+      });
+      for (let at = 0; at < rows.length; at++) if (rows[at][1] === value) yield passed + at;
+    }
+    passed += length;
+    if (reverse) last = from - 1;
+    else first = to + 1;
+  }
+}
+
+/**
+ * Removes up to `limit` elements from the start of a chunk, or (`reverse`) its end. `epoch` is the
+ * list's.
+ */
+export function dropFrom(
+  chunk: Chunk,
+  source: () => ListSource,
+  { limit, reverse, epoch }: { limit: number; reverse: boolean; epoch: number },
+): DroppedRun {
+  const length = Math.min(limit, chunk.length);
+  const { unread } = chunk;
+  if (unread !== undefined) {
+    const dropped = source().measure(unread, length, reverse);
+    assertStored(dropped.length === length, "SQL has the elements that are not in memory");
+    const ends = reverse ? { last: dropped.first - 1 } : { first: dropped.last + 1 };
+    chunk.unread = { ...unread, ...ends, length: unread.length - length };
+    return { ...dropped, wasRead: false };
+  }
+  chunk.change(epoch);
+  const start = reverse ? chunk.length - length : 0;
+  const positions = chunk.positions.splice(start, length);
+  const valueBytes = chunk.values.splice(start, length).reduce((sum, v) => sum + v.length, 0);
+  return { first: positions[0], last: positions[length - 1], length, valueBytes, wasRead: true };
+}
