@@ -239,6 +239,7 @@ export class StateFlusher {
   /** Uses the other thread for a large flush, unless all must be written at once. */
   #begin(frozen: FrozenState, deadlineMs: number): FlushTransaction {
     let rows = frozen.elements.length;
+    for (const { changes } of frozen.elements) for (const { size } of changes) rows += size;
     for (const { records } of frozen.parts) rows += records.length;
     let bytes = this.#ledger.frozenBytes;
     for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;

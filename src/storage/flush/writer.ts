@@ -4,7 +4,7 @@ import type { WorkerOutcome } from "../workers/outcome.ts";
 
 /** Runs the statements of a flush in one transaction on another thread. */
 export interface FlushWriter {
-  /** The number of changed keys and collections that makes a flush worth another thread. */
+  /** The number of changed keys, collections and elements that makes a flush worth another thread. */
   readonly rowsMin: number;
   /** The number of batches sent but not yet run. */
   readonly pending: number;
