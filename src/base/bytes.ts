@@ -82,14 +82,14 @@ export function toBuffer(bytes: Bytes): Buffer {
   return Buffer.from(bytes, "latin1");
 }
 
-// deno-lint-ignore no-control-regex -- the whole ASCII range is meant.
-const ASCII = /^[\x00-\x7f]*$/;
-
 /** Longer texts are checked by the runtime's own code, which takes a tenth of the time. */
-const MATCHED_LENGTH_MAX = 32;
+const LOOPED_LENGTH_MAX = 32;
 
 /** Whether each byte is below 128. */
 export function isAscii(text: string): boolean {
   const { length } = text;
-  return length > MATCHED_LENGTH_MAX ? Buffer.byteLength(text) === length : ASCII.test(text);
+  if (length > LOOPED_LENGTH_MAX) return Buffer.byteLength(text) === length;
+  let bits = 0;
+  for (let at = 0; at < length; at++) bits |= text.charCodeAt(at);
+  return bits < 0x80;
 }

@@ -298,11 +298,13 @@ class Reader {
   }
 
   uint8(): number {
-    return this.#buffer.readUInt8(this.#take(1));
+    return this.#buffer[this.#take(1)];
   }
 
   uint32(): number {
-    return this.#buffer.readUInt32BE(this.#take(4));
+    const at = this.#take(4);
+    const buffer = this.#buffer;
+    return (buffer[at] << 24 | buffer[at + 1] << 16 | buffer[at + 2] << 8 | buffer[at + 3]) >>> 0;
   }
 
   double(): number {

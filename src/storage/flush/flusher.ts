@@ -1,12 +1,12 @@
 import type { FrozenElements, FrozenPart, FrozenState } from "./frozen_state.ts";
 import { assert } from "../../base/assert.ts";
-import type { CachedKey } from "../keys/cached_key.ts";
+import { type CachedKey, prefetchRecords } from "../keys/cached_key.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import type { TrimmedRows } from "../collections/unwritten_rows.ts";
 import { type ElementRow, isRangeRow } from "../collections/element_tables.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import type { Ledger } from "../keys/ledger.ts";
-import type { AppliedState } from "../redis_operations.ts";
+import { type AppliedState, PREFETCH_MAX } from "../redis_operations.ts";
 import { mergeStates, recordBytesOf } from "./merge.ts";
 import type { FlushRetry } from "./retry.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
@@ -289,6 +289,7 @@ export class StateFlusher {
     for (; this.#part < this.#sorted.length; this.#part++, this.#at = 0) {
       const { keyspace, records } = this.#sorted[this.#part];
       while (this.#at < records.length) {
+        if (this.#at % PREFETCH_MAX === 0) prefetchRecords(records, this.#at);
         const record = records[this.#at++];
         visit(keyspace, record);
         bytes += record.text.length;

@@ -1,6 +1,11 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Collection } from "../collections/collection.ts";
-import { type KeyRecord, NO_EXPIRY, type StringEncoding } from "../redis_operations.ts";
+import {
+  type KeyRecord,
+  NO_EXPIRY,
+  PREFETCH_MAX,
+  type StringEncoding,
+} from "../redis_operations.ts";
 import type { CachedString } from "../strings/long_string.ts";
 import { type KeyType } from "../types.ts";
 import type { StoredDetails } from "../flush/details.ts";
@@ -164,4 +169,26 @@ export class CachedKey implements KeyRecord {
   get bytes(): number {
     return RECORD_OVERHEAD_BYTES + this.key.length + this.text.length;
   }
+}
+
+/** The sum of what `prefetchRecords` has read. It is kept so that no compiler removes the reads. */
+const prefetched = { sum: 0 };
+
+/**
+ * Fetches the memory of records and their strings, from an index on and at most PREFETCH_MAX. Each
+ * pass is a loop of independent loads, so the processor waits for many of them at once.
+ */
+export function prefetchRecords(
+  records: readonly (CachedKey | undefined)[],
+  from: number,
+  to = Math.min(records.length, from + PREFETCH_MAX),
+): void {
+  let sum = 0;
+  for (let at = from; at < to; at++) sum += records[at]?.usedAtS ?? 0;
+  for (let at = from; at < to; at++) sum += records[at]?.bytes ?? 0;
+  for (let at = from; at < to; at++) {
+    const record = records[at];
+    if (record !== undefined && record.text !== "") sum += record.text.charCodeAt(0);
+  }
+  prefetched.sum = sum;
 }

@@ -22,6 +22,10 @@ export class HashShard<T> {
     return this.#size;
   }
 
+  get slots(): number {
+    return this.#mask + 1;
+  }
+
   get(name: Bytes, hash: number): T | undefined {
     const slot = this.#slotOf(name, hash);
     return this.#hashes[slot] === 0 ? undefined : this.at(slot);

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { CachedKey } from "./cached_key.ts";
+import { type CachedKey, prefetchRecords } from "./cached_key.ts";
 import { HashShard, NameHasher } from "./hash_shard.ts";
 import { PREFETCH_MAX } from "../redis_operations.ts";
 import { canRest, type CollectionKeeper, RestingRecords } from "./resting_records.ts";
@@ -26,6 +26,8 @@ export class KeyMap {
   /** The clock hand's position: a shard and a slot in it, or an iterator over the Map. */
   #handShard = 0;
   #handSlot = 0;
+  /** The memory of the records before this slot was fetched. */
+  #handFetched = 0;
   #hand: Iterator<CachedKey> | undefined;
   /** A copy of the small Map's records for `draw`, and for how many calls it is good. */
   #drawn: readonly CachedKey[] = [];
@@ -83,8 +85,7 @@ export class KeyMap {
 
   /**
    * Fetches the memory that lookups of the first `count` names will need, at most PREFETCH_MAX.
-   * Each pass is a loop of independent loads, so the processor waits for many of them at once. A
-   * single lookup waits for each of its loads in turn.
+   * A single lookup waits for each of its loads in turn.
    */
   prefetch(keys: readonly Bytes[], count: number): void {
     if (this.#small !== undefined) return;
@@ -93,18 +94,8 @@ export class KeyMap {
     const shards = this.#shards;
     for (let i = 0; i < count; i++) hashes[i] = this.#hasher.of(keys[i]);
     for (let i = 0; i < count; i++) found[i] = shards[hashes[i] >>> 24].near(hashes[i]);
-    let touched = 0;
-    for (let i = 0; i < count; i++) touched += found[i]?.id ?? 0;
-    for (let i = 0; i < count; i++) {
-      const record = found[i];
-      if (record !== undefined) touched += record.key.length + record.text.length;
-    }
-    for (let i = 0; i < count; i++) {
-      const record = found[i];
-      if (record !== undefined && record.text !== "") touched += record.text.charCodeAt(0);
-      found[i] = undefined;
-    }
-    this.touched = touched;
+    prefetchRecords(found, 0, count);
+    found.fill(undefined, 0, count);
   }
 
   /** `prefetch` for the names of pairs, from an index on. */
@@ -112,9 +103,6 @@ export class KeyMap {
     const keys = pairs.slice(from, from + PREFETCH_MAX).map((pair) => pair[0]);
     this.prefetch(keys, keys.length);
   }
-
-  /** The sum of what `prefetch` read. It is kept so that no compiler removes the reads. */
-  touched = 0;
 
   /** A random record; undefined if there is none. */
   draw(random: () => number): CachedKey | undefined {
@@ -150,12 +138,21 @@ export class KeyMap {
     for (;;) {
       const shard = this.#shards[this.#handShard];
       const slot = shard.nextUsed(this.#handSlot);
+      if (slot >= this.#handFetched) this.#fetchAhead(shard, slot);
       this.#handSlot = slot + 1;
       if (slot >= 0) return shard.at(slot);
-      this.#handSlot = 0;
+      this.#handSlot = this.#handFetched = 0;
       this.#handShard = (this.#handShard + 1) % SHARDS;
       if (this.#handShard === 0) return undefined;
     }
+  }
+
+  /** Like `prefetch`, for the records that the clock hand passes next. */
+  #fetchAhead(shard: HashShard<CachedKey>, from: number): void {
+    const to = this.#handFetched = Math.min(shard.slots, from + PREFETCH_MAX);
+    for (let slot = from; slot < to; slot++) this.#found[slot - from] = shard.at(slot);
+    prefetchRecords(this.#found, 0, to - from);
+    this.#found.fill(undefined);
   }
 
   /**
