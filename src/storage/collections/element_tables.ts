@@ -1,5 +1,5 @@
 import { bytesFor, isRecording } from "../flush/recorded_database.ts";
-import { prepareWrite, upsertOf } from "../flush/element_writes.ts";
+import { prepareWrite, upsertOf, type Write } from "../flush/element_writes.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ListRows } from "../lists/list_rows.ts";
 import { createScoreIndex, ScoreRows } from "../sorted_sets/score_rows.ts";
@@ -111,7 +111,7 @@ export function createElementTables(): string {
 
 interface Statements {
   readonly keyLength: number;
-  readonly put: ReturnType<typeof prepareWrite>;
+  readonly put: Write;
   readonly putText: string;
   readonly removeText: string;
   readonly remove: ReturnType<SqlDatabase["prepare"]>;

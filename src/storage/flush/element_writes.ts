@@ -4,6 +4,9 @@ import type { SqlDatabase, SqlStatement, SqlValue } from "../sqlite/types.ts";
 const KEEPS_PLACE = " WHERE n = excluded.n";
 const SETS_PLACE = "n = excluded.n, ";
 
+/** A statement from `upsertOf`, with the marks of its values. */
+const UPSERT = /^INSERT INTO "\w+" VALUES (\([?, ]+\)) ON CONFLICT DO UPDATE /;
+
 /** Statements that write or delete one element by its name. */
 const BY_NAME =
   /^(INSERT INTO|DELETE FROM) "(hash|set|zset)" (VALUES|WHERE owner = \? AND \w+ = \?$)/;
@@ -27,13 +30,33 @@ export function upsertOf(table: string, all: readonly string[], set: readonly st
     (!hasPlace ? "" : others.length > 0 ? KEEPS_PLACE : " WHERE n <> excluded.n");
 }
 
+/** The rows that `runGroup` takes. */
+export const ROWS_PER_GROUP = 32;
+
+/** A statement of a flush. */
+export interface Write extends Pick<SqlStatement, "run"> {
+  /** Does the same as `run` for each row. Only statements from `upsertOf` have it. */
+  readonly runGroup?: (rows: readonly (readonly SqlValue[])[]) => void;
+}
+
 /** Prepares a statement of a flush. One from `upsertOf` also sets a row that gets another place. */
-export function prepareWrite(sql: SqlDatabase, text: string): Pick<SqlStatement, "run"> {
+export function prepareWrite(sql: SqlDatabase, text: string): Write {
   const kept = sql.prepare(text);
-  if (!text.endsWith(KEEPS_PLACE)) return kept;
-  const moving = text.slice(0, -KEEPS_PLACE.length).replace(" SET ", ` SET ${SETS_PLACE}`);
-  const moved = sql.prepare(moving);
-  return { run: (...params) => kept.run(...params) || moved.run(...params) };
+  const [, marks] = UPSERT.exec(text) ?? [];
+  if (marks === undefined) return kept;
+  const moved = !text.endsWith(KEEPS_PLACE)
+    ? undefined
+    : sql.prepare(text.slice(0, -KEEPS_PLACE.length).replace(" SET ", ` SET ${SETS_PLACE}`));
+  const run = (...params: SqlValue[]) => kept.run(...params) || (moved?.run(...params) ?? 0);
+  let group: SqlStatement | undefined;
+  const runGroup = (rows: readonly (readonly SqlValue[])[]) => {
+    group ??= sql.prepare(text.replace(marks, new Array(ROWS_PER_GROUP).fill(marks).join()));
+    const params: SqlValue[] = [];
+    for (const row of rows) for (let at = 0; at < row.length; at++) params.push(row[at]);
+    const isMoved = group.run(...params) < rows.length && moved !== undefined;
+    if (isMoved) { for (const row of rows) run(...row); }
+  };
+  return { run, runGroup };
 }
 
 /** Whether ElementWrites may run this statement later. */
@@ -42,7 +65,7 @@ export function isElementWrite(text: string): boolean {
 }
 
 interface ElementWrite {
-  readonly statement: Pick<SqlStatement, "run">;
+  readonly statement: Write;
   /** The owner and the name come first. */
   readonly params: readonly SqlValue[];
 }
@@ -56,7 +79,7 @@ export class ElementWrites {
   #bytes = 0;
 
   /** Adds a write. Returns true when it is time to call `run`. */
-  add(statement: ElementWrite["statement"], params: readonly SqlValue[]): boolean {
+  add(statement: Write, params: readonly SqlValue[]): boolean {
     this.#writes.push({ statement, params });
     for (const value of params) {
       if (typeof value === "string" || value instanceof Uint8Array) this.#bytes += value.length;
@@ -64,15 +87,12 @@ export class ElementWrites {
     return this.#writes.length >= SORTED_ROWS_MAX || this.#bytes >= SORTED_BYTES_MAX;
   }
 
-  /** Runs the writes. Those of the same element keep their order. */
-  run(wrote: () => void): void {
+  /** Has `write` run the writes. Those of the same element keep their order. */
+  run(write: (statement: Write, params: readonly SqlValue[]) => void): void {
     if (this.#writes.length === 0) return;
     const writes = this.#writes;
     this.clear();
-    for (const { statement, params } of writes.sort(byRow)) {
-      statement.run(...params);
-      wrote();
-    }
+    for (const { statement, params } of writes.sort(byRow)) write(statement, params);
   }
 
   clear(): void {

@@ -1,16 +1,17 @@
 import { assert } from "../../base/assert.ts";
 import { crashPoint } from "../crash_point.ts";
-import { ElementWrites, isElementWrite, prepareWrite } from "./element_writes.ts";
+import { ElementWrites, isElementWrite, prepareWrite, type Write } from "./element_writes.ts";
+import { GroupedWrites } from "./grouped_writes.ts";
 import type { FlushBatch } from "./writer.ts";
 import { type Recording, RecordingReader } from "./recording.ts";
-import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
+import { type SqlDatabase, SqliteError, type SqlValue } from "../sqlite/types.ts";
 import type { WorkerOutcome } from "../workers/outcome.ts";
 
 /** Statements that must find exactly one row. */
 const KEYED = /^(UPDATE|DELETE FROM) keys .*WHERE id = \?$/;
 
 interface FlushStatement {
-  readonly write: ReturnType<typeof prepareWrite>;
+  readonly write: Write;
   readonly isKeyed: boolean;
   readonly isElement: boolean;
 }
@@ -21,6 +22,7 @@ export class FlushRunner {
   readonly #outcome: WorkerOutcome;
   readonly #statements: FlushStatement[] = [];
   readonly #elements = new ElementWrites();
+  readonly #groups = new GroupedWrites();
   /** The strings that came for the next batch. */
   #strings: readonly string[] = [];
   #isOpen = false;
@@ -67,6 +69,7 @@ export class FlushRunner {
 
   rollback(): void {
     this.#elements.clear();
+    this.#groups.clear();
     if (!this.#isOpen) return;
     this.#isOpen = false;
     try {
@@ -85,6 +88,7 @@ export class FlushRunner {
 
   #commit(): true {
     this.#runElements();
+    this.#groups.run();
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
@@ -101,13 +105,22 @@ export class FlushRunner {
         continue;
       }
       this.#runElements();
-      const changed = write.run(...params);
+      if (!isKeyed) {
+        this.#write(write, params);
+        continue;
+      }
+      this.#groups.run();
+      assert(write.run(...params) === 1, "the row to change exists");
       this.#outcome.progress();
-      if (isKeyed) assert(changed === 1, "the row to change exists");
     }
   }
 
   #runElements(): void {
-    this.#elements.run(() => this.#outcome.progress());
+    this.#elements.run(this.#write);
   }
+
+  readonly #write = (write: Write, params: readonly SqlValue[]): void => {
+    this.#groups.add(write, params);
+    this.#outcome.progress();
+  };
 }

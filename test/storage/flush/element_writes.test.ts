@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { ElementTables } from "../../../src/storage/collections/element_tables.ts";
+import { ElementTables, rangeRow } from "../../../src/storage/collections/element_tables.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
 import { RecordedDatabase } from "../../../src/storage/flush/recorded_database.ts";
 import { prepareSchema } from "../../../src/storage/flush/schema.ts";
@@ -85,4 +85,29 @@ test.each(ways)("the last write of an element counts on %s thread", (_, write) =
     expect(new ElementTables(sql).rows("list", owner).map(([, value]) => value))
       .toEqual(names.slice(1));
   }
+});
+
+test.each(ways)("many rows on %s thread are written as each by itself", (_, write) => {
+  const numbers = Array.from({ length: 100 }, (_, at) => at + 1);
+  const nameOf = (n: number) => `name${1000 + n}`;
+  const valueOf = (n: number) => n === 70 ? "long".repeat(2000) : `value${n}`;
+  const placeOf = (n: number) => n === 40 ? 500 : n;
+  write((tables) => {
+    for (const n of numbers) tables.write("hash", 1, [nameOf(n), n, "old", null]);
+    for (const n of numbers) tables.write("list", 1, [n, "old"]);
+  });
+  write((tables) => {
+    for (const n of numbers) tables.write("hash", 1, [nameOf(n), placeOf(n), valueOf(n), null]);
+    // One element twice in a group, with two places.
+    tables.write("hash", 1, [nameOf(5), 600, "last", null]);
+    for (const n of numbers) tables.write("list", 1, [n, valueOf(n)]);
+    tables.write("list", 1, rangeRow(3, 99));
+    tables.write("list", 1, [50, "again"]);
+  });
+  const hash = numbers.map((n) =>
+    n === 5 ? [nameOf(n), 600, "last", null] : [nameOf(n), placeOf(n), valueOf(n), null]
+  );
+  expect(byPlace("hash", 1)).toEqual(hash.sort((a, b) => Number(a[1]) - Number(b[1])));
+  expect(new ElementTables(sql).rows("list", 1))
+    .toEqual([[1, "value1"], [2, "value2"], [50, "again"], [100, "value100"]]);
 });
