@@ -130,7 +130,7 @@ export class Server {
       },
       applied: (session) => {
         writes.large.otherApplied();
-        features.throttle.applied(session);
+        features.applied(session);
       },
       monotonicMs: () => clock.monotonicMs(),
     }, options);
@@ -387,6 +387,7 @@ export class Server {
   #completeLogged(pending: Pending, reply: Reply, durationMs: number): void {
     if (pending.isAbandoned) return;
     pending.session.loggedEnds();
+    this.features.longWrites.took(pending, durationMs);
     this.answers.complete(pending, reply, durationMs);
   }
 

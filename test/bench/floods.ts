@@ -1,4 +1,7 @@
+import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, residentBytes, sleep, startRedis } from "../system/harness.ts";
@@ -9,7 +12,6 @@ import { table } from "./report.ts";
 // how one client's large writes delay another client, which sends a small SET every few
 // milliseconds. With --redis it also measures redis-server, in turns.
 
-const SMALL_EACH_MS = 5;
 /** Small writes continue for this long after the large one, to cover its flush. */
 const AFTER_MS = 5000;
 const QUIET_MS = 5000;
@@ -88,39 +90,30 @@ async function fill(port: number, elements: number, [key, command, words]: Fill)
   client.close();
 }
 
-/** Sends small SETs on one connection, one after another, until `stop`. */
-class Small {
-  readonly times: number[] = [];
-  readonly errors = new Set<string>();
-  #isStopped = false;
-  readonly #run: Promise<void>;
+/** What the small SETs took, in ascending order, and the errors that they got. */
+interface Small {
+  readonly times: number[];
+  readonly errors: string[];
+}
 
-  constructor(port: number) {
-    this.#run = this.#send(port);
-  }
+/** Starts a process that sends small SETs. Resolves to the function that stops it. */
+async function startSmall(port: number): Promise<() => Promise<Small>> {
+  const program = fileURLToPath(new URL("data/small_writer.ts", import.meta.url));
+  const child = spawn(process.execPath, [program, String(port)], {
+    stdio: ["pipe", "pipe", "inherit"],
+  });
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  await lines.next();
+  return async () => {
+    child.stdin.end();
+    const small: Small = JSON.parse((await lines.next()).value);
+    small.times.sort((a, b) => a - b);
+    return small;
+  };
+}
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    await this.#run;
-    this.times.sort((a, b) => a - b);
-  }
-
-  at(share: number): string {
-    const at = Math.min(this.times.length - 1, Math.floor(this.times.length * share));
-    return this.times[at].toFixed(1);
-  }
-
-  async #send(port: number): Promise<void> {
-    const client = await RespClient.open(port);
-    for (let n = 0; !this.#isStopped; n++) {
-      const startMs = performance.now();
-      const reply = await client.command("SET", `small:${n % 100}`, "value");
-      this.times.push(performance.now() - startMs);
-      if (reply instanceof RespError) this.errors.add(reply.text);
-      await sleep(SMALL_EACH_MS);
-    }
-    client.close();
-  }
+function percentile(times: readonly number[], share: number): string {
+  return times[Math.min(times.length - 1, Math.floor(times.length * share))].toFixed(1);
 }
 
 /** The measured server: its port and process, and the Raft term, if it has one. */
@@ -141,7 +134,7 @@ async function measure(
   await sleep(QUIET_MS);
   const { name: server, port, pid, term } = await driven();
   const client = await RespClient.open(port);
-  const small = new Small(port);
+  const stopSmall = await startSmall(port);
   await sleep(200);
   const startMs = performance.now();
   const startLoopMs = loopMs(pid);
@@ -149,7 +142,7 @@ async function measure(
   const tookMs = performance.now() - startMs;
   const workedMs = loopMs(pid) - startLoopMs;
   await sleep(AFTER_MS);
-  await small.stop();
+  const small = await stopSmall();
   client.close();
   const text = reply instanceof RespError ? reply.text : typeof reply === "string" ? reply : "";
   const after = await driven();
@@ -158,9 +151,7 @@ async function measure(
     server,
     tookMs.toFixed(0),
     workedMs.toFixed(0),
-    small.at(0.5),
-    small.at(0.99),
-    small.at(1),
+    ...[0.5, 0.99, 1].map((share) => percentile(small.times, share)),
     String(small.times.length),
     `${term} → ${after.term}`,
     (residentBytes(pid) / 1e6).toFixed(0),

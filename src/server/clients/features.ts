@@ -51,6 +51,7 @@ import { Transactions } from "./transactions.ts";
 import { WaiterDrops } from "../blocked_clients/drops.ts";
 import { LateKeys } from "../writes/late_keys.ts";
 import { Waiters } from "../blocked_clients/waiters.ts";
+import { LongWrites } from "./long_writes.ts";
 import { WriteThrottle } from "../writes/throttle.ts";
 
 export interface ClientFeaturesOptions {
@@ -122,6 +123,7 @@ export class ClientFeatures {
   readonly replicas: Replicas;
   readonly effects: Effects;
   readonly throttle: WriteThrottle;
+  readonly longWrites: LongWrites;
   /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
   readonly pause: ClientPause;
   readonly #answers: Answers;
@@ -163,6 +165,7 @@ export class ClientFeatures {
     this.migrations = new Migrations(options);
     const takesData = () => this.clusterRoom.takesData;
     this.throttle = new WriteThrottle({ ...options, takesData }, letGo);
+    this.longWrites = new LongWrites(options, letGo);
     this.pause = new ClientPause(this.scripting, letGo);
     this.waiters = new Waiters(() => this.touches.update(), beside.waiters);
     this.touches.add(this.waiters);
@@ -235,15 +238,23 @@ export class ClientFeatures {
   /** Whether a request must wait. Its session tries again when it may no longer have to. */
   holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     return this.pause.holdsBack(session, command, argv) ||
+      (this.longWrites.isPausing(session) && command.path === "write") ||
       this.throttle.holdsBack(session, command, argv) ||
       this.diskLimit.holdsBack(session, command, argv, this.#answers.nowMs) ||
       this.memoryLimit.holdsBack(session, command, argv, this.#answers.nowMs);
+  }
+
+  /** A command was applied. `session`: its session, if that is on this node. */
+  applied(session: Session | undefined): void {
+    this.throttle.applied(session);
+    this.longWrites.applied(session);
   }
 
   /** Resumes sessions that need not wait any more. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     this.pause.tick(nowMs);
     this.throttle.tick();
+    this.longWrites.tick(nowMs);
     this.diskLimit.tick();
     this.versions.tick(nowMs);
     this.source.tick(nowMs);

@@ -48,6 +48,8 @@ const BATCH_HEADER_BYTES = 14;
 const WALL_BYTES = 8;
 const SEGMENT_HEADER_BYTES = 24;
 const SEGMENTS_MAX = 255;
+/** Short arguments of a large command are encoded together, in parts of about this size. */
+const PART_BYTES = 32 * 1024;
 /** Longer arguments are not joined, since that would block the loop. */
 const JOINED_BYTES_MIN = 1024 * 1024;
 
@@ -183,13 +185,18 @@ export function encodeArguments(argv: readonly Bytes[]): Bytes {
 /** The result of `encodeArguments` in parts, none of which is empty. */
 export function* encodeInParts(argv: readonly Bytes[]): Generator<Bytes, undefined> {
   const joined = joinedIn(argv);
-  yield word(argv.length);
+  const short = new ByteWriter(2 * PART_BYTES);
+  short.uint32(argv.length);
   for (const argument of argv) {
-    yield word(argument.length);
-    const parts = partsOf(argument, joined);
-    if (parts !== undefined) yield* parts;
-    else if (argument !== "") yield argument;
+    const isShort = argument.length < PART_BYTES / 2;
+    short.uint32(argument.length);
+    if (isShort) short.bytes(argument);
+    if (isShort && short.length < PART_BYTES) continue;
+    yield short.text;
+    short.clear();
+    if (!isShort) yield* partsOf(argument, joined) ?? [argument];
   }
+  if (short.length > 0) yield short.text;
 }
 
 /** Decodes the argument list that `encodeArguments` wrote; throws BatchFormatError. */
@@ -204,8 +211,8 @@ export function decodeArguments(data: Uint8Array): Bytes[] {
 export function decodeParts(parts: readonly Bytes[]): Bytes[] {
   const reader = new PartsReader(parts);
   const argv: Bytes[] = [];
-  for (let left = readWord(reader.bytes(4), 0); left > 0; left--) {
-    reader.pushTo(argv, readWord(reader.bytes(4), 0));
+  for (let left = reader.uint32(); left > 0; left--) {
+    reader.pushTo(argv, reader.uint32());
   }
   reader.end();
   return argv;
@@ -241,6 +248,13 @@ class PartsReader {
 
   constructor(parts: readonly Bytes[]) {
     this.#parts = parts;
+  }
+
+  uint32(): number {
+    const part = this.#parts[this.#part];
+    if (part === undefined || this.#at + 4 >= part.length) return readWord(this.bytes(4), 0);
+    this.#at += 4;
+    return readWord(part, this.#at - 4);
   }
 
   /** Adds the next `length` bytes to a list of arguments. */

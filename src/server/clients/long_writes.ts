@@ -1,0 +1,67 @@
+import type { Clock } from "../../base/clock.ts";
+import type { Pending, Session } from "./session.ts";
+
+/** A command with fewer words takes long by chance only, as for a collection of garbage. */
+const WORDS_MIN = 1024;
+/** A command that was applied in less time holds nobody up. */
+const LONG_MS = 15;
+const PAUSE_MS_MAX = 250;
+/** Whoever wrote nothing for so long is no other writer. */
+const ACTIVE_MS = 1000;
+
+export interface LongWritesOptions {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly raft: { readonly hasOtherVoters: boolean };
+}
+
+/**
+ * Lets a client pause after a long write while others write to the cluster. The other nodes apply
+ * it after the leader, and answer nothing meanwhile. Without a pause, the writes of others would
+ * wait for them and then for the client's next command. It is twice as long as the write took: once
+ * for the other nodes, and once for the other clients.
+ */
+export class LongWrites {
+  readonly #options: LongWritesOptions;
+  readonly #letGo: (session: Session) => void;
+  /** The sessions that pause, and until when. */
+  readonly #pausing = new Map<Session, number>();
+  /** The session of the last applied command; undefined if it is on another node. */
+  #latest: Session | undefined;
+  #sharedUntilMs = -Infinity;
+  #nowMs = 0;
+
+  /** `letGo` has a session try its held command again. */
+  constructor(options: LongWritesOptions, letGo: (session: Session) => void) {
+    this.#options = options;
+    this.#letGo = letGo;
+  }
+
+  /** A command was applied. `session`: its session, if that is on this node. */
+  applied(session: Session | undefined): void {
+    if (session !== this.#latest) this.#sharedUntilMs = this.#nowMs + ACTIVE_MS;
+    this.#latest = session;
+  }
+
+  /** A command of this node's client took so long to apply. */
+  took({ session, argv }: Pick<Pending, "session" | "argv">, durationMs: number): void {
+    if (durationMs < LONG_MS || argv.length < WORDS_MIN) return;
+    const { raft, clock } = this.#options;
+    if (!raft.hasOtherVoters || this.#nowMs >= this.#sharedUntilMs) return;
+    this.#pausing.set(session, clock.monotonicMs() + Math.min(2 * durationMs, PAUSE_MS_MAX));
+  }
+
+  /** Whether the session's writes must wait. It is resumed when they need not any more. */
+  isPausing(session: Session): boolean {
+    return this.#pausing.size > 0 && this.#pausing.has(session);
+  }
+
+  /** `nowMs` is monotonic time. */
+  tick(nowMs: number): void {
+    this.#nowMs = nowMs;
+    for (const [session, untilMs] of this.#pausing) {
+      if (untilMs > nowMs) continue;
+      this.#pausing.delete(session);
+      this.#letGo(session);
+    }
+  }
+}
