@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, residentBytes, sleep, startRedis } from "../system/harness.ts";
@@ -98,7 +98,7 @@ interface Small {
 
 /** Starts a process that sends small SETs. Resolves to the function that stops it. */
 async function startSmall(port: number): Promise<() => Promise<Small>> {
-  const program = fileURLToPath(new URL("data/small_writer.ts", import.meta.url));
+  const program = join(import.meta.dirname!, "data/small_writer.ts");
   const child = spawn(process.execPath, [program, String(port)], {
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -106,7 +106,7 @@ async function startSmall(port: number): Promise<() => Promise<Small>> {
   await lines.next();
   return async () => {
     child.stdin.end();
-    const small: Small = JSON.parse((await lines.next()).value);
+    const small: Small = JSON.parse((await lines.next()).value!);
     small.times.sort((a, b) => a - b);
     return small;
   };
