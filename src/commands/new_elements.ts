@@ -2,6 +2,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { AllRows } from "../storage/collections/all_rows.ts";
 import type { ElementRow } from "../storage/collections/element_tables.ts";
 import type { NewCollection } from "../storage/collections/types.ts";
+import { NameMap } from "../storage/keys/name_map.ts";
 import type { WorkMeter } from "../storage/keys/work_meter.ts";
 import type { DataContext } from "./data_context.ts";
 
@@ -10,22 +11,26 @@ export const MANY_ELEMENTS = 2000;
 
 /** Whether no two names are the same. */
 export function areDistinct(names: readonly Bytes[], work: WorkMeter | undefined): boolean {
-  const distinct = new Set<Bytes>();
+  // A Set of a million names stands still for 100 ms when it grows.
+  const known = new NameMap<true>();
   for (const name of names) {
-    distinct.add(name);
+    if (known.get(name)) return false;
+    known.add(name, true);
     work?.step();
   }
-  return distinct.size === names.length;
+  return true;
 }
 
 /** The elements for `takeNew`. `restOf`: the columns behind the name and the place. */
 export function newElements(
   names: readonly Bytes[],
+  work: WorkMeter | undefined,
   restOf: (at: number) => ElementRow = () => [],
 ): AllRows {
   const { length } = names;
   let stringBytes = 0;
   for (let at = 0; at < length; at++) {
+    work?.step();
     stringBytes += names[at].length;
     for (const value of restOf(at)) if (typeof value === "string") stringBytes += value.length;
   }
@@ -40,6 +45,6 @@ export function takesAtOnce(
   restOf?: (at: number) => ElementRow,
 ): boolean {
   if (collection.size > 0 || !areDistinct(names, ops.work)) return false;
-  collection.takeNew(newElements(names, restOf));
+  collection.takeNew(newElements(names, ops.work, restOf));
   return true;
 }

@@ -183,7 +183,7 @@ function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | 
 /** Creates the key, which must not exist. */
 function store({ ops, db, wall }: DataContext, key: Bytes, value: DumpedValue): void {
   if (value.type === "string") ops.set(db, key, value.value, NO_EXPIRY);
-  else fillCollection((type) => ops.edit(db, key, type), value, wall);
+  else fillCollection((type) => ops.edit(db, key, type), value, wall, ops.work);
 }
 
 /** Converts the consumer times of a stream between log time and Unix time. */

@@ -1,4 +1,5 @@
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
+import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { timeToSql } from "../../storage/sqlite/time.ts";
 import { expiryAt, type WallOffsets } from "../../storage/wall_offsets.ts";
@@ -9,11 +10,15 @@ import type { DumpedValue } from "./value.ts";
 /** Returns the empty collection of this type that is to be filled. */
 export type Edit = <T extends CollectionType>(type: T) => Collections[T];
 
-/** Gives an empty collection the elements of a value. `wall` turns Unix times into log time. */
+/**
+ * Gives an empty collection the elements of a value. `wall` turns Unix times into log time. `work`
+ * is told while it lasts.
+ */
 export function fillCollection(
   edit: Edit,
   value: Exclude<DumpedValue, { type: "string" }>,
   wall: WallOffsets,
+  work?: WorkMeter,
 ): void {
   switch (value.type) {
     case "list":
@@ -22,7 +27,7 @@ export function fillCollection(
     case "set": {
       const { items } = value;
       if (items.length < MANY_ELEMENTS) edit("set").addAll(items);
-      else edit("set").takeNew(newElements(items));
+      else edit("set").takeNew(newElements(items, work));
       break;
     }
     case "zset": {
@@ -32,7 +37,7 @@ export function fillCollection(
         for (const { name, score } of members) zset.set(name, score);
       } else {
         const names = members.map(({ name }) => name);
-        zset.takeNew(newElements(names, (at) => [members[at].score]));
+        zset.takeNew(newElements(names, work, (at) => [members[at].score]));
       }
       break;
     }
@@ -49,7 +54,7 @@ export function fillCollection(
       } else {
         const names = fields.map(({ name }) => name);
         const restOf = (at: number) => [fields[at].value, timeToSql(expiries[at])];
-        hash.takeNew(newElements(names, restOf));
+        hash.takeNew(newElements(names, work, restOf));
       }
       break;
     }

@@ -26,6 +26,8 @@ export function isKnownVersion(version: number): boolean {
 
 /** Adds the version and the checksum that RESTORE and FUNCTION RESTORE expect. */
 export function withFooter(content: Bytes, version = VERSION, work?: WorkMeter): Bytes {
+  // Joining the content was one long step, and joining the payload is another.
+  work?.step(content.length);
   const payload = content + littleEndian(version, 2);
   return payload + crc64(payload, work);
 }

@@ -2,6 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
+import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
 import { hasNodeFields, type StreamNode } from "../../storage/streams/nodes.ts";
 import {
@@ -21,6 +22,9 @@ type DumpedGroup = Groups[number];
 /** Flag of an entry that has the same fields as the first entry of its node. */
 export const SAME_FIELDS = 2;
 
+/** About the size of a short entry. */
+const BYTES_PER_STEP = 16;
+
 /** A stream whose entries may be read one by one. */
 export interface StreamSource extends Omit<StreamContents, "entries"> {
   readonly entries: Iterable<StreamEntry>;
@@ -39,8 +43,13 @@ export function streamType({ groups, produced }: Pick<StreamContents, "groups" |
 }
 
 /** Writes a stream without deleted entries, in the format that `streamType` returns. */
-export function writeStream(contents: StreamContents): Bytes {
-  return [...streamParts(contents)].join("");
+export function writeStream(contents: StreamContents, work?: WorkMeter): Bytes {
+  const parts: Bytes[] = [];
+  for (const part of streamParts(contents)) {
+    parts.push(part);
+    work?.step(part.length / BYTES_PER_STEP);
+  }
+  return parts.join("");
 }
 
 /** Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most. */

@@ -16,6 +16,7 @@ const INTSET_ENTRIES_MAX = 512;
 /** The most bytes of list elements in one listpack, unless a single element is larger. */
 const NODE_BYTES_MAX = 8192;
 const PACKED_NODE = 2;
+const JOINED_AT_ONCE = 1024;
 
 /**
  * Writes a value in the format of Redis 7.0, and in that of a later version what 7.0 has no place
@@ -26,7 +27,7 @@ export function writeValue(value: DumpedValue, work?: WorkMeter): Bytes {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
-      return writeList(value.items);
+      return writeList(value.items, work);
     case "set":
       return writeSet(value.items, work);
     case "zset": {
@@ -37,16 +38,15 @@ export function writeValue(value: DumpedValue, work?: WorkMeter): Bytes {
           return typed(RDB_TYPE.zsetListpack, [writeString(writeListpack(flat))]);
         }
       }
-      const rows = members.toReversed().map(({ name, score }) => {
-        work?.step();
-        return writeString(name) + double(score);
+      return typedRows(RDB_TYPE.zset2, writeLength(members.length), members.toReversed(), {
+        write: ({ name, score }) => writeString(name) + double(score),
+        work,
       });
-      return typed(RDB_TYPE.zset2, [writeLength(members.length), ...rows]);
     }
     case "hash":
       return writeHash(value.fields, work);
     case "stream":
-      return typed(streamType(value.contents), [writeStream(value.contents)]);
+      return typed(streamType(value.contents), [writeStream(value.contents, work)]);
     case "ReJSON-RL":
       return typed(RDB_TYPE.module, [writeJsonModule(value.root)]);
   }
@@ -69,13 +69,34 @@ function typed(type: number, parts: readonly Bytes[]): Bytes {
   return String.fromCharCode(type) + parts.join("");
 }
 
+interface RowWriting<T> {
+  readonly write: (element: T) => Bytes;
+  readonly work: WorkMeter | undefined;
+}
+
+/** Like `typed`, for any number of elements: joining a million parts at once would take 0.2 s. */
+function typedRows<T>(
+  type: number,
+  head: Bytes,
+  elements: readonly T[],
+  { write, work }: RowWriting<T>,
+): Bytes {
+  const parts = [head];
+  for (let at = 0; at < elements.length; at += JOINED_AT_ONCE) {
+    const rows = elements.slice(at, at + JOINED_AT_ONCE).map((element) => write(element));
+    parts.push(rows.join(""));
+    work?.step(rows.length);
+  }
+  return typed(type, parts);
+}
+
 /** Whether the elements are few and short. Each element has `each` words. */
 function isCompact(words: readonly Bytes[], each: number): boolean {
   return words.length <= COMPACT_ENTRIES_MAX * each &&
     words.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
-function writeList(items: readonly Bytes[]): Bytes {
+function writeList(items: readonly Bytes[], work: WorkMeter | undefined): Bytes {
   const nodes: Bytes[] = [];
   for (let start = 0; start < items.length;) {
     let end = start;
@@ -85,6 +106,7 @@ function writeList(items: readonly Bytes[]): Bytes {
     }
     const packed = writeListpack(items.slice(start, end));
     nodes.push(writeLength(PACKED_NODE) + writeString(packed));
+    work?.step(end - start);
     start = end;
   }
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
@@ -93,28 +115,27 @@ function writeList(items: readonly Bytes[]): Bytes {
 function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes {
   const intset = items.length <= INTSET_ENTRIES_MAX ? writeIntset(items) : undefined;
   if (intset !== undefined) return typed(RDB_TYPE.setIntset, [writeString(intset)]);
-  return typed(RDB_TYPE.set, [writeLength(items.length), ...strings(items, work)]);
+  return typedRows(RDB_TYPE.set, writeLength(items.length), items, { write: writeString, work });
 }
 
 function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined): Bytes {
   let earliest = NO_EXPIRY;
   for (const { expireAtMs } of fields) earliest = Math.min(earliest, expireAtMs);
   if (earliest !== NO_EXPIRY) {
-    const rows = fields.map(({ name, value, expireAtMs }) =>
-      writeLength(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliest + 1) +
-      writeString(name) + writeString(value)
-    );
     const head = littleEndian(earliest, 8) + writeLength(fields.length);
-    return typed(RDB_TYPE.hashWithExpiries, [head, ...rows]);
+    return typedRows(RDB_TYPE.hashWithExpiries, head, fields, {
+      write: ({ name, value, expireAtMs }) =>
+        writeLength(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliest + 1) +
+        writeString(name) + writeString(value),
+      work,
+    });
   }
-  const flat = fields.flatMap(({ name, value }) => [name, value]);
-  if (isCompact(flat, 2)) return typed(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
-  return typed(RDB_TYPE.hash, [writeLength(fields.length), ...strings(flat, work)]);
-}
-
-function strings(words: readonly Bytes[], work: WorkMeter | undefined): Bytes[] {
-  return words.map((word) => {
-    work?.step();
-    return writeString(word);
+  if (fields.length <= COMPACT_ENTRIES_MAX) {
+    const flat = fields.flatMap(({ name, value }) => [name, value]);
+    if (isCompact(flat, 2)) return typed(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
+  }
+  return typedRows(RDB_TYPE.hash, writeLength(fields.length), fields, {
+    write: ({ name, value }) => writeString(name) + writeString(value),
+    work,
   });
 }

@@ -108,6 +108,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
     let hasExpiry = false;
     for (let at = 0; at < length; at++) {
       const [name, , value, expireAtMs] = row(at);
+      this.work.step();
       hasExpiry ||= expireAtMs !== null;
       this.#grow(length, name as Bytes, value as Bytes);
     }

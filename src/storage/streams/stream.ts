@@ -228,7 +228,12 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   }
 
   contents(): StreamContents {
-    return { ...this.#rest(), entries: [...this.#entries.range(ID_ZERO, ID_MAX)] };
+    const entries: StreamEntry[] = [];
+    for (const entry of this.#entries.range(ID_ZERO, ID_MAX)) {
+      entries.push(entry);
+      this.host.work.step();
+    }
+    return { ...this.#rest(), entries };
   }
 
   /** All contents except the entries. */
@@ -258,6 +263,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
       for (const entry of contents.entries) {
         this.#entries.set(entry);
         this.#noteEntry(entry);
+        this.host.work.step();
       }
       this.tell();
     });
