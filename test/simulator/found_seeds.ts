@@ -69,6 +69,8 @@ const FOUND = [
   { seed: 110005236, ticks: 10_000, what: "leadership goes to one that lacks what is added last" },
   { seed: 993100, ticks: 3000, what: "a stream of replicas that a snapshot has ended is kept" },
   { seed: 95000032, ticks: 20_000, what: "WAIT counts on old voters that the leader has left" },
+  { seed: 863408495, ticks: 20_000, what: "log time is taken from a node that missed a guess" },
+  { seed: 243424011, ticks: 8000, what: "keys expire early by a node that missed a guess" },
 ];
 
 let failed = 0;

@@ -74,9 +74,21 @@ export function watch(
     nowMs: () => clock.wallMs(),
     logTimeMs: () => storage.ops.applied.logTimeMs,
     // The node's present work may have taken long already, on a slow disk.
-    dated: (logTimeMs) => world.time.dated(server.leadership.term, logTimeMs, node.process!.sendMs),
+    dated: (logTimeMs) => {
+      inherited();
+      world.time.dated(server.leadership.term, logTimeMs, node.process!.sendMs);
+    },
     knownBy: (other) => world.knows.get(other) ?? 0,
   });
+  function inherited(): void {
+    const { time: { told }, leadership: { isLeader, term } } = server;
+    if (isLeader && told !== undefined) world.time.inherited(term, told.term);
+  }
+  const applied = server.time.applied.bind(server.time);
+  server.time.applied = (leadership, exactMs) => {
+    if (storage.ops.applied.term === leadership.term) inherited();
+    return applied(leadership, exactMs);
+  };
   const termAt = (index: number) => truth.shadow(id).termAt(index);
   new LeaderClaims({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
   new DurableClaims({ ...core, termAt });

@@ -15,8 +15,8 @@ const NOTHING = Buffer.alloc(0);
  */
 export class PeerTimes {
   readonly #clock: Clock;
-  /** How far each peer's log time is ahead of this node's monotonic clock. */
-  readonly #aheadMs = new Map<NodeId, number>();
+  /** How far each peer's log time is ahead of this node's monotonic clock, and its term. */
+  readonly #told = new Map<NodeId, { readonly aheadMs: number; readonly term: number }>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
   #server: Server | undefined;
@@ -31,18 +31,20 @@ export class PeerTimes {
   attach(peers: Peers, server: Server): void {
     this.#peers = peers;
     this.#server = server;
-    for (const peer of this.#aheadMs.keys()) this.#pass(peer);
+    for (const peer of this.#told.keys()) this.#pass(peer);
   }
 
-  /** The payload of a ping: log time, or nothing while this node does not know it. */
+  /** The payload of a ping: log time and its term, or nothing while this node does not know it. */
   word(): Uint8Array {
     const told = this.#server?.time.told;
-    return told === undefined ? NOTHING : numbers(told);
+    return told === undefined ? NOTHING : numbers(told.logTimeMs, told.term);
   }
 
   heard(from: NodeId, word: Buffer): void {
     if (word.length < NUMBER_BYTES) return;
-    this.#aheadMs.set(from, word.readDoubleBE(0) - this.#clock.monotonicMs());
+    // Earlier releases send no term.
+    const term = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
+    this.#told.set(from, { aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(), term });
     this.#pass(from);
   }
 
@@ -54,7 +56,7 @@ export class PeerTimes {
 
   disconnected(peer: NodeId): void {
     this.#delays.disconnected(peer);
-    this.#aheadMs.delete(peer);
+    this.#told.delete(peer);
   }
 
   /** Uses a new leader's log time, and sends this node's first one, without waiting for a ping. */
@@ -62,7 +64,7 @@ export class PeerTimes {
     if (this.#server === undefined) return;
     this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#server);
     const { leader } = this.#server.leadership;
-    if (leader !== this.#leader && this.#aheadMs.has(leader)) this.#pass(leader);
+    if (leader !== this.#leader && this.#told.has(leader)) this.#pass(leader);
     this.#leader = leader;
     const isKnown = this.#server.time.told !== undefined;
     if (isKnown && !this.#isKnown) {
@@ -74,7 +76,10 @@ export class PeerTimes {
   }
 
   #pass(peer: NodeId): void {
-    const logTimeMs = this.#aheadMs.get(peer)! + this.#clock.monotonicMs();
-    this.#server?.time.heard(logTimeMs, peer === this.#server.leadership.leader);
+    if (this.#server === undefined) return;
+    const { aheadMs, term } = this.#told.get(peer)!;
+    const { leader, isLeader } = this.#server.leadership;
+    const logTimeMs = aheadMs + this.#clock.monotonicMs();
+    this.#server.time.heard({ logTimeMs, term }, peer === leader, isLeader);
   }
 }

@@ -15,6 +15,13 @@ export interface LogClockOptions {
   readonly uptime: () => Uptime | undefined;
 }
 
+/** Log time as one node tells it to another. */
+export interface ToldTime {
+  readonly logTimeMs: number;
+  /** The term of the leader that it comes from; 0: not known. */
+  readonly term: number;
+}
+
 /** The clocks of two nodes agree to about this much. A smaller difference counts as none. */
 const EXACT_MS = 20;
 /** How long the wall clock must differ before the log follows it: it may soon be corrected. */
@@ -44,6 +51,11 @@ export class LogClock {
   #firstAheadMs = -Infinity;
   /** Whether this node knows the log time of the cluster, and not only the least that it can be. */
   #isSure = false;
+  /**
+   * The term of the leader that this node has log time from. A later leader may have had to guess
+   * log time, and its keys expire by that guess: the later term counts.
+   */
+  #sourceTerm = 0;
   /** The latest term in which this node has led and applied all earlier entries. */
   #ledTerm = 0;
   /** How far the wall clock is ahead of the monotonic clock, and log time ahead of the uptime. */
@@ -77,6 +89,7 @@ export class LogClock {
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This also finds a clock that was set while no process ran.
     if (this.#isSure) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
+    if (this.#isSure) this.#sourceTerm = known!.term ?? 0;
   }
 
   /** Log time now, in whole milliseconds; at version 1 of the state machine, the wall clock's. */
@@ -113,15 +126,23 @@ export class LogClock {
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
-  get told(): number | undefined {
-    return this.#isSure && this.#options.ops.applied.version > 1 ? this.nowMs() : undefined;
+  get told(): ToldTime | undefined {
+    if (!this.#isSure || this.#options.ops.applied.version === 1) return undefined;
+    return { logTimeMs: this.nowMs(), term: this.#sourceTerm };
   }
 
-  /** A peer that knows log time has sent it. A node that knows it too follows only the leader. */
-  heard(logTimeMs: number, isFromLeader: boolean): void {
-    const isOther = isFromLeader && Math.abs(logTimeMs - this.#ownMs()) > JUMP_MS;
-    if (this.#isSure && !isOther) return;
+  /**
+   * A peer that knows log time has sent it. A node that knows it too follows only the leader, or a
+   * peer that has it from a later leader.
+   */
+  heard({ logTimeMs, term }: ToldTime, isFromLeader: boolean, isLeader: boolean): void {
+    if (this.#isSure && !isFromLeader && (isLeader || term <= this.#sourceTerm)) return;
+    if (this.#isSure && Math.abs(logTimeMs - this.#ownMs()) <= JUMP_MS) {
+      this.#sourceTerm = Math.max(this.#sourceTerm, term);
+      return;
+    }
     this.#setTo(logTimeMs);
+    this.#sourceTerm = term;
     this.#isSure = true;
   }
 
@@ -150,6 +171,7 @@ export class LogClock {
     // A leader that has applied an entry of its own term has applied all earlier entries.
     if (!this.#isSure && version > 1) this.#countTimeOff();
     this.#isSure = true;
+    this.#sourceTerm = term;
     const isNew = term !== this.#ledTerm;
     this.#ledTerm = term;
     return isNew;
@@ -225,9 +247,11 @@ export class LogClock {
     const aheadMs = Math.round(this.#ownMs() - uptime.ms);
     this.#uptimeAheadMs = aheadMs;
     const known = log.clockRecord;
-    if (known?.boot === boot && Math.abs(known.aheadMs - aheadMs) <= RECORDED_MS) return;
+    const term = this.#sourceTerm;
+    const isSame = known?.boot === boot && Math.abs(known.aheadMs - aheadMs) <= RECORDED_MS;
+    if (isSame && known.term === term) return;
     try {
-      log.setClockRecord({ boot, aheadMs });
+      log.setClockRecord({ boot, aheadMs, term });
     } catch (error) {
       // With a full disk, the next check tries again.
       if (!isDiskFull(error)) throw error;

@@ -39,13 +39,12 @@ class Machine extends FakeClock {
     this.upMs += ms;
   }
 
-  /** Starts a process, which leads alone. */
-  start(isSure = false): LogClock {
+  create(): LogClock {
     const store = (record: ClockRecord) => {
       this.record = record;
       this.pass(this.writeMs);
     };
-    const time = new LogClock({
+    return new LogClock({
       clock: this,
       ops: { applied: this.applied } as Partial<RedisOperations> as RedisOperations,
       log: {
@@ -55,6 +54,11 @@ class Machine extends FakeClock {
       logger: { debug() {}, info() {}, warn() {}, error() {} },
       uptime: () => ({ boot: this.boot, ms: this.upMs }),
     });
+  }
+
+  /** Starts a process, which leads alone. */
+  start(isSure = false): LogClock {
+    const time = this.create();
     expect(time.isKnownIn(1)).toBe(isSure);
     time.applied({ isLeader: true, term: 1, leader: 1 });
     time.tick(true, Infinity);
@@ -148,11 +152,30 @@ test("where the machine was started anew its wall clock tells, or a peer that kn
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
-  time.heard(START_MS + 77_000, false);
+  time.heard({ logTimeMs: START_MS + 77_000, term: 3 }, false, false);
   expect([time.isKnownIn(1), time.nowMs()]).toEqual([true, START_MS + 77_000]);
   // From then on, only the leader's log time counts.
-  time.heard(START_MS + 99_000, false);
+  time.heard({ logTimeMs: START_MS + 99_000, term: 3 }, false, false);
   expect(time.nowMs()).toBe(START_MS + 77_000);
+});
+
+test.each([5000, -5000])("log time from a later leader counts, %d ms away", (byMs) => {
+  machine.pass(10_000);
+  const time = machine.start();
+  const ownMs = time.nowMs();
+  const guessed = { logTimeMs: ownMs + byMs, term: 4 };
+  // A leader has dated entries by its own log time.
+  time.heard(guessed, false, true);
+  expect(time.told).toEqual({ logTimeMs: ownMs, term: 1 });
+  time.heard(guessed, false, false);
+  expect(time.told).toEqual(guessed);
+  // A peer that was away since before the guess changes nothing, also after a restart.
+  machine.pass(1000);
+  time.tick(false, Infinity);
+  expect(machine.record?.term).toBe(4);
+  const later = machine.create();
+  later.heard({ logTimeMs: ownMs + 1000, term: 3 }, false, false);
+  expect(later.told).toEqual({ logTimeMs: guessed.logTimeMs + 1000, term: 4 });
 });
 
 test("data that come from another machine do not age by its uptime", () => {

@@ -43,6 +43,14 @@ export class TimeClaims {
     this.#gainedMs = EXACT_MS + RESTART_MS + GUESSED_MS;
   }
 
+  /**
+   * The leader of `term` has log time from the leader of `sourceTerm`. If a guess came later, and
+   * all machines that knew of it are off, this leader cannot tell.
+   */
+  inherited(term: number, sourceTerm: number): void {
+    if (sourceTerm < this.#termMin) this.unknown(term);
+  }
+
   /** The leader of `term` dates an entry, at the true time `atMs`. */
   dated(term: number, logTimeMs: number, atMs: number): void {
     if (term < this.#termMin) return;
