@@ -19,6 +19,8 @@ export function move(
 ): boolean {
   // A node that has yet to find the cluster knows only the old addresses.
   if (!world.nodes.every((node) => isPlaced(world, node))) return false;
+  // A damaged disk is wiped before the cluster learns the new address, so its id would stay.
+  if (movers.some((node) => node.isDamaged)) return false;
   for (const node of [...movers]) {
     crash(node);
     node.peerPort++;
