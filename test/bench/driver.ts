@@ -15,7 +15,12 @@ export interface Taken {
 /** A connection that sends requests at once and finds the ends of replies without decoding them. */
 export class Connection {
   readonly #socket: Socket;
+  /** The start of a line whose end has not come yet. */
   #held: Uint8Array = new Uint8Array(0);
+  /** What the present reply still lacks: values, and bytes of the last string before them. */
+  #valuesLeft = 0;
+  #bytesLeft = 0;
+  #error = "";
   #waiting: { readonly startMs: number; done(ms: number, error: string): void }[] = [];
   #at = 0;
   #failed: Error | undefined;
@@ -57,21 +62,39 @@ export class Connection {
     const bytes = this.#held.length === 0 ? chunk : Buffer.concat([this.#held, chunk]);
     const nowMs = performance.now();
     let at = 0;
-    for (;;) {
-      const end = replyEnd(bytes, at);
-      if (end < 0) break;
+    while (at < bytes.length) {
+      if (this.#bytesLeft > 0) {
+        const passed = Math.min(this.#bytesLeft, bytes.length - at);
+        this.#bytesLeft -= passed;
+        at += passed;
+      } else {
+        let end = at;
+        while (end < bytes.length && bytes[end] !== LF) end++;
+        if (end === bytes.length) break;
+        this.#takeLine(bytes, at, end - 1);
+        at = end + 1;
+      }
+      if (this.#valuesLeft > 0 || this.#bytesLeft > 0) continue;
       const { startMs, done } = this.#waiting[this.#at++];
-      done(
-        nowMs - startMs,
-        bytes[at] === MINUS ? Buffer.from(bytes.slice(at, end)).toString() : "",
-      );
-      at = end;
+      done(nowMs - startMs, this.#error);
     }
     this.#held = bytes.subarray(at);
     if (this.#at > 1000) {
       this.#waiting.splice(0, this.#at);
       this.#at = 0;
     }
+  }
+
+  /** Takes the line [from, to), with which a value begins. */
+  #takeLine(bytes: Uint8Array, from: number, to: number): void {
+    const kind = bytes[from];
+    if (this.#valuesLeft > 0) this.#valuesLeft--;
+    else this.#error = kind === MINUS ? Buffer.from(bytes.slice(from, to + 2)).toString() : "";
+    if ((kind !== DOLLAR && kind !== STAR) || bytes[from + 1] === MINUS) return;
+    let count = 0;
+    for (let at = from + 1; at < to; at++) count = count * 10 + bytes[at] - ZERO;
+    if (kind === DOLLAR) this.#bytesLeft = count + 2;
+    else this.#valuesLeft += count;
   }
 
   #fail(error: Error): void {
@@ -85,26 +108,8 @@ export class Connection {
 const MINUS = 45;
 const DOLLAR = 36;
 const STAR = 42;
-const CR = 13;
-
-/** The end of the reply that starts at `at`; -1 while it is incomplete. */
-export function replyEnd(bytes: Uint8Array, at: number): number {
-  const line = bytes.indexOf(CR, at);
-  if (line < 0 || line + 2 > bytes.length) return -1;
-  const kind = bytes[at];
-  let end = line + 2;
-  if (kind !== DOLLAR && kind !== STAR) return end;
-  const count = Number(Buffer.from(bytes.subarray(at + 1, line)).toString());
-  if (kind === DOLLAR) {
-    if (count >= 0) end += count + 2;
-    return end <= bytes.length ? end : -1;
-  }
-  for (let i = 0; i < count; i++) {
-    end = replyEnd(bytes, end);
-    if (end < 0) return -1;
-  }
-  return end;
-}
+const LF = 10;
+const ZERO = 48;
 
 /** Encodes a request as clients do. */
 export function request(...argv: readonly (string | number)[]): string {
