@@ -1,4 +1,5 @@
-import type { Bytes } from "../base/bytes.ts";
+import { Buffer } from "node:buffer";
+import { type Bytes, sliceBytes } from "../base/bytes.ts";
 import { type Contents, contentsOf, headOf, type Protocol } from "./contents.ts";
 import {
   BigNumberReply,
@@ -59,7 +60,9 @@ function encodeItems(
   if (items.length >= STRINGS_MIN) {
     const bytes = bytesOfStrings(items);
     if (bytes > bytesMax) return "";
-    if (bytes >= 0) return encodeStrings(sigil, items as readonly Bytes[]);
+    if (bytes >= 0) {
+      return `${sigil}${items.length}\r\n${encodeStrings(items as readonly Bytes[], bytes)}`;
+    }
   }
   return encodeRow(sigil + items.length + "\r\n", items, protocol, bytesMax);
 }
@@ -102,12 +105,20 @@ function bytesOfStrings(items: readonly Reply[]): number {
   return bytes;
 }
 
-/**
- * `encodeItems` for strings. It joins several at a time, which creates fewer intermediate strings.
- */
-function encodeStrings(sigil: Bytes, items: readonly Bytes[]): Bytes {
-  let out = sigil + items.length;
-  let i = 0;
+/** Strings of up to this length on average are copied byte by byte, in half the time. */
+const TINY_LENGTH_MAX = 12;
+/** The most bytes around a string that fits into `tiny`. */
+const FRAME_BYTES_MAX = 10;
+const tiny = Buffer.allocUnsafeSlow(32 * 1024);
+
+/** Encodes one or more strings of so many `bytes` in all, one after the other. */
+export function encodeStrings(items: readonly Bytes[], bytes: number): Bytes {
+  const isTiny = bytes <= items.length * TINY_LENGTH_MAX &&
+    bytes + items.length * FRAME_BYTES_MAX <= tiny.length;
+  if (isTiny) return encodeTiny(items);
+  // Joining several at a time creates fewer intermediate strings.
+  let out = bulkHead(items[0].length) + items[0];
+  let i = 1;
   for (; i + 4 <= items.length; i += 4) {
     const a = items[i], b = items[i + 1], c = items[i + 2], d = items[i + 3];
     out += `${headOfString(a)}${a}${headOfString(b)}${b}${headOfString(c)}${c}` +
@@ -115,6 +126,27 @@ function encodeStrings(sigil: Bytes, items: readonly Bytes[]): Bytes {
   }
   for (; i < items.length; i++) out += headOfString(items[i]) + items[i];
   return out + "\r\n";
+}
+
+const [CR, LF, DOLLAR, ZERO] = [13, 10, 36, 48];
+
+function encodeTiny(items: readonly Bytes[]): Bytes {
+  const out = tiny;
+  let at = 0;
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i];
+    const { length } = item;
+    out[at++] = DOLLAR;
+    if (length >= 100) at += out.write(String(Math.floor(length / 10)), at, "latin1");
+    else if (length >= 10) out[at++] = ZERO + (length / 10 | 0);
+    out[at++] = ZERO + length % 10;
+    out[at++] = CR;
+    out[at++] = LF;
+    for (let k = 0; k < length; k++) out[at++] = item.charCodeAt(k);
+    out[at++] = CR;
+    out[at++] = LF;
+  }
+  return sliceBytes(out, 0, at);
 }
 
 function encodeContents(contents: Contents, protocol: Protocol, bytesMax: number): Bytes {

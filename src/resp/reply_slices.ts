@@ -1,7 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../constants.ts";
 import { type Contents, contentsOf, headOf, type Protocol } from "./contents.ts";
-import { encodeAnnouncement, encodeReply } from "./encoder.ts";
+import { encodeAnnouncement, encodeReply, encodeStrings } from "./encoder.ts";
 import type { Reply } from "./reply.ts";
 
 /** Shorter nested replies are encoded at once. */
@@ -44,6 +44,9 @@ export class ReplySlices {
         this.#rows.pop();
         continue;
       }
+      const strings = shortStrings(row, Math.min(WHOLE_BYTES_MAX, bytes - out.length));
+      out += strings;
+      if (strings !== "") continue;
       const at = row.at++;
       out += this.#begin(row.items[at], row.protocols?.[at] ?? row.protocol);
     }
@@ -71,14 +74,49 @@ export class ReplySlices {
     }
     const contents = contentsOf(reply, protocol) as Contents;
     const { items, pairs, protocols, before } = contents;
-    this.#rows.push({ items: items ?? pairs?.flat() ?? [], protocol, protocols, at: 0 });
+    this.#rows.push({ items: items ?? flattened(pairs ?? []), protocol, protocols, at: 0 });
     return before === undefined ? headOf(contents) : encodeAnnouncement(before);
   }
 }
 
+/** The least bytes around an encoded string. */
+const FRAME_BYTES = 6;
+
+/** Encodes the strings that come next in a row, as far as they fit into `bytesMax`. */
+function shortStrings(row: Row, bytesMax: number): Bytes {
+  const { items, at: from } = row;
+  let bytes = 0;
+  let at = from;
+  for (; at < items.length; at++) {
+    const item = items[at];
+    if (typeof item !== "string") break;
+    if (bytes + item.length + (at + 1 - from) * FRAME_BYTES > bytesMax) break;
+    bytes += item.length;
+  }
+  row.at = at;
+  return at === from ? "" : encodeStrings(items.slice(from, at) as Bytes[], bytes);
+}
+
+/** Like `flat`, which takes ten times as long. */
+function flattened(pairs: readonly (readonly Reply[])[]): Reply[] {
+  const items: Reply[] = [];
+  for (let at = 0; at < pairs.length; at++) items.push(pairs[at][0], pairs[at][1]);
+  return items;
+}
+
+/** The number of digits of a length. */
+function digitsOf(length: number): number {
+  return length < 10 ? 1 : length < 100 ? 2 : String(length).length;
+}
+
 /** Returns the size of the encoded reply in bytes. */
 export function encodedBytes(reply: Reply, protocol: Protocol): number {
-  if (typeof reply === "string") return reply.length + String(reply.length).length + 5;
+  if (typeof reply === "string") return reply.length + digitsOf(reply.length) + 5;
+  if (Array.isArray(reply)) {
+    let bytes = digitsOf(reply.length) + 3;
+    for (let i = 0; i < reply.length; i++) bytes += encodedBytes(reply[i], protocol);
+    return bytes;
+  }
   const contents = contentsOf(reply, protocol);
   if (contents === undefined) return encodeReply(reply, protocol).length;
   const { items, pairs = [], protocols, before } = contents;
@@ -88,8 +126,8 @@ export function encodedBytes(reply: Reply, protocol: Protocol): number {
       bytes += encodedBytes(items[i], protocols?.[i] ?? protocol);
     }
   }
-  for (const [key, value] of pairs) {
-    bytes += encodedBytes(key, protocol) + encodedBytes(value, protocol);
+  for (let i = 0; i < pairs.length; i++) {
+    bytes += encodedBytes(pairs[i][0], protocol) + encodedBytes(pairs[i][1], protocol);
   }
   return bytes;
 }
@@ -99,10 +137,18 @@ export function encodedBytes(reply: Reply, protocol: Protocol): number {
  */
 export function memoryBytes(reply: Reply): number {
   if (typeof reply === "string") return reply.length + REPLY_STRING_BYTES;
+  if (Array.isArray(reply)) return REFERENCE_BYTES + memoryOfAll(reply);
   const { items = [], pairs = [] } = contentsOf(reply, 2) ?? {};
-  // For the reference to the reply, or its own header.
-  let bytes = 8;
-  for (const item of items) bytes += memoryBytes(item);
-  for (const [key, value] of pairs) bytes += memoryBytes(key) + memoryBytes(value);
+  let bytes = REFERENCE_BYTES + memoryOfAll(items);
+  for (let i = 0; i < pairs.length; i++) bytes += memoryOfAll(pairs[i]);
+  return bytes;
+}
+
+/** For the reference to a reply, or its own header. */
+const REFERENCE_BYTES = 8;
+
+function memoryOfAll(items: readonly Reply[]): number {
+  let bytes = 0;
+  for (let i = 0; i < items.length; i++) bytes += memoryBytes(items[i]);
   return bytes;
 }

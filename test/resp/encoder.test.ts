@@ -71,3 +71,9 @@ test("encodeReply writes long arrays of strings as it writes the strings", () =>
     expect(encodeReply([...items, 7], 2)).toBe(`*${count + 1}\r\n${expected}:7\r\n`);
   }
 });
+
+test.each([0, 9, 10, 99, 100, 999, 1000, 12_000, 40_000])("%d bytes among tiny strings", (size) => {
+  const items = [...Array.from({ length: 1500 }, (_, at) => `\xff${at}`), "x".repeat(size), ""];
+  const strings = items.map((item) => `$${item.length}\r\n${item}\r\n`);
+  expect(encodeReply(items, 2)).toBe(`*${items.length}\r\n${strings.join("")}`);
+});
