@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, joinBuffers, sliceBytes } from "../base/bytes.ts";
+import { sliceWord } from "../base/recent_words.ts";
 import {
   BULK_BYTES_MAX,
   INLINE_BYTES_MAX,
@@ -56,8 +57,6 @@ export class RequestDecoder {
   /** The current bulk string, if it spans several chunks. */
   #long: LongBulk | undefined;
   #requestBytes = 0;
-  /** The name of the last request, which the next one often has too. */
-  #name: Bytes = "";
 
   /** The bytes of the incomplete request that are held in memory. */
   get heldBytes(): number {
@@ -133,9 +132,7 @@ export class RequestDecoder {
       const length = this.#readHeader(buffer, DOLLAR);
       const at = this.#at;
       if (length < 0 || at + length + 2 > buffer.length || length >= this.bulkBytesMax) break;
-      argv[read] = read === 0
-        ? this.#readName(buffer, at, length)
-        : sliceBytes(buffer, at, at + length);
+      argv[read] = sliceWord(buffer, at, at + length);
       this.#at = at + length + 2;
     }
     const bytes = this.#at - start + count * ARGUMENT_OVERHEAD_BYTES;
@@ -157,15 +154,6 @@ export class RequestDecoder {
     }
     this.#at = at + 2;
     return number;
-  }
-
-  #readName(buffer: Buffer, at: number, length: number): Bytes {
-    const name = this.#name;
-    let same = length === name.length ? 0 : -1;
-    while (same >= 0 && same < length) {
-      same = buffer[at + same] === name.charCodeAt(same) ? same + 1 : -1;
-    }
-    return same >= 0 ? name : this.#name = sliceBytes(buffer, at, at + length);
   }
 
   #readMultibulk(buffer: Buffer): Bytes[] | undefined {

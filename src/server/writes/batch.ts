@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { ByteWriter } from "../../base/byte_writer.ts";
 import { type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
+import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 
@@ -232,9 +233,8 @@ function readSegment(reader: Reader): Segment {
 
 function readArguments(reader: Reader): Bytes[] {
   const count = reader.uint32();
-  if (count === 0) return [];
-  const argv: Bytes[] = [reader.name(reader.uint32())];
-  for (let at = 1; at < count; at++) argv.push(reader.bytes(reader.uint32()));
+  const argv: Bytes[] = [];
+  for (let at = 0; at < count; at++) argv.push(reader.bytes(reader.uint32()));
   return argv;
 }
 
@@ -305,7 +305,6 @@ class PartsReader {
 class Reader {
   readonly #buffer: Buffer;
   #at = 0;
-  #name: Bytes = "";
 
   constructor(data: Uint8Array) {
     this.#buffer = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
@@ -327,21 +326,7 @@ class Reader {
 
   bytes(length: number): Bytes {
     const start = this.#take(length);
-    return sliceBytes(this.#buffer, start, start + length);
-  }
-
-  /** Like `bytes`, but returns the string of the last call if it is equal: one less to make. */
-  name(length: number): Bytes {
-    if (length !== this.#name.length || length > this.#rest()) {
-      return this.#name = this.bytes(length);
-    }
-    for (let i = 0; i < length; i++) {
-      if (this.#buffer[this.#at + i] !== this.#name.charCodeAt(i)) {
-        return this.#name = this.bytes(length);
-      }
-    }
-    this.#at += length;
-    return this.#name;
+    return sliceWord(this.#buffer, start, start + length);
   }
 
   end(): void {
