@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { PREFETCH_MAX, type RedisOperations } from "../../storage/redis_operations.ts";
+import { EXEC_NAME, firstWriteIn, nextWriteIn } from "./transaction_entry.ts";
 
 /** The bit of lower-case letters, and "z", "ev" and "fc" as numbers. */
 const LOWER = 0x20;
@@ -34,6 +35,11 @@ export class KeyPrefetcher {
     let count = 0;
     for (let i = at; i < end; i++) {
       const { argv, db: other } = commands[i];
+      if (argv[0] === EXEC_NAME) {
+        count = this.#addWritten(db, argv, count);
+        continue;
+      }
+      if (count === PREFETCH_MAX) count = this.#fetch(db);
       // The first key is the second word of nearly all commands.
       const place = argv.length > 3 && isCounted(argv[0]) ? 3 : 1;
       if (other !== db || place >= argv.length) continue;
@@ -41,6 +47,21 @@ export class KeyPrefetcher {
     }
     if (count > 1) this.#ops.prefetch(db, keys, count);
     else if (count === 1 && end - at > 1) this.#elements(commands, at, end);
+  }
+
+  /** Adds the first key of each write of an EXEC to `count` others. Returns the new count. */
+  #addWritten(db: number, words: readonly Bytes[], count: number): number {
+    for (let at = firstWriteIn(words); at + 3 < words.length; at = nextWriteIn(words, at)) {
+      if (count === PREFETCH_MAX) count = this.#fetch(db);
+      this.#keys[count++] = words[at + 3];
+    }
+    return count;
+  }
+
+  /** Fetches the keys when there is no room for more. Returns how many are left. */
+  #fetch(db: number): number {
+    this.#ops.prefetch?.(db, this.#keys, PREFETCH_MAX);
+    return 0;
   }
 
   /** All of these commands have one key, which may be a large collection. */

@@ -22,8 +22,21 @@ export function encodeTransaction(
 ): Bytes[] {
   const words: Bytes[] = [EXEC_NAME, path, String(watched.length)];
   for (const { db, key, version } of watched) words.push(String(db), key, String(version));
-  for (const { db, argv } of writes) words.push(String(db), String(argv.length), ...argv);
+  for (const { db, argv } of writes) {
+    words.push(String(db), String(argv.length));
+    for (let at = 0; at < argv.length; at++) words.push(argv[at]);
+  }
   return words;
+}
+
+/** Where the first write begins in the words of an EXEC, with its database. */
+export function firstWriteIn(words: readonly Bytes[]): number {
+  return 3 + 3 * Number(words[2]);
+}
+
+/** Where the write after the one at `at` begins. */
+export function nextWriteIn(words: readonly Bytes[], at: number): number {
+  return at + 2 + Number(words[at + 1]);
 }
 
 interface TransactionEntry {
@@ -39,7 +52,7 @@ function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
   }
   const writes: BatchCommand[] = [];
   while (at < words.length) {
-    const end = at + 2 + Number(words[at + 1]);
+    const end = nextWriteIn(words, at);
     writes.push({ db: Number(words[at]), argv: words.slice(at + 2, end) });
     at = end;
   }
