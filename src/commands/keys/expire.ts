@@ -56,8 +56,8 @@ function expireBy(
   if (expireAtMs === undefined) return invalidExpireTime(command);
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
-  const [next, current] = [expireAtMs, record.expireAtMs].map((each) => context.wallTimeOf(each));
-  if (!holds(condition, next, current)) return 0;
+  const current = context.wallTimeOf(record.expireAtMs);
+  if (!holds(condition, context.wallTimeOf(expireAtMs), current)) return 0;
   expireKey(context, argv[1], expireAtMs);
   return 1;
 }

@@ -9,9 +9,17 @@ export interface ExpiryItem {
   readonly id: number;
 }
 
-/** A binary heap of items that expire: the earliest first, and then by creation. */
+/** An item has four children, whose keys fill one cache line. */
+const CHILD_BITS = 2;
+
+/**
+ * A heap of items that expire: the earliest first, and then by creation. An item must not change
+ * while it is in the heap.
+ */
 export class ExpiryHeap<T extends ExpiryItem> {
   readonly #items: T[] = [];
+  /** The time and id of each item, so that a comparison need not wait for the items' memory. */
+  readonly #keys: number[] = [];
 
   get size(): number {
     return this.#items.length;
@@ -19,16 +27,18 @@ export class ExpiryHeap<T extends ExpiryItem> {
 
   /** The earliest item. Undefined when the heap is empty. */
   get top(): T | undefined {
-    return this.#items[0];
+    return this.#items.length === 0 ? undefined : this.#items[0];
   }
 
   push(record: T): void {
+    const { dueAtMs, id } = record;
     this.#items.push(record);
-    this.#rise(this.#items.length - 1, record);
+    this.#keys.push(dueAtMs, id);
+    this.#rise(this.#items.length - 1, record, dueAtMs, id);
   }
 
   pop(): T | undefined {
-    const top = this.#items[0];
+    const { top } = this;
     if (top !== undefined) this.remove(top);
     return top;
   }
@@ -38,15 +48,16 @@ export class ExpiryHeap<T extends ExpiryItem> {
     assert(this.#items[at] === record, "the record to remove is in this heap");
     record.heapIndex = -1;
     const last = this.#items.pop() as T;
-    if (last === record) return;
-    this.#rise(this.#sink(at, last), last);
+    const id = this.#keys.pop() as number;
+    const dueAtMs = this.#keys.pop() as number;
+    if (last !== record) this.#rise(this.#sink(at, dueAtMs, id), last, dueAtMs, id);
   }
 
   /** Up to `limit` items that expire at or before `timeMs`, in order. */
   due(timeMs: number, limit: number): T[] {
     const due: T[] = [];
     while (due.length < limit && this.#items.length > 0) {
-      if (this.#items[0].dueAtMs > timeMs) break;
+      if (this.#keys[0] > timeMs) break;
       due.push(this.pop() as T);
     }
     for (const record of due) this.push(record);
@@ -54,35 +65,45 @@ export class ExpiryHeap<T extends ExpiryItem> {
   }
 
   /** Moves `record` up from the free place at `at`. */
-  #rise(at: number, record: T): void {
+  #rise(at: number, record: T, dueAtMs: number, id: number): void {
     while (at > 0) {
-      const parentAt = (at - 1) >> 1;
-      const parent = this.#items[parentAt];
-      if (!isBefore(record, parent)) break;
-      this.#items[at] = parent;
-      parent.heapIndex = at;
+      const parentAt = (at - 1) >> CHILD_BITS;
+      if (this.#isBefore(parentAt, dueAtMs, id)) break;
+      this.#move(parentAt, at);
       at = parentAt;
     }
-    this.#items[at] = record;
-    record.heapIndex = at;
+    this.#put(at, record, dueAtMs, id);
   }
 
-  /** Moves the free place at `at` down until `record` fits or must rise. Returns its index. */
-  #sink(at: number, record: T): number {
+  /** Moves the free place at `at` down until an item with this time and id fits or must rise. */
+  #sink(at: number, dueAtMs: number, id: number): number {
+    const keys = this.#keys;
     for (;;) {
-      let childAt = 2 * at + 1;
-      if (childAt >= this.#items.length) return at;
-      const right = this.#items[childAt + 1];
-      if (right !== undefined && isBefore(right, this.#items[childAt])) childAt += 1;
-      const child = this.#items[childAt];
-      if (!isBefore(child, record)) return at;
-      this.#items[at] = child;
-      child.heapIndex = at;
-      at = childAt;
+      let first = (at << CHILD_BITS) + 1;
+      const end = Math.min(this.#items.length, first + (1 << CHILD_BITS));
+      if (first >= end) return at;
+      for (let child = first + 1; child < end; child++) {
+        if (this.#isBefore(child, keys[2 * first], keys[2 * first + 1])) first = child;
+      }
+      if (!this.#isBefore(first, dueAtMs, id)) return at;
+      this.#move(first, at);
+      at = first;
     }
   }
-}
 
-function isBefore(a: ExpiryItem, b: ExpiryItem): boolean {
-  return a.dueAtMs < b.dueAtMs || (a.dueAtMs === b.dueAtMs && a.id < b.id);
+  #isBefore(at: number, dueAtMs: number, id: number): boolean {
+    const own = this.#keys[2 * at];
+    return own < dueAtMs || (own === dueAtMs && this.#keys[2 * at + 1] < id);
+  }
+
+  #move(from: number, to: number): void {
+    this.#put(to, this.#items[from], this.#keys[2 * from], this.#keys[2 * from + 1]);
+  }
+
+  #put(at: number, record: T, dueAtMs: number, id: number): void {
+    this.#items[at] = record;
+    this.#keys[2 * at] = dueAtMs;
+    this.#keys[2 * at + 1] = id;
+    record.heapIndex = at;
+  }
 }
