@@ -23,24 +23,32 @@ export function sampleCount(text: Bytes): number | ErrorReply {
 
 /**
  * Returns `count` distinct names, or all if there are fewer. A negative count gives `-count` names
- * that may repeat. `draw` returns a random one of the `size` names, `all` lists them.
+ * that may repeat. `draw` returns so many random ones of the `size` names, `all` lists them.
  */
 export function takeSample(
   count: number,
   size: number,
   all: () => Bytes[],
-  draw: () => Bytes,
+  draw: (count: number) => Bytes[],
 ): Bytes[] {
-  if (count < 0) return Array.from({ length: -count }, draw);
+  if (count < 0) return draw(-count);
   if (count >= size) return all();
   if (count * SPARSE <= size) {
     const drawn = new Set<Bytes>();
     // The number of tries is limited. If most names have expired, the list of all is used instead.
-    for (let tries = 0; drawn.size < count && tries < 4 * count + 100; tries++) drawn.add(draw());
+    for (let left = 4 * count + 100; drawn.size < count && left > 0;) {
+      const names = draw(Math.min(left, count - drawn.size));
+      for (const name of names) drawn.add(name);
+      left -= names.length;
+    }
     if (drawn.size === count) return [...drawn];
   }
   // Draws the names to leave out.
   const kept = new Set(all());
-  for (let tries = 0; kept.size > count && tries < 100 * size; tries++) kept.delete(draw());
+  for (let left = 100 * size; kept.size > count && left > 0;) {
+    const names = draw(Math.min(left, kept.size - count));
+    for (const name of names) kept.delete(name);
+    left -= names.length;
+  }
   return [...kept].slice(0, count);
 }

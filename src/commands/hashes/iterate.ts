@@ -16,6 +16,9 @@ import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 const WHOLE_MAX = 128;
 const OUT_OF_RANGE = err("value is out of range");
 
+/** Up to one field in so many is drawn without reading all. */
+const DRAWN_SHARE_MAX = 3;
+
 /** HRANDFIELD key [count [WITHVALUES]] */
 function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   let count: number | undefined;
@@ -34,10 +37,17 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return hash === undefined ? null : randomField(context, hash);
   if (hash === undefined) return [];
   const all = () => livingFields(context, hash).map(([name]) => name);
-  hash.willDraw?.(Math.abs(count));
-  const names = takeSample(count, hash.size, all, () => randomField(context, hash));
+  if (Math.abs(count) * DRAWN_SHARE_MAX > hash.size) hash.willDraw?.();
+  const values = new Map<Bytes, Bytes>();
+  const names = takeSample(count, hash.size, all, (length) => {
+    const drawn = hash.draw?.(() => context.prng.next(), length);
+    if (drawn === undefined) return Array.from({ length }, () => randomField(context, hash));
+    if (withValues) { for (const [name, value] of drawn) values.set(name, value); }
+    return drawn.map(([name]) => name);
+  });
   if (!withValues) return names;
-  return new PairsReply(names.map((name) => [name, hash.get(name)?.value ?? null]));
+  const valueOf = (name: Bytes) => values.get(name) ?? hash.get(name)?.value ?? null;
+  return new PairsReply(names.map((name) => [name, valueOf(name)]));
 }
 
 /** A random unexpired field. If most fields have expired, it may return an expired one. */

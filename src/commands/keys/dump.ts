@@ -3,6 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { StreamContents } from "../../storage/streams/types.ts";
+import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
@@ -21,7 +22,7 @@ import {
 import { since } from "../since.ts";
 import { fillCollection } from "../rdb/fill.ts";
 import { readValue } from "../rdb/read.ts";
-import { shiftGroups } from "../rdb/stream_write.ts";
+import { shiftGroups, streamType, writeStream } from "../rdb/stream_write.ts";
 import { type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import { versionOf, writeValue } from "../rdb/write.ts";
 
@@ -41,9 +42,17 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  const value = valueOf(context, key, record);
-  const { work } = context.ops;
-  return withFooter(writeValue(value, work), versionOf(value), work);
+  const { ops, db, wall } = context;
+  const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
+  if (stream?.outline === undefined) {
+    const value = valueOf(context, key, record);
+    return withFooter(writeValue(value, ops.work), versionOf(value), ops.work);
+  }
+  // Entries are read as they are written: all at once would take many times the payload's memory.
+  const contents = shifted(stream.outline(), wall.offsetMs);
+  const written = writeStream({ ...contents, entries: stream.range(ID_ZERO, ID_MAX) }, ops.work);
+  const payload = String.fromCharCode(streamType(contents)) + written;
+  return withFooter(payload, versionOf({ type: "stream", contents }), ops.work);
 }
 
 /** Reads the value of a key without changing it. */

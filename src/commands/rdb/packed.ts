@@ -75,18 +75,18 @@ function writeListpackString(out: ByteWriter, item: Bytes): void {
 }
 
 function writeListpackInteger(out: ByteWriter, value: Int64): void {
-  if (value >= 0 && value < 128) return out.uint8(Number(value));
-  if (value >= -4096 && value < 4096) {
-    const bits = Number(value) & 0x1fff;
+  const number = typeof value === "number" ? value : Number(value);
+  if (number >= 0 && number < 128) return out.uint8(number);
+  if (number >= -4096 && number < 4096) {
+    const bits = number & 0x1fff;
     out.uint8(0xc0 | (bits >> 8));
     return out.uint8(bits);
   }
-  for (let size = 2; size <= 4; size++) {
-    const limit = 2 ** (8 * size - 1);
-    if (value < -limit || value >= limit) continue;
+  for (let size = 2, limit = 2 ** 15; size <= 4; size++, limit *= 256) {
+    if (number < -limit || number >= limit) continue;
     // 0xf1 stands for two bytes.
     out.uint8(0xef + size);
-    for (let at = 0; at < size; at++) out.uint8(Number(value) >> (8 * at));
+    for (let at = 0; at < size; at++) out.uint8(number >> (8 * at));
     return;
   }
   out.bytes("\xf4" + signed(BigInt(value), 8));
@@ -97,6 +97,7 @@ function writeListpackInteger(out: ByteWriter, value: Int64): void {
  * bit set.
  */
 function writeBackLength(out: ByteWriter, size: number): void {
+  if (size < 128) return out.uint8(size);
   const count = backLengthBytes(size);
   for (let left = count - 1; left >= 0; left--) {
     out.uint8((size >>> (7 * left)) % 128 | (left < count - 1 ? 128 : 0));
@@ -177,7 +178,10 @@ export function writeIntset(items: readonly Bytes[]): Bytes | undefined {
 
 /** Encodes an unsigned integer below 2^53 as little-endian. */
 export function littleEndian(value: number, size: number): Bytes {
-  return signed(BigInt(value), size);
+  if (size > 4 || (value | 0) !== value) return signed(BigInt(value), size);
+  let text = "";
+  for (let at = 0; at < size; at++) text += String.fromCharCode((value >> (8 * at)) & 0xff);
+  return text;
 }
 
 /** Encodes an integer as little-endian. */

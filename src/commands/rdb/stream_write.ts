@@ -43,7 +43,7 @@ export function streamType({ groups, produced }: Pick<StreamContents, "groups" |
 }
 
 /** Writes a stream without deleted entries, in the format that `streamType` returns. */
-export function writeStream(contents: StreamContents, work?: WorkMeter): Bytes {
+export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes {
   const parts: Bytes[] = [];
   for (const part of streamParts(contents)) {
     parts.push(part);

@@ -1,7 +1,7 @@
 import { asBuffer, type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import { signed } from "./packed.ts";
+import { littleEndian, signed } from "./packed.ts";
 
 /** Writes a length or a number of elements. */
 export function writeLength(length: Uint64): Bytes {
@@ -24,7 +24,7 @@ export function writeString(text: Bytes): Bytes {
     for (const [form, size] of [[0xc0, 1], [0xc1, 2], [0xc2, 4]]) {
       const limit = 2 ** (8 * size - 1);
       if (number >= -limit && number < limit) {
-        return String.fromCharCode(form) + signed(BigInt(number), size);
+        return String.fromCharCode(form) + littleEndian(number, size);
       }
     }
   }

@@ -178,8 +178,7 @@ function popSome(
     return members;
   }
   const random = () => context.prng.next();
-  set.willDraw?.(count);
-  const popped: Bytes[] = [];
+  const popped = set.pop?.(random, count) ?? [];
   while (popped.length < count) {
     const member = set.random(random);
     set.remove(member);
@@ -200,8 +199,11 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return set.random(random);
   if (count >= 0) return sample(set, count, random);
   if (-count > REPETITIONS_MAX) return TOO_MANY_REPETITIONS;
-  set.willDraw?.(-count);
-  return Array.from({ length: -count }, () => set.random(random));
+  return draw(set, -count, random);
+}
+
+function draw(set: SetOperations, length: number, random: () => number): Bytes[] {
+  return set.draw?.(random, length) ?? Array.from({ length }, () => set.random(random));
 }
 
 function parseSampleSize(text: Bytes): number | ErrorReply {
@@ -222,9 +224,10 @@ function sample(set: SetOperations, count: number, random: () => number): readon
     }
     return members.slice(0, count);
   }
-  set.willDraw?.(count);
   const chosen = new Set<Bytes>();
-  while (chosen.size < count) chosen.add(set.random(random));
+  while (chosen.size < count) {
+    for (const member of draw(set, count - chosen.size, random)) chosen.add(member);
+  }
   return [...chosen];
 }
 

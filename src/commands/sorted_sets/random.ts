@@ -31,7 +31,7 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset === undefined || count === 0) return [];
   if (count < -REPEATED_MAX) return OUT_OF_RANGE;
   const members = count < 0
-    ? Array.from({ length: -Number(count) }, () => randomMember(context, zset))
+    ? randomMembers(context, zset, -Number(count))
     : distinctMembers(context, zset, Number(count));
   return membersReply(context, members, withScores);
 }
@@ -39,19 +39,28 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
 function oneMember(context: DataContext, key: Bytes): Reply {
   const zset = context.read(key, "zset");
   if (zset instanceof ErrorReply) return zset;
-  return zset === undefined ? null : randomMember(context, zset).name;
+  return zset === undefined ? null : randomMembers(context, zset, 1)[0].name;
 }
 
-function randomMember(context: DataContext, zset: SortedSetOperations): ScoredMember {
-  return memberAt(context, zset, context.prng.below(zset.size));
+function randomMembers(
+  context: DataContext,
+  zset: SortedSetOperations,
+  length: number,
+): ScoredMember[] {
+  return membersAt(context, zset, Array.from({ length }, () => context.prng.below(zset.size)));
 }
 
-function memberAt(context: DataContext, zset: SortedSetOperations, rank: number): ScoredMember {
-  // A script that writes must draw the same member on all nodes.
-  const numbered = context.isLocal ? zset.numbered?.(rank) : undefined;
-  if (numbered !== undefined) return numbered;
-  const [member] = zset.range(rank, rank);
-  return member;
+function membersAt(
+  context: DataContext,
+  zset: SortedSetOperations,
+  ranks: readonly number[],
+): ScoredMember[] {
+  // A script that writes must draw the same members on all nodes.
+  const numbered = context.isLocal ? zset.numbered?.(ranks) : undefined;
+  return numbered ?? ranks.map((rank) => {
+    const [member] = zset.range(rank, rank);
+    return member;
+  });
 }
 
 /**
@@ -71,7 +80,7 @@ function distinctMembers(
     const rank = context.prng.below(limit + 1);
     ranks.add(ranks.has(rank) ? limit : rank);
   }
-  return Array.from(ranks, (rank) => memberAt(context, zset, rank));
+  return membersAt(context, zset, [...ranks]);
 }
 
 /** The command ZRANDMEMBER. */

@@ -15,10 +15,10 @@ import {
 } from "../../resp/reply.ts";
 import {
   compareIds,
-  ID_MAX,
   ID_ZERO,
   idAfter,
   idText,
+  isMaxId,
   isZeroId,
   type StreamId,
 } from "../../storage/streams/id.ts";
@@ -74,7 +74,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const produced = options.produced && withIid(options.produced, words);
   const known = produced && knownEntry(stream, produced, context.wallMs);
   if (known !== undefined) return idText(known);
-  if (compareIds(stream.lastId, ID_MAX) === 0) return IDS_EXHAUSTED;
+  if (isMaxId(stream.lastId)) return IDS_EXHAUSTED;
   const id = newId(wanted, stream.lastId, context.wallMs);
   if (id === undefined || compareIds(id, stream.lastId) <= 0) return ID_TOO_SMALL;
   stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);

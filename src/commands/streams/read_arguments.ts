@@ -42,8 +42,18 @@ export interface ReadRequest {
   readonly consumer: Bytes;
 }
 
+/** The last valid request: the server asks several things about each, one after the other. */
+let last: { argv: readonly Bytes[]; ofGroup: boolean; request: ReadRequest } | undefined;
+
 /** Parses the arguments of XREAD or (`ofGroup`) XREADGROUP; Redis's error for invalid ones. */
 export function parseRead(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
+  if (last?.argv === argv && last.ofGroup === ofGroup) return last.request;
+  const request = parseAnew(argv, ofGroup);
+  if (!(request instanceof ErrorReply)) last = { argv, ofGroup, request };
+  return request;
+}
+
+function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
   let keysAt = 0;
   let count = 0;
   const most = { maxcount: Infinity, maxsize: Infinity };
@@ -91,9 +101,19 @@ export function parseRead(argv: readonly Bytes[], ofGroup: boolean): ReadRequest
   if (ofGroup && group === undefined) return NO_GROUP_OPTION;
   if (most.maxcount < count) return BELOW_COUNT;
   const idsAt = keysAt + (argv.length - keysAt) / 2;
-  const [keys, ids] = [argv.slice(keysAt, idsAt), argv.slice(idsAt)];
-  const bounds = { count, countMax: most.maxcount, bytesMax: most.maxsize };
-  return { keysAt, keys, ids, ...bounds, blockMs, noAck, claimMs, group: group ?? "", consumer };
+  return {
+    keysAt,
+    keys: argv.slice(keysAt, idsAt),
+    ids: argv.slice(idsAt),
+    count,
+    countMax: most.maxcount,
+    bytesMax: most.maxsize,
+    blockMs,
+    noAck,
+    claimMs,
+    group: group ?? "",
+    consumer,
+  };
 }
 
 /** Parses a timeout in milliseconds. */

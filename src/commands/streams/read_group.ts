@@ -8,7 +8,14 @@ import {
   type StreamGroup,
   type StreamOperations,
 } from "../../storage/streams/types.ts";
-import { compareIds, ID_MAX, idOf, idText, type StreamId } from "../../storage/streams/id.ts";
+import {
+  compareIds,
+  ID_MAX,
+  idOf,
+  idText,
+  isMaxId,
+  type StreamId,
+} from "../../storage/streams/id.ts";
 import { blockingCommand } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
@@ -51,7 +58,8 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
     return serveWoken(context, request, context.wokenBy) ?? new Waiting(keys, 0);
   }
   const sources: Source[] = [];
-  for (const [at, key] of keys.entries()) {
+  for (let at = 0; at < keys.length; at++) {
+    const key = keys[at];
     const id = sourceId(context, request, key, request.ids[at]);
     if (id instanceof ErrorReply) return id;
     sources.push({ key, id });
@@ -145,7 +153,7 @@ function readSource(
   bounds: ReplyBounds,
 ): Reply[] | undefined {
   if (bounds.isReached) return undefined;
-  const isNew = compareIds(id, ID_MAX) === 0;
+  const isNew = isMaxId(id);
   const read = context.read(key, "stream");
   const position = read instanceof ErrorReply ? undefined : read?.group(groupName)?.lastId;
   if (position === undefined || read === undefined || read instanceof ErrorReply) return undefined;
@@ -177,9 +185,8 @@ function readSource(
     });
   bounds.end(claimed.length + entries.length);
   if (!noAck) {
-    for (const entry of entries) {
-      const delivery = { consumer, deliveredAtMs: context.nowMs, deliveries: 1 };
-      group.setPending({ ...idOf(entry), ...delivery });
+    for (const { ms, seq } of entries) {
+      group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
   }
   if (claimMs === undefined) return entries.map(entryReply);

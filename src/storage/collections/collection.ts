@@ -3,7 +3,7 @@ import type { CachedKey, CollectionDetails } from "../keys/cached_key.ts";
 import { TABLES_OF } from "./types.ts";
 import { assert } from "../../base/assert.ts";
 import type { CollectionChange, CollectionHost } from "./collection_host.ts";
-import type { CopiedRows } from "./copied_rows.ts";
+import { type CopiedRows, rowsToShare } from "./copied_rows.ts";
 import {
   type ChangedRows,
   type ElementChanges,
@@ -22,8 +22,6 @@ import { type CollectionChanges, NO_CHANGES, UnwrittenRows } from "./unwritten_r
 
 /** The approximate memory of an empty collection, in bytes. */
 const COLLECTION_OVERHEAD_BYTES = 500;
-/** A collection in memory is copied in SQL only if at most one element in so many has changed. */
-const ELEMENTS_PER_CHANGE = 4;
 
 /** What a collection has in SQL that begins in memory. */
 const NOT_STORED = { size: 0, nextExpiryMs: NO_EXPIRY };
@@ -76,7 +74,7 @@ export abstract class Collection {
    */
   #isPacked: boolean | undefined;
   /** The packed elements, until the collection is loaded. */
-  #unread: Bytes | undefined;
+  unread: Bytes | undefined;
   /** The details of the key in the current flush if it has yet to pack the elements. */
   #unpackedIn: CollectionDetails | undefined;
 
@@ -157,10 +155,28 @@ export abstract class Collection {
     this.isLoaded = false;
     this.hasRows = packed === "";
     this.#isPacked = packed !== "";
-    this.#unread = packed === "" ? undefined : packed;
+    this.unread = packed === "" ? undefined : packed;
     this.bytes += packed.length;
     this.#stored = { size, nextExpiryMs };
     return this;
+  }
+
+  /** Whether the collection is new, and may begin in its packed form. */
+  protected get isBlank(): boolean {
+    return this.#isPacked === undefined && this.loadedSize === 0 && this.host.isPacking;
+  }
+
+  /** Notes new packed elements, `added` more than before, and with `longer` strings in all. */
+  protected repack(packed: Bytes, added: number, longer: number): void {
+    assert(this.#unpackedIn === undefined, "a flush has the elements before they change");
+    if (this.isLoaded) this.#stored = { size: 0, nextExpiryMs: NO_EXPIRY };
+    const heldBytes = packed.length - (this.unread?.length ?? 0);
+    this.isLoaded = false;
+    this.#isPacked = this.#hasCounted = true;
+    this.unread = packed;
+    this.#stored.size += added;
+    this.#stringBytes += longer;
+    this.#note(heldBytes, Math.max(0, heldBytes), 0);
   }
 
   /** Whether the row of the key has all elements, or will. */
@@ -182,14 +198,14 @@ export abstract class Collection {
 
   /** The elements in their packed form. */
   pack(): Bytes {
-    return this.#unread ?? pack(this.type as PackedType, this.presentRows());
+    return this.unread ?? pack(this.type as PackedType, this.presentRows());
   }
 
   /** The rows of a packed collection that is being loaded. */
   protected takeUnread(): ElementRow[] | undefined {
-    const packed = this.#unread;
+    const packed = this.unread;
     if (packed === undefined) return undefined;
-    this.#unread = undefined;
+    this.unread = undefined;
     this.bytes -= packed.length;
     return unpack(this.type as PackedType, this.#stored.size, packed);
   }
@@ -285,7 +301,7 @@ export abstract class Collection {
     this.turns = 0;
     this.#unwritten?.reset();
     this.#isPacked = undefined;
-    this.#unread = undefined;
+    this.unread = undefined;
     this.hasRows = false;
     this.#stringBytes = 0;
     this.#countedElements = 0;
@@ -309,17 +325,7 @@ export abstract class Collection {
 
   /** What a copy of this collection needs to share its rows. Undefined if it must read them. */
   protected shareRows(table = 0): CopiedRows | undefined {
-    const { entry, copiedAbove } = this.host;
-    const copied = this.#unwritten?.copied;
-    if (entry === 0 || this.elementCount <= copiedAbove || copied?.isTaken) return undefined;
-    if (!this.hasRows && copied === undefined) return undefined;
-    let changes = 0;
-    for (const rows of this.overlays(table)) changes += rows?.size ?? 0;
-    const isFew = changes * ELEMENTS_PER_CHANGE <= this.elementCount;
-    if (!isFew && !this.isSparse) return undefined;
-    const rowsMax = this.elementCount + changes;
-    const from = copied?.from ?? this.owner;
-    return { from, table, since: entry, rowsMax, isTaken: false, isWritten: false };
+    return rowsToShare(this, table, this.#unwritten?.copied, this.overlays(table));
   }
 
   /**
@@ -388,12 +394,12 @@ export abstract class Collection {
     this.#noteRow(row, heldBytes, rows.size > before);
   }
 
-  /** Like `note`, without a lookup: see ElementChanges.append. For one table of a type only. */
+  /** Like `note`, without a lookup: see ElementChanges.append. */
   protected noteInSlot(table: number, slot: number, row: ElementRow, heldBytes: number): number {
     if (!this.#needsRow(heldBytes)) return slot;
     const rows = this.changesOf(table);
     const before = rows.size;
-    const next = rows.append(row, slot, this.#rows);
+    const next = rows.append(row, slot);
     this.#noteRow(row, heldBytes, rows.size > before);
     return next;
   }

@@ -13,7 +13,7 @@ export interface NewRows {
 /** Returns the id of a row. */
 export type IdOf = (row: ElementRow) => string | number;
 
-/** Gives out the slots of a collection's appended rows, each number once. */
+/** Gives out the slots of the appended rows of a collection's table, each number once. */
 export interface Slots {
   nextSlot: number;
 }
@@ -32,6 +32,7 @@ const firstColumn: IdOf = (row) => row[0] as string | number;
 export class ElementChanges extends Map<string | number, ElementRow> {
   readonly #work: WorkMeter;
   readonly #idOf: IdOf;
+  readonly #slots: Slots;
   /** Rows that were added before all rows in the Map. */
   #added: (NewRows | ElementRow[])[] | undefined;
   #addedLength = 0;
@@ -39,8 +40,9 @@ export class ElementChanges extends Map<string | number, ElementRow> {
   #appended: ElementRow[] | undefined;
   #firstSlot = 0;
 
-  constructor(work: WorkMeter, idOf = firstColumn) {
+  constructor(work: WorkMeter, idOf = firstColumn, slots: Slots = { nextSlot: 0 }) {
     super();
+    this.#slots = slots;
     this.#work = work;
     this.#idOf = idOf;
   }
@@ -76,7 +78,7 @@ export class ElementChanges extends Map<string | number, ElementRow> {
    * Sets the row of an element. `slot` is what the last call for this element has returned, or
    * NO_SLOT: by it, the former row is replaced without a lookup.
    */
-  append(row: ElementRow, slot: number, slots: Slots): number {
+  append(row: ElementRow, slot: number): number {
     if (!this.isAppending) {
       this.#put(row);
       return NO_SLOT;
@@ -84,7 +86,7 @@ export class ElementChanges extends Map<string | number, ElementRow> {
     if (this.#appended === undefined) {
       this.#added ??= [];
       this.#added.push(this.#appended = []);
-      this.#firstSlot = slots.nextSlot;
+      this.#firstSlot = this.#slots.nextSlot;
     }
     if (slot >= this.#firstSlot) {
       this.#appended[slot - this.#firstSlot] = row;
@@ -92,7 +94,7 @@ export class ElementChanges extends Map<string | number, ElementRow> {
     }
     this.#appended.push(row);
     this.#addedLength++;
-    return slots.nextSlot++;
+    return this.#slots.nextSlot++;
   }
 
   #put(row: ElementRow): void {

@@ -121,7 +121,10 @@ interface Statements {
 }
 
 type PlacedStatements = Readonly<
-  Record<"one" | "named" | "page" | "lastPage" | "count", ReturnType<SqlDatabase["prepare"]>>
+  Record<
+    "one" | "named" | "page" | "lastPage" | "placed" | "count",
+    ReturnType<SqlDatabase["prepare"]>
+  >
 >;
 
 type OrderedStatements = Readonly<Record<"up" | "down", ReturnType<SqlDatabase["prepare"]>>>;
@@ -262,6 +265,11 @@ export class ElementTables {
     return this.#placed(table).page.all(owner, after, limit).map(rowOf);
   }
 
+  /** The elements with these places, in ascending order. */
+  placed(table: PlacedTableName, owner: number, places: readonly number[]): ElementRow[] {
+    return this.#placed(table).placed.all(owner, `[${places.join()}]`).map(rowOf);
+  }
+
   /** Up to `limit` elements with a place below `before`, in descending order. */
   lastPage(table: PlacedTableName, owner: number, before: number, limit: number): ElementRow[] {
     const bound = Math.min(before, Number.MAX_SAFE_INTEGER);
@@ -320,6 +328,10 @@ export class ElementTables {
       named: this.#sql.prepare(`${select} ${key[0]} > ? ORDER BY ${key[0]} LIMIT ?`),
       page: this.#sql.prepare(`${select} n > ? ORDER BY n LIMIT ?`),
       lastPage: this.#sql.prepare(`${select} n < ? ORDER BY n DESC LIMIT ?`),
+      placed: this.#sql.prepare(
+        select.replace(" WHERE", ` INDEXED BY "${table}_by_place" WHERE`) +
+          "n IN (SELECT value FROM json_each(?)) ORDER BY n",
+      ),
       count: this.#sql.prepare(
         "SELECT (n - CAST(? AS INTEGER)) / CAST(? AS INTEGER) AS block, COUNT(*) AS count " +
           `FROM "${table}" INDEXED BY "${table}_by_place" WHERE owner = ? GROUP BY block`,
@@ -351,8 +363,6 @@ export class ElementTables {
     const names = ["owner", ...namesOf(key)];
     const all = [...names, ...namesOf(columns)];
     const where = names.map((name) => `${name} = ?`).join(" AND ");
-    const list = names.join(", ");
-    const remove = `DELETE FROM "${table}" WHERE owner = ? AND (${list}) IN`;
     const putText = upsertOf(table, all, namesOf(columns));
     const removeText = `DELETE FROM "${table}" WHERE ${where}`;
     const made = {
@@ -362,17 +372,27 @@ export class ElementTables {
       put: prepareWrite(this.#sql, putText),
       remove: this.#sql.prepare(removeText),
       read: this.#sql.prepare(`SELECT ${all.slice(1).join(", ")} FROM "${table}" WHERE owner = ?`),
-      purge: this.#sql.prepare(
-        `${remove} (SELECT ${list} FROM "${table}" WHERE owner = ? LIMIT ?)`,
-      ),
-      trim: this.#sql.prepare(
-        `${remove} (SELECT ${list} FROM "${table}" WHERE owner = ? AND ` +
-          `${isUpTo(namesOf(key))} ORDER BY ${list} LIMIT ?)`,
-      ),
+      purge: this.#sql.prepare(deleteFirst(table, namesOf(key), "TRUE")),
+      trim: this.#sql.prepare(deleteFirst(table, namesOf(key), isUpTo(namesOf(key)))),
     };
     this.#statements.set(table, made);
     return made;
   }
+}
+
+/**
+ * Deletes the first rows of an owner that fulfil a condition: a range of keys takes half the time
+ * of a list of them. The parameters are the owner twice, those of the condition, and the limit.
+ */
+export function deleteFirst(table: string, key: readonly string[], condition: string): string {
+  const names = key.length === 0 ? ["owner"] : key;
+  const list = names.join(", ");
+  const first = `SELECT ${list} FROM "${table}" WHERE owner = ? AND ${condition} ` +
+    `ORDER BY ${list} LIMIT ?`;
+  // Without "+", SQLite would search the index by the first column alone.
+  const last = `SELECT +${names.join(", +")} FROM (${first}) ` +
+    `ORDER BY ${names.join(" DESC, ")} DESC LIMIT 1`;
+  return `DELETE FROM "${table}" WHERE owner = ? AND (${list}) <= (${last})`;
 }
 
 /** Reads a column that contains a byte string. */

@@ -9,6 +9,7 @@ import { ExpiryHeap } from "../keys/expiry_heap.ts";
 import type { PlacedItem } from "./sparse_elements.ts";
 import { NamedCollection } from "./named_collection.ts";
 import { OrderedMap } from "./ordered_map.ts";
+import { findPacked, foundLength, foundValue, withElement, withValue } from "./packed_elements.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { type Page, type PageRequest } from "../types.ts";
@@ -50,7 +51,7 @@ class Field implements HashField {
 export class CachedHash extends NamedCollection implements HashOperations {
   readonly type = "hash";
   protected readonly memberOverheadBytes = FIELD_OVERHEAD_BYTES;
-  #fields = new OrderedMap<Field>();
+  #loaded: OrderedMap<Field> | undefined;
   /** The fields that expire; undefined before the first. */
   #expiring: ExpiryHeap<Field> | undefined;
 
@@ -63,7 +64,17 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   protected get loadedSize(): number {
-    return this.#fields.size;
+    return this.#loaded?.size ?? 0;
+  }
+
+  protected override get packedWidth(): number {
+    return 2;
+  }
+
+  /** The fields as objects. Packed ones become objects for good. */
+  get #fields(): OrderedMap<Field> {
+    if (this.unread !== undefined) this.whole();
+    return this.#loaded ??= new OrderedMap<Field>();
   }
 
   protected override get loadedNextExpiryMs(): number {
@@ -71,6 +82,11 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   get(name: Bytes): HashField | undefined {
+    const { unread } = this;
+    if (unread !== undefined) {
+      if (!findPacked(unread, 2, this.size, name)) return undefined;
+      return { value: foundValue(unread), expireAtMs: NO_EXPIRY };
+    }
     if (this.sparse !== undefined) {
       const row = this.sparse.row(name);
       return row && { value: row[2] as Bytes, expireAtMs: NO_EXPIRY };
@@ -85,6 +101,9 @@ export class CachedHash extends NamedCollection implements HashOperations {
         this.#grow(this.size + (this.sparse.row(name) === undefined ? 1 : 0), name, value);
       }
       return this.putSparse(this.sparse, name, value, null);
+    }
+    if (expireAtMs === NO_EXPIRY && this.packedFor(1, name.length + value.length) !== undefined) {
+      return this.#setPacked(name, value);
     }
     let field = this.#fields.get(name);
     const isNew = field === undefined;
@@ -103,6 +122,19 @@ export class CachedHash extends NamedCollection implements HashOperations {
     return isNew;
   }
 
+  #setPacked(name: Bytes, value: Bytes): boolean {
+    const packed = this.unread ?? "";
+    const isNew = !findPacked(packed, 2, this.size, name);
+    if (isNew) {
+      this.notePacked(name, withElement(packed, name, value), 1, name.length + value.length);
+    } else {
+      this.notePacked(name, withValue(packed, this.size, value), 0, value.length - foundLength());
+    }
+    this.#grow(this.size, name, value);
+    this.tell();
+    return isNew;
+  }
+
   assign(result: AllRows): void {
     const { length, row } = result;
     let hasExpiry = false;
@@ -116,6 +148,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   remove(name: Bytes): boolean {
+    if (this.unread !== undefined && this.get(name) === undefined) return false;
     if (this.sparse !== undefined) return this.removeSparse(this.sparse, name);
     const field = this.#fields.get(name);
     if (field === undefined) return false;
@@ -141,7 +174,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   override prefetch(names: readonly Bytes[], count: number): void {
-    this.#fields.prefetch(names, count);
+    this.#loaded?.prefetch(names, count);
   }
 
   scan(cursor: number, count: number): ElementPage {
@@ -157,6 +190,10 @@ export class CachedHash extends NamedCollection implements HashOperations {
   random(random: () => number): Bytes {
     if (this.sparse !== undefined) return this.randomSparse(this.sparse, random);
     return this.#fields.random(random).name;
+  }
+
+  draw(random: () => number, count: number): (readonly [Bytes, Bytes])[] | undefined {
+    return this.drawRows(random, count)?.map((row) => [row[0] as Bytes, row[2] as Bytes]);
   }
 
   expired(timeMs: number, limit: number): readonly Bytes[] {
@@ -188,7 +225,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   protected forget(): void {
-    this.#fields = new OrderedMap<Field>();
+    this.#loaded = undefined;
   }
 
   protected fillRows(rows: readonly ElementRow[]): void {

@@ -20,12 +20,13 @@ export class IdMap<T extends StreamId> {
   }
 
   get first(): T | undefined {
-    return this.#chunks[0]?.[0];
+    return this.#size === 0 ? undefined : this.#chunks[0][0];
   }
 
   get last(): T | undefined {
+    if (this.#size === 0) return undefined;
     const chunk = this.#chunks[this.#chunks.length - 1];
-    return chunk?.[chunk.length - 1];
+    return chunk[chunk.length - 1];
   }
 
   get(id: StreamId): T | undefined {
@@ -136,6 +137,19 @@ export class IdMap<T extends StreamId> {
     this.#size += 1;
   }
 
+  /** Consumers read and acknowledge in order: tries the item found last, and the next one. */
+  #seekNear(id: StreamId): boolean {
+    if (this.#chunk >= this.#chunks.length) return false;
+    const chunk = this.#chunks[this.#chunk];
+    const at = this.#offset;
+    if (at >= chunk.length) return false;
+    const order = compareIds(chunk[at], id);
+    if (order >= 0) return order === 0;
+    if (at + 1 === chunk.length || compareIds(chunk[at + 1], id) < 0) return false;
+    this.#offset = at + 1;
+    return true;
+  }
+
   /** Finds the first item with this id or a greater one. Returns false when there is none. */
   #seek(id: StreamId): boolean {
     const chunks = this.#chunks;
@@ -147,6 +161,7 @@ export class IdMap<T extends StreamId> {
       this.#offset = chunks[this.#chunk].length - 1;
       return true;
     }
+    if (this.#seekNear(id)) return true;
     let low = 0;
     let high = chunks.length - 1;
     while (low < high) {

@@ -1,19 +1,26 @@
 import { type AllRows, allRows, byPlace, renumbered } from "./all_rows.ts";
+import { drawWithoutReturn } from "./block_counts.ts";
 import { Collection } from "./collection.ts";
 import type { ElementPage } from "./types.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "./element_changes.ts";
 import type { ElementRow, PlacedTableName } from "./element_tables.ts";
 import type { OrderedItem } from "./ordered_map.ts";
+import { staysPacked } from "./packed_elements.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { type Page, type PageRequest } from "../types.ts";
 import { type PlacedItem, SparseElements } from "./sparse_elements.ts";
 import type { WorkMeter } from "../keys/work_meter.ts";
 
+/** Counting so many ranks takes as long as drawing one element from SQL by itself. */
+const POPPED_SHARE_MIN = 10_000;
+/** Fewer elements are drawn one by one, so that the sorted changes are kept. */
+const POPPED_MIN = 100;
+
 /**
  * A collection whose elements have a name and a place. The elements of a large one stay in SQL
- * (`sparse`) until a call needs all of them (`whole`).
+ * (`sparse`), and those of a small one packed (`unread`), until a call needs all of them (`whole`).
  */
 export abstract class NamedCollection extends Collection {
   abstract override readonly type: PlacedTableName;
@@ -23,12 +30,17 @@ export abstract class NamedCollection extends Collection {
   /** All rows, until SQL has them or the collection is filled with them. */
   #pending: NewRows | undefined;
 
-  /** The names that the log entry `#leftIn` has removed: one name, or a set of several. */
-  #left: Bytes | Set<Bytes> | undefined;
+  /** The names that the log entry `#leftIn` has removed. Several are indexed once one is added. */
+  #left: Bytes | Bytes[] | Set<Bytes> | undefined;
   #leftIn = 0;
 
   /** What an element in memory takes beside its strings. */
   protected abstract readonly memberOverheadBytes: number;
+
+  /** The strings of an element, if small collections are used in their packed form; else 0. */
+  protected get packedWidth(): number {
+    return 0;
+  }
 
   protected get elementOverheadBytes(): number {
     return this.sparse === undefined ? this.memberOverheadBytes : 0;
@@ -61,10 +73,35 @@ export abstract class NamedCollection extends Collection {
    */
   override prepare(elementsMax: number): void {
     if (this.isLoaded || this.sparse !== undefined) return;
+    if (this.unread !== undefined && this.#fitsPacked(0, this.unread.length)) return;
     if (this.#pending !== undefined) this.whole();
     else if (this.isPacked || this.nextExpiryMs !== NO_EXPIRY) this.whole();
     else if (this.elementCount > elementsMax) this.#thin();
     else this.whole();
+  }
+
+  /** Whether elements are used in their packed form, with `added` more of them. */
+  #fitsPacked(added: number, bytes: number): boolean {
+    const size = this.elementCount + added;
+    const { packedWidth } = this;
+    return packedWidth > 0 && size <= this.host.copiedAbove &&
+      staysPacked(packedWidth * size, bytes);
+  }
+
+  /**
+   * The packed elements, if `added` more with so many `bytes` fit there; "" for a new collection.
+   * Otherwise undefined: the caller uses objects or SQL.
+   */
+  protected packedFor(added: number, bytes: number): Bytes | undefined {
+    const packed = this.isLoaded && this.isBlank ? "" : this.unread;
+    if (packed === undefined) return undefined;
+    return this.#fitsPacked(added, packed.length + bytes) ? packed : undefined;
+  }
+
+  /** Notes a packed element that was added or changed. `tell` must follow. */
+  protected notePacked(name: Bytes, packed: Bytes, added: number, longer: number): void {
+    if (this.host.entry !== 0) this.#follow(name, false);
+    this.repack(packed, added, longer);
   }
 
   /** Frees elements of a large collection that SQL has. False when it must stay in memory. */
@@ -184,12 +221,16 @@ export abstract class NamedCollection extends Collection {
     if (isRemoved) {
       this.#leftIn = entry;
       if (left === undefined) this.#left = name;
-      else if (typeof left === "string") this.#left = new Set([left, name]);
+      else if (typeof left === "string") this.#left = [left, name];
+      else if (Array.isArray(left)) left.push(name);
       else left.add(name);
-    } else if (typeof left === "string" ? left === name : left?.has(name)) {
-      this.turns++;
-      this.#left = undefined;
+      return;
     }
+    if (left === undefined) return;
+    const names = this.#left = Array.isArray(left) ? new Set(left) : left;
+    if (typeof names === "string" ? names !== name : !names.has(name)) return;
+    this.turns++;
+    this.#left = undefined;
   }
 
   override settled(): void {
@@ -267,9 +308,39 @@ export abstract class NamedCollection extends Collection {
     this.mark(0, row[0] as Bytes, row, 0);
   }
 
-  /** Reading all elements takes as long as drawing one of a hundred of them. */
-  willDraw(count: number): void {
-    if (this.sparse !== undefined && count * 100 > this.elementCount) this.whole();
+  /** Call this before a command uses a large share of the elements, one by one. */
+  willDraw(): void {
+    if (this.sparse !== undefined) this.whole();
+  }
+
+  /**
+   * Removes what `count` calls of `random` would draw if each element were removed at once. At
+   * least one must be left. Undefined, without a draw, where that is as fast one by one.
+   */
+  protected popRows(random: () => number, count: number): ElementRow[] | undefined {
+    const { sparse, elementCount: size } = this;
+    if (sparse === undefined || count < POPPED_MIN || count * POPPED_SHARE_MIN < size) {
+      return undefined;
+    }
+    const rows = sparse.allRanked(drawWithoutReturn(random, size, count), size);
+    sparse.willRemoveMany();
+    for (const row of rows) {
+      sparse.removed(row);
+      this.#dropSparse(row);
+    }
+    return rows;
+  }
+
+  /**
+   * The rows that `count` calls of `random` would draw. Undefined, without a draw, if the elements
+   * are in memory, or had better be.
+   */
+  protected drawRows(random: () => number, count: number): ElementRow[] | undefined {
+    const size = this.elementCount;
+    if (this.sparse !== undefined && count > size) this.whole();
+    if (this.sparse === undefined) return undefined;
+    const ranks = Array.from({ length: count }, () => Math.floor(random() * size));
+    return this.sparse.allRanked(ranks, size);
   }
 
   /** The name of a random element, by one random number. The same result as OrderedMap.random. */

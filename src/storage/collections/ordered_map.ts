@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import type { Page, PageRequest } from "../types.ts";
 import type { ElementPage } from "./types.ts";
+import { BlockCounts } from "./block_counts.ts";
 import { NameMap } from "../keys/name_map.ts";
 import { PlaceCounts } from "./place_counts.ts";
 
@@ -18,8 +19,8 @@ export interface OrderedItem {
   readonly bytes: number;
 }
 
-/** Items are counted in blocks of 2^9 array slots. */
-const BLOCK_BITS = 9;
+/** Items are counted in blocks of 2^5 array slots. */
+const BLOCK_BITS = 5;
 /** Up to so many items are found by name without a Map: it would take more memory than they. */
 const UNINDEXED_MAX = 16;
 /** Up to this many gaps are never closed. */
@@ -40,8 +41,8 @@ export class OrderedMap<T extends OrderedItem> {
   #order: (T | number)[] = [];
   /** The number of removed items in #order. The last element is never a removed one. */
   #gaps = 0;
-  /** The number of items in each block of #order. Undefined while there was only one. */
-  #counts: number[] | undefined;
+  /** The number of items in each block of #order. Undefined until a rank needs them. */
+  #counts: BlockCounts | undefined;
 
   get size(): number {
     return this.#size;
@@ -80,7 +81,7 @@ export class OrderedMap<T extends OrderedItem> {
     item.index = this.#order.length;
     this.#order.push(item);
     this.#size += 1;
-    this.#count(item.index);
+    if (this.#counts !== undefined) count(this.#counts, item.index, 1);
     if (this.#byName !== undefined) this.#byName.add(item.name, item);
     else if (this.#size > UNINDEXED_MAX) this.#index();
   }
@@ -91,14 +92,12 @@ export class OrderedMap<T extends OrderedItem> {
     this.#size -= 1;
     this.#order[item.index] = item.n;
     this.#gaps += 1;
-    if (this.#counts !== undefined) this.#counts[item.index >> BLOCK_BITS] -= 1;
+    this.#counts?.add(item.index >> BLOCK_BITS, -1);
     while (this.#order.length > 0 && typeof this.#order[this.#order.length - 1] === "number") {
       this.#order.pop();
       this.#gaps -= 1;
     }
-    if (this.#counts !== undefined) {
-      this.#counts.length = (this.#order.length + (1 << BLOCK_BITS) - 1) >> BLOCK_BITS;
-    }
+    this.#counts?.truncate((this.#order.length + (1 << BLOCK_BITS) - 1) >> BLOCK_BITS);
     if (this.#gaps > GAPS_MIN && this.#gaps * 2 > this.#order.length) this.#close();
   }
 
@@ -153,8 +152,11 @@ export class OrderedMap<T extends OrderedItem> {
     let left = Math.floor(random() * this.size);
     if (this.#gaps === 0) return this.#order[left] as T;
     let block = 0;
-    const counts = this.#counts ?? [this.#size];
-    while (left >= counts[block]) left -= counts[block++];
+    if (this.#order.length > 1 << BLOCK_BITS) {
+      const counts = this.#counts ??= this.#countAll();
+      block = counts.find(left);
+      left = counts.rest;
+    }
     for (let at = block << BLOCK_BITS;; at++) {
       const item = this.#order[at];
       if (typeof item !== "number" && left-- === 0) return item;
@@ -178,16 +180,13 @@ export class OrderedMap<T extends OrderedItem> {
     for (const item of this.values()) this.#byName.add(item.name, item);
   }
 
-  /** Counts an item that was added at the end. */
-  #count(index: number): void {
-    const block = index >> BLOCK_BITS;
-    if (this.#counts === undefined) {
-      if (block === 0) return;
-      // The new item is the first of the second block.
-      this.#counts = [this.#size - 1];
+  #countAll(): BlockCounts {
+    const counts = new BlockCounts();
+    const order = this.#order;
+    for (let at = 0; at < order.length; at++) {
+      count(counts, at, typeof order[at] === "number" ? 0 : 1);
     }
-    if (block === this.#counts.length) this.#counts.push(1);
-    else this.#counts[block] += 1;
+    return counts;
   }
 
   #close(): void {
@@ -200,9 +199,15 @@ export class OrderedMap<T extends OrderedItem> {
       item.index = this.#order.length;
       this.#order.push(item);
       this.#size += 1;
-      this.#count(item.index);
     }
   }
+}
+
+/** Counts a slot that was added at the end, with an item (1) or without (0). */
+function count(counts: BlockCounts, index: number, items: 0 | 1): void {
+  const block = index >> BLOCK_BITS;
+  if (block === counts.length) counts.push(items);
+  else counts.add(block, items);
 }
 
 function placeOf(item: OrderedItem | number): number {

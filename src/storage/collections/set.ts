@@ -12,6 +12,7 @@ import { NamedCollection } from "./named_collection.ts";
 import { NameStream, type PlacedElement } from "./name_stream.ts";
 import { elementOf, type PlacedItem } from "./sparse_elements.ts";
 import { type OrderedItem, OrderedMap } from "./ordered_map.ts";
+import { findPacked, withElement } from "./packed_elements.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 
 /** The approximate memory of a member without its name, in bytes. */
@@ -37,7 +38,7 @@ class Member implements OrderedItem {
 export class CachedSet extends NamedCollection implements SetOperations {
   readonly type = "set";
   protected readonly memberOverheadBytes = MEMBER_OVERHEAD_BYTES;
-  #members = new OrderedMap<Member>();
+  #loaded: OrderedMap<Member> | undefined;
 
   constructor(host: CollectionHost) {
     super(host, "intset");
@@ -48,10 +49,21 @@ export class CachedSet extends NamedCollection implements SetOperations {
   }
 
   protected get loadedSize(): number {
-    return this.#members.size;
+    return this.#loaded?.size ?? 0;
+  }
+
+  protected override get packedWidth(): number {
+    return 1;
+  }
+
+  /** The members as objects. Packed ones become objects for good. */
+  get #members(): OrderedMap<Member> {
+    if (this.unread !== undefined) this.whole();
+    return this.#loaded ??= new OrderedMap<Member>();
   }
 
   has(name: Bytes): boolean {
+    if (this.unread !== undefined) return findPacked(this.unread, 1, this.size, name);
     if (this.sparse !== undefined) return this.sparse.row(name) !== undefined;
     return this.#members.get(name) !== undefined;
   }
@@ -62,6 +74,11 @@ export class CachedSet extends NamedCollection implements SetOperations {
       this.#grow(this.size + 1, name);
       return this.putSparse(this.sparse, name);
     }
+    if (this.packedFor(1, name.length) !== undefined) {
+      if (!this.#addPacked(name)) return false;
+      this.tell();
+      return true;
+    }
     if (this.#members.get(name) !== undefined) return false;
     const member = new Member(name, this.#members.nextPlace);
     this.#members.add(member);
@@ -70,10 +87,24 @@ export class CachedSet extends NamedCollection implements SetOperations {
     return true;
   }
 
+  #addPacked(name: Bytes): boolean {
+    const packed = this.unread ?? "";
+    if (findPacked(packed, 1, this.size, name)) return false;
+    this.notePacked(name, withElement(packed, name, undefined), 1, name.length);
+    this.#grow(this.size, name);
+    return true;
+  }
+
   addAll(names: Iterable<Bytes>): number {
     if (this.sparse !== undefined) {
       let count = 0;
       for (const name of names) if (this.add(name)) count++;
+      return count;
+    }
+    if (Array.isArray(names) && this.#arePacked(names)) {
+      let count = 0;
+      for (const name of names) if (this.#addPacked(name)) count++;
+      if (count > 0) this.tell("set", count);
       return count;
     }
     const { work } = this.host;
@@ -96,7 +127,15 @@ export class CachedSet extends NamedCollection implements SetOperations {
     return length;
   }
 
+  /** Whether these members are added to the packed ones. */
+  #arePacked(names: readonly Bytes[]): boolean {
+    if (this.packedFor(names.length, 0) === undefined) return false;
+    const bytes = names.reduce((sum, { length }) => sum + length, 0);
+    return this.packedFor(names.length, bytes) !== undefined;
+  }
+
   remove(name: Bytes): boolean {
+    if (this.unread !== undefined && !this.has(name)) return false;
     if (this.sparse !== undefined) return this.removeSparse(this.sparse, name);
     const member = this.#members.get(name);
     if (member === undefined) return false;
@@ -146,7 +185,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
   }
 
   override prefetch(names: readonly Bytes[], count: number): void {
-    this.#members.prefetch(names, count);
+    this.#loaded?.prefetch(names, count);
   }
 
   scan(cursor: number, count: number): ElementPage {
@@ -162,6 +201,14 @@ export class CachedSet extends NamedCollection implements SetOperations {
   random(random: () => number): Bytes {
     if (this.sparse !== undefined) return this.randomSparse(this.sparse, random);
     return this.#members.random(random).name;
+  }
+
+  draw(random: () => number, count: number): Bytes[] | undefined {
+    return this.drawRows(random, count)?.map((row) => row[0] as Bytes);
+  }
+
+  pop(random: () => number, count: number): Bytes[] | undefined {
+    return this.popRows(random, count)?.map((row) => row[0] as Bytes);
   }
 
   override release(): void {
@@ -185,7 +232,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
   }
 
   protected forget(): void {
-    this.#members = new OrderedMap<Member>();
+    this.#loaded = undefined;
   }
 
   protected fillRows(rows: readonly ElementRow[]): void {

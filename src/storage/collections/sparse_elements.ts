@@ -9,7 +9,7 @@ import type { Page, PageRequest } from "../types.ts";
 import type { SqlValue } from "../sqlite/types.ts";
 import { NAMES_PER_PAGE, StoredNames } from "../keys/stored_names.ts";
 import type { WorkMeter } from "../keys/work_meter.ts";
-import { PlaceCounts } from "./place_counts.ts";
+import { PlaceCounts, type Spot } from "./place_counts.ts";
 
 /** The number of rows read at a time. */
 const PAGE_ROWS = 256;
@@ -123,6 +123,11 @@ export class SparseElements {
     if (this.#changed !== undefined) remove(this.#changed, placeOf(row));
   }
 
+  /** Call this before many calls of `removed`: the changes are sorted anew afterwards. */
+  willRemoveMany(): void {
+    this.#changed = undefined;
+  }
+
   /** Elements of any places are about to be removed: what is known of places is read again. */
   forgetPlaces(): void {
     this.#counts = undefined;
@@ -146,11 +151,55 @@ export class SparseElements {
 
   /** The row of the element with this rank by place, among `size` elements. */
   ranked(rank: number, size: number): ElementRow {
+    const { after, skip } = this.#countsFor(size).find(rank);
+    const row = this.#first(after, skip + 1)[skip];
+    assertStored(row !== undefined, "a collection has as many elements as it counts");
+    return row;
+  }
+
+  /** Like `ranked` for each rank. Rows are read in the order of their places, many at a time. */
+  allRanked(ranks: readonly number[], size: number): ElementRow[] {
+    const counts = this.#countsFor(size);
+    const sorted = Float64Array.from(ranks).sort();
+    const rows: ElementRow[] = [];
+    for (let from = 0; from < sorted.length; from += NAMED_PAGE_ROWS) {
+      const spots = Array.from(
+        sorted.subarray(from, from + NAMED_PAGE_ROWS),
+        (rank) => counts.find(rank),
+      );
+      for (const row of this.#rowsAt(spots)) rows.push(row);
+      this.#work.step(spots.length);
+    }
+    return ranks.map((rank) => rows[indexOf(sorted, rank)]);
+  }
+
+  /** The rows at these results of PlaceCounts.find, which ascend. */
+  #rowsAt(spots: readonly Spot[]): ElementRow[] {
+    const changed = this.#sorted();
+    const places = spots.filter(({ isKnown }) => isKnown).map(({ after }) => after + 1);
+    const stored = this.#read((owner) => this.#elements.placed(this.#table, owner, places));
+    let block: { after: number; rows: ElementRow[] } | undefined;
+    const rowAt = ({ after, skip, isKnown }: Spot): ElementRow | undefined => {
+      if (isKnown) return withPlace(changed, after + 1) ?? withPlace(stored, after + 1);
+      // Backwards, the first one in a block needs the most rows.
+      if (block?.after !== after) block = { after, rows: this.#first(after, skip + 1) };
+      return block.rows[skip];
+    };
+    const rows = spots.toReversed().map(rowAt).reverse();
+    assertStored(rows.every(isRow), "a collection has as many elements as it counts");
+    return rows;
+  }
+
+  /** The first `count` elements with a place above `after`. */
+  #first(after: number, count: number): ElementRow[] {
+    const rows: ElementRow[] = [];
+    for (const row of this.rows(after, count)) if (rows.push(row) === count) break;
+    return rows;
+  }
+
+  #countsFor(size: number): PlaceCounts {
     if (this.#counts === undefined || this.#counts.isStale) this.#counts = this.#count(size);
-    const { after, skip } = this.#counts.find(rank);
-    let left = skip;
-    for (const row of this.rows(after, skip + 1)) if (left-- === 0) return row;
-    assertStored(false, "a collection has as many elements as it counts");
+    return this.#counts;
   }
 
   /** Counts the elements by place: first all those in SQL with one query, then the changed ones. */
@@ -357,6 +406,23 @@ function* namesIn(overlays: readonly (ChangedRows | undefined)[]): Iterable<Byte
 function remove(rows: ElementRow[], place: number): void {
   const at = firstBehind(rows, place - 1);
   if (at < rows.length && placeOf(rows[at]) === place) rows.splice(at, 1);
+}
+
+/** The row with this place, of rows sorted by place. */
+function withPlace(rows: readonly ElementRow[], place: number): ElementRow | undefined {
+  const at = firstBehind(rows, place - 1);
+  return at < rows.length && placeOf(rows[at]) === place ? rows[at] : undefined;
+}
+
+/** An index of a number that is among these sorted ones. */
+function indexOf(sorted: Float64Array, number: number): number {
+  let low = 0;
+  for (let high = sorted.length; low < high;) {
+    const middle = (low + high) >> 1;
+    if (sorted[middle] < number) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 /** The index of the first row with a place above `after`. */

@@ -65,8 +65,13 @@ export interface HashOperations extends PagedOperations, NewCollection {
    * be the same on every node.
    */
   random(random: () => number): Bytes;
-  /** Call this before a command calls `random` so many times. */
-  willDraw?(count: number): void;
+  /**
+   * The fields that so many calls of `random` would give, with their values, where that is faster.
+   * None of them expires. Otherwise undefined, and no number is drawn.
+   */
+  draw?(random: () => number, count: number): (readonly [Bytes, Bytes])[] | undefined;
+  /** Call this before a command uses a large share of the fields, one by one. */
+  willDraw?(): void;
   /** Up to `limit` fields with expireAtMs <= `timeMs`, earliest first. */
   expired(timeMs: number, limit: number): readonly Bytes[];
 }
@@ -92,8 +97,10 @@ export interface SetOperations extends PagedOperations, CombinedInput, NewCollec
    * be the same on every node.
    */
   random(random: () => number): Bytes;
-  /** Call this before a command calls `random` so many times. */
-  willDraw?(count: number): void;
+  /** Like HashOperations.draw. */
+  draw?(random: () => number, count: number): Bytes[] | undefined;
+  /** Like `draw`, but removes each member before the next is drawn. At least one must be left. */
+  pop?(random: () => number, count: number): Bytes[] | undefined;
 }
 
 export type ListEnd = "head" | "tail";
@@ -155,7 +162,7 @@ export interface SortedSetOperations extends PagedOperations, CombinedInput, New
    * Another member for each number below `size`, in the order that is the fastest on this node.
    * Undefined where that is the order of ranks.
    */
-  numbered?(number: number): ScoredMember | undefined;
+  numbered?(numbers: readonly number[]): ScoredMember[] | undefined;
 }
 
 /** The operations of each collection type, by its name. */

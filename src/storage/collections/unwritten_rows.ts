@@ -35,8 +35,7 @@ export const NO_CHANGES: CollectionChanges = {
 };
 
 /** What the tables of elements lack of one collection, or may still lack. */
-export class UnwrittenRows implements Slots {
-  nextSlot = 0;
+export class UnwrittenRows {
   /** The changes of each table. Undefined when nothing changed. */
   changes: ElementChanges[] | undefined;
   /** The changes that the current flush writes. */
@@ -45,13 +44,13 @@ export class UnwrittenRows implements Slots {
   copied: CopiedRows | undefined;
   #cleared: TrimmedRows | undefined;
   #trimmed: TrimmedRows | undefined;
-  readonly #tables: number;
+  readonly #slots: readonly Slots[];
   readonly #work: WorkMeter;
   readonly #idOf: IdOf | undefined;
 
   /** `tables`: how many the type has. */
   constructor(tables: number, work: WorkMeter, idOf?: IdOf) {
-    this.#tables = tables;
+    this.#slots = Array.from({ length: tables }, () => ({ nextSlot: 0 }));
     this.#work = work;
     this.#idOf = idOf;
   }
@@ -63,7 +62,7 @@ export class UnwrittenRows implements Slots {
 
   /** The changes of a table since the last freeze. */
   of(table: number): ElementChanges {
-    this.changes ??= Array.from({ length: this.#tables }, () => this.#make());
+    this.changes ??= this.#slots.map((slots) => this.#make(slots));
     return this.changes[table];
   }
 
@@ -119,7 +118,7 @@ export class UnwrittenRows implements Slots {
         undefined;
   }
 
-  #make(): ElementChanges {
-    return new ElementChanges(this.#work, this.#idOf);
+  #make(slots?: Slots): ElementChanges {
+    return new ElementChanges(this.#work, this.#idOf, slots);
   }
 }

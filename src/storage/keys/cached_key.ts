@@ -185,10 +185,32 @@ export function prefetchRecords(
 ): void {
   let sum = 0;
   for (let at = from; at < to; at++) sum += records[at]?.usedAtS ?? 0;
-  for (let at = from; at < to; at++) sum += records[at]?.bytes ?? 0;
+  let hasDetails = false;
+  for (let at = from; at < to; at++) {
+    const record = records[at];
+    if (record === undefined) continue;
+    sum += record.bytes;
+    hasDetails ||= record.details !== undefined;
+  }
+  if (hasDetails) sum += prefetchCollections(records, from, to);
   for (let at = from; at < to; at++) {
     const record = records[at];
     if (record !== undefined && record.text !== "") sum += record.text.charCodeAt(0);
   }
   prefetched.sum = sum;
+}
+
+/** The same for the collections of records. Returns the sum of what it has read. */
+function prefetchCollections(
+  records: readonly (CachedKey | undefined)[],
+  from: number,
+  to: number,
+): number {
+  let sum = 0;
+  for (let at = from; at < to; at++) sum += records[at]?.details?.size ?? 0;
+  for (let at = from; at < to; at++) sum += records[at]?.collection?.bytes ?? 0;
+  for (let at = from; at < to; at++) sum += records[at]?.collection?.elementCount ?? 0;
+  for (let at = from; at < to; at++) sum += records[at]?.collection?.unread?.length ?? 0;
+  for (let at = from; at < to; at++) sum += records[at]?.collection?.unread?.charCodeAt(0) ?? 0;
+  return sum;
 }

@@ -18,7 +18,7 @@ import {
   unreadChunk,
   type UnreadRun,
 } from "./list_chunk.ts";
-import { dropFrom, type DroppedRun, offsetsOf, valuesInRun } from "./list_scans.ts";
+import { dropFrom, type DroppedRun, offsetsOf, partsOf, valuesInRun } from "./list_scans.ts";
 
 /** The most elements of a chunk: enough for few chunks, but few enough to move them cheaply. */
 export const CHUNK_MAX = 256;
@@ -345,6 +345,11 @@ export class ChunkedList {
       left -= next.length;
     }
     return values;
+  }
+
+  /** All values, in parts. What is in SQL stays there. */
+  parts(): Iterable<readonly Bytes[]> {
+    return partsOf(this.#chunks, () => this.#sourceOf());
   }
 
   /** Up to `count` values of a chunk, from an offset on. */

@@ -21,9 +21,6 @@ const ELEMENT_OVERHEAD_BYTES = 48;
 /** Elements that are passed in a unit of work, a chunk at a time. */
 const PASSED_PER_UNIT = 2048;
 
-/** `all` reports its work after so many elements. */
-const READ_AT_ONCE = 16_384;
-
 /** If all unchanged elements are freed, a list must grow by this many bytes before another try. */
 const SHED_BYTES_MIN = 256 * 1024;
 /** The most elements that `shed` frees at a time. */
@@ -81,8 +78,7 @@ export class CachedList extends Collection implements ListOperations {
 
   all(): Bytes[] {
     const values: Bytes[] = [];
-    for (let start = 0; start < this.length; start += READ_AT_ONCE) {
-      const some = this.#list.range(start, Math.min(this.length, start + READ_AT_ONCE) - 1);
+    for (const some of this.#list.parts()) {
       this.host.work.spend(some.length);
       for (let at = 0; at < some.length; at++) values.push(some[at]);
     }

@@ -14,6 +14,9 @@ import {
 /** The range of positions that one statement searches: 4,096 elements as they were pushed. */
 const SEARCHED_POSITIONS = 4096 * GAP;
 
+/** So many rows are read at a time when all are: few enough to be collected while young. */
+const PART_LENGTH = 1024;
+
 /** Consecutive elements that were removed. */
 export interface DroppedRun extends MeasuredRun {
   /** Whether they were in memory. */
@@ -32,6 +35,23 @@ export function* valuesInRun(
     const [last] = rows[rows.length - 1];
     left -= rows.length;
     rest = reverse ? { ...rest, last: last - 1 } : { ...rest, first: last + 1 };
+  }
+}
+
+/** The values of all chunks, in parts. */
+export function* partsOf(
+  chunks: readonly Chunk[],
+  source: () => ListSource,
+): Iterable<readonly Bytes[]> {
+  for (const { values, unread } of chunks) {
+    if (unread === undefined) yield values;
+    for (let rest = unread; rest !== undefined && rest.length > 0;) {
+      const rows = source().read(rest, { skip: 0, limit: Math.min(PART_LENGTH, rest.length) });
+      assertStored(rows.length > 0, "SQL has the elements that are not in memory");
+      yield rows.map((row) => row[1]);
+      const first = rows[rows.length - 1][0] + 1;
+      rest = { first, last: rest.last, length: rest.length - rows.length };
+    }
   }
 }
 

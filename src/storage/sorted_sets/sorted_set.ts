@@ -151,9 +151,9 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
   }
 
   /** Ranks of members in SQL are known only after all were counted. Their places often are. */
-  numbered(number: number): ScoredMember | undefined {
-    const row = this.sparse?.ranked(number, this.size);
-    return row && { name: row[0] as Bytes, score: Number(row[2]) };
+  numbered(numbers: readonly number[]): ScoredMember[] | undefined {
+    const rows = this.sparse?.allRanked(numbers, this.size);
+    return rows?.map((row) => ({ name: row[0] as Bytes, score: Number(row[2]) }));
   }
 
   #scoresOf(): SparseScores {

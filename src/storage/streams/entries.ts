@@ -10,6 +10,7 @@ import {
   idBefore,
   idOf,
   idText,
+  isMaxId,
   lesser,
   type StreamId,
 } from "./id.ts";
@@ -38,6 +39,7 @@ export interface EntrySource {
 interface Page {
   readonly from: StreamId;
   readonly entries: readonly StreamEntry[];
+  readonly bytes: number;
 }
 
 /**
@@ -155,11 +157,16 @@ export class StreamEntries {
       }
     }
     if (this.#stored > 0 && this.#isStored(from)) {
-      yield* this.#storedRange(from, this.#isStored(to) ? to : this.#storedTo, reverse);
+      yield* this.#storedRange(
+        from,
+        !isMaxId(to) && this.#isStored(to) ? to : this.#storedTo,
+        reverse,
+      );
     }
     if (reverse) return;
+    const isToEnd = isMaxId(to);
     for (const entry of this.#recent.from(from)) {
-      if (compareIds(entry, to) > 0) return;
+      if (!isToEnd && compareIds(entry, to) > 0) return;
       yield entry;
     }
   }
@@ -168,21 +175,23 @@ export class StreamEntries {
   *#storedRange(from: StreamId, to: StreamId, reverse: boolean): Iterable<StreamEntry> {
     if (compareIds(from, this.#trimmedTo) <= 0) from = idAfter(this.#trimmedTo) ?? from;
     if (!reverse) {
-      for (const entry of this.#kept(from)) {
-        if (compareIds(entry, to) > 0) return;
-        yield entry;
-        from = idAfter(entry) ?? ID_MAX;
+      const kept = this.#kept(from);
+      for (let at = firstFrom(kept, from); at < kept.length; at++) {
+        if (compareIds(kept[at], to) > 0) return;
+        yield kept[at];
+        from = idAfter(kept[at]) ?? ID_MAX;
       }
     }
-    for (let limit = PAGE_MIN; compareIds(from, to) <= 0; limit = Math.min(PAGE_MAX, limit * 4)) {
+    const limitMin = reverse ? PAGE_MIN : this.#nextLimit(from);
+    for (let limit = limitMin; compareIds(from, to) <= 0; limit = Math.min(PAGE_MAX, limit * 4)) {
       const page = this.#source.read(from, to, { skip: 0, limit, reverse });
       const changes = this.#source.changes();
       // An entry that is in SQL and has changed since was deleted.
-      const entries = page.filter((entry) => {
+      const entries = changes.length === 0 ? page : page.filter((entry) => {
         const text = idText(entry);
         return !changes.some((rows) => rows?.has(text));
       });
-      if (!reverse) this.#keep({ from, entries });
+      if (!reverse) this.#keep(from, entries);
       yield* entries;
       const last = page.at(-1);
       if (last === undefined || page.length < limit) return;
@@ -193,17 +202,24 @@ export class StreamEntries {
     }
   }
 
-  /** The entries of the kept page with the id `from` and greater ones, if it begins before. */
+  /** The entries of the kept page, if it begins at or before `from`. */
   #kept(from: StreamId): readonly StreamEntry[] {
     const page = this.#page;
-    if (page === undefined || compareIds(page.from, from) > 0) return [];
-    const at = page.entries.findIndex((entry) => compareIds(entry, from) >= 0);
-    return at < 0 ? [] : page.entries.slice(at);
+    return page === undefined || compareIds(page.from, from) > 0 ? [] : page.entries;
   }
 
-  #keep(page: Page): void {
-    const bytes = page.entries.reduce((sum, entry) => sum + heldBytes(entry), 0);
-    this.#page = bytes <= KEPT_BYTES_MAX ? page : undefined;
+  /** A reader that goes on behind the kept page gets a longer one, as long as that can be kept. */
+  #nextLimit(from: StreamId): number {
+    const { entries = [], bytes = 0 } = this.#page ?? {};
+    const next = entries.length === 0 ? undefined : idAfter(entries[entries.length - 1]);
+    if (next === undefined || compareIds(next, from) !== 0) return PAGE_MIN;
+    const limit = entries.length * (4 * bytes <= KEPT_BYTES_MAX ? 2 : 1);
+    return Math.max(PAGE_MIN, Math.min(PAGE_MAX, limit));
+  }
+
+  #keep(from: StreamId, entries: readonly StreamEntry[]): void {
+    const bytes = entries.reduce((sum, entry) => sum + heldBytes(entry), 0);
+    this.#page = bytes <= KEPT_BYTES_MAX ? { from, entries, bytes } : undefined;
   }
 
   #isStored(id: StreamId): boolean {
@@ -215,6 +231,17 @@ export class StreamEntries {
     this.#last = undefined;
     this.#page = undefined;
   }
+}
+
+/** The index of the first of these sorted entries with the id `from` or a greater one. */
+function firstFrom(entries: readonly StreamEntry[], from: StreamId): number {
+  let low = 0;
+  for (let high = entries.length; low < high;) {
+    const middle = (low + high) >> 1;
+    if (compareIds(entries[middle], from) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 /** The approximate memory of an entry, in bytes. */

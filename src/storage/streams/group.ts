@@ -2,10 +2,11 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { AsideKind } from "../beside_keys/change_recorder.ts";
+import { NO_SLOT } from "../collections/element_changes.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
 import { IdMap } from "../collections/id_map.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import { compareIds, ID_ZERO, idOf, idText, type StreamId } from "./id.ts";
+import { compareIds, ID_ZERO, idOf, type StreamId } from "./id.ts";
 import { consumerRow, groupRow, pendingKey, pendingRow } from "./rows.ts";
 import {
   NEVER_ACTIVE,
@@ -20,14 +21,42 @@ export const GROUP_OVERHEAD_BYTES = 400;
 const CONSUMER_OVERHEAD_BYTES = 300;
 const PENDING_OVERHEAD_BYTES = 150;
 
-/** The tables with a group's rows. */
-export type GroupTable = "stream_group" | "stream_consumer" | "stream_pending";
+/** The tables with the rows of groups and consumers. */
+export type GroupTable = "stream_group" | "stream_consumer";
 
 /** Receives each changed row of a group, and a call after the last of them. */
 export interface GroupHost {
   noteGroup(table: GroupTable, id: string, row: ElementRow, heldBytes: number): void;
+  /** Like `noteGroup`, for a pending entry. Takes and returns its slot: see ElementChanges. */
+  notePending(slot: number, row: ElementRow, heldBytes: number): number;
   /** "wake": clients that wait for the group may be served. */
   tellGroup(kind?: AsideKind): void;
+}
+
+/** A pending entry in memory, which knows where its changed row is. */
+class Pending implements PendingEntry {
+  readonly ms: Uint64;
+  readonly seq: Uint64;
+  readonly consumer: Bytes | undefined;
+  readonly deliveredAtMs: number;
+  readonly deliveries: Uint64;
+  #slot = NO_SLOT;
+
+  constructor({ ms, seq, consumer, deliveredAtMs, deliveries }: PendingEntry) {
+    this.ms = ms;
+    this.seq = seq;
+    this.consumer = consumer;
+    this.deliveredAtMs = deliveredAtMs;
+    this.deliveries = deliveries;
+  }
+
+  get slot(): number {
+    return this.#slot;
+  }
+
+  set slot(slot: number) {
+    this.#slot = slot;
+  }
 }
 
 /** A released entry under its place among these, or another under its delivery, as an id. */
@@ -51,7 +80,7 @@ class Consumer implements StreamConsumer {
   readonly name: Bytes;
   seenAtMs: number;
   activeAtMs: number;
-  readonly pending = new IdMap<PendingEntry>();
+  readonly pending = new IdMap<Pending>();
 
   constructor(name: Bytes, seenAtMs: number, activeAtMs: number) {
     this.name = name;
@@ -70,7 +99,7 @@ export class CachedGroup implements StreamGroup {
   lastId: StreamId;
   entriesRead: Int64;
   readonly #host: GroupHost;
-  readonly #pending = new IdMap<PendingEntry>();
+  readonly #pending = new IdMap<Pending>();
   readonly #released = new IdMap<Placed>();
   /** The entries with a consumer by delivery; undefined until somebody asks for them. */
   #byDelivery: IdMap<Placed> | undefined;
@@ -123,7 +152,7 @@ export class CachedGroup implements StreamGroup {
     if (consumer === undefined) return 0;
     for (const entry of consumer.pending.values()) {
       this.#pending.remove(entry);
-      this.#notePending(entry, pendingKey(this.name, entry), -PENDING_OVERHEAD_BYTES);
+      this.#noteGone(entry);
     }
     this.#consumers.delete(name);
     this.#noteConsumer(name, [this.name, name], -consumerBytes(name));
@@ -186,16 +215,18 @@ export class CachedGroup implements StreamGroup {
   }
 
   #put(entry: PendingEntry): void {
-    const isNew = this.fillPending(entry);
-    const heldBytes = isNew ? PENDING_OVERHEAD_BYTES : 0;
-    this.#notePending(entry, pendingRow(this.name, entry), heldBytes);
+    const pending = new Pending(entry);
+    const before = this.#enter(pending);
+    const heldBytes = before === undefined ? PENDING_OVERHEAD_BYTES : 0;
+    const row = pendingRow(this.name, pending);
+    pending.slot = this.#host.notePending(before?.slot ?? NO_SLOT, row, heldBytes);
   }
 
   acknowledge(id: StreamId): boolean {
     const entry = this.#pending.remove(id);
     if (entry === undefined) return false;
     this.#disown(entry);
-    this.#notePending(entry, pendingKey(this.name, entry), -PENDING_OVERHEAD_BYTES);
+    this.#noteGone(entry);
     this.#host.tellGroup();
     return true;
   }
@@ -205,9 +236,7 @@ export class CachedGroup implements StreamGroup {
     for (const name of this.#consumers.keys()) {
       this.#noteConsumer(name, [this.name, name], -consumerBytes(name));
     }
-    for (const entry of this.#pending.values()) {
-      this.#notePending(entry, pendingKey(this.name, entry), -PENDING_OVERHEAD_BYTES);
-    }
+    for (const entry of this.#pending.values()) this.#noteGone(entry);
   }
 
   /** Creates a consumer without reporting the change. */
@@ -217,8 +246,13 @@ export class CachedGroup implements StreamGroup {
     return consumer;
   }
 
-  /** Like `setPending`, but does not report the change. Returns true when the entry is new. */
-  fillPending(entry: PendingEntry): boolean {
+  /** Like `setPending`, but does not report the change. */
+  fillPending(entry: PendingEntry): void {
+    this.#enter(new Pending(entry));
+  }
+
+  /** Returns the entry that this one replaces. */
+  #enter(entry: Pending): Pending | undefined {
     const before = this.#pending.get(entry);
     if (before !== undefined) this.#disown(before);
     if (entry.consumer === undefined) {
@@ -230,7 +264,7 @@ export class CachedGroup implements StreamGroup {
       this.#byDelivery?.set({ ...deliveryOf(entry), entry });
     }
     this.#pending.set(entry);
-    return before === undefined;
+    return before;
   }
 
   /** Takes an entry from its consumer, or from the released ones. */
@@ -256,15 +290,12 @@ export class CachedGroup implements StreamGroup {
   }
 
   #noteConsumer(name: Bytes, row: ElementRow, heldBytes: number): void {
-    this.#host.noteGroup("stream_consumer", `${this.#prefix}${name}`, row, heldBytes);
+    const id = `${this.name.length}:${this.name}${name}`;
+    this.#host.noteGroup("stream_consumer", id, row, heldBytes);
   }
 
-  #notePending(id: StreamId, row: ElementRow, heldBytes: number): void {
-    this.#host.noteGroup("stream_pending", `${this.#prefix}${idText(id)}`, row, heldBytes);
-  }
-
-  get #prefix(): string {
-    return `${this.name.length}:${this.name}`;
+  #noteGone(entry: Pending): void {
+    this.#host.notePending(entry.slot, pendingKey(this.name, entry), -PENDING_OVERHEAD_BYTES);
   }
 }
 

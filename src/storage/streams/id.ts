@@ -17,6 +17,11 @@ export function compareIds(a: StreamId, b: StreamId): number {
   return 0;
 }
 
+/** Whether this is the greatest id. Faster than `compareIds`, as most ids have no bigints. */
+export function isMaxId({ ms, seq }: StreamId): boolean {
+  return typeof ms === "bigint" && ms === UINT64_MAX && seq === UINT64_MAX;
+}
+
 export function isZeroId(id: StreamId): boolean {
   return id.ms === 0 && id.seq === 0;
 }
@@ -28,7 +33,7 @@ export function lesser(a: StreamId, b: StreamId): StreamId {
 
 /** The next greater id. Undefined for the greatest one. */
 export function idAfter({ ms, seq }: StreamId): StreamId | undefined {
-  if (seq !== UINT64_MAX) return { ms, seq: addUint64(seq, 1) };
+  if (typeof seq === "number" || seq !== UINT64_MAX) return { ms, seq: addUint64(seq, 1) };
   return ms === UINT64_MAX ? undefined : { ms: addUint64(ms, 1), seq: 0 };
 }
 

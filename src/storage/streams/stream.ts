@@ -34,10 +34,13 @@ const SHED_ENTRIES = 16_384;
 /** If all unchanged entries are freed, a stream must grow by this many bytes before another try. */
 const SHED_BYTES_MIN = 256 * 1024;
 
-const [COUNTERS, ENTRIES, NODES, PRODUCERS] = [
+const [COUNTERS, ENTRIES, NODES, GROUPS, CONSUMERS, PENDING, PRODUCERS] = [
   "stream",
   "stream_entry",
   "stream_node",
+  "stream_group",
+  "stream_consumer",
+  "stream_pending",
   "stream_producer",
 ].map(tableAt);
 
@@ -212,7 +215,11 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   }
 
   noteGroup(table: GroupTable, id: string, row: ElementRow, held: number): void {
-    this.note(tableAt(table), id, row, held);
+    this.note(table === "stream_group" ? GROUPS : CONSUMERS, id, row, held);
+  }
+
+  notePending(slot: number, row: ElementRow, held: number): number {
+    return this.noteInSlot(PENDING, slot, row, held);
   }
 
   tellGroup(kind: AsideKind = "aside"): void {
@@ -233,11 +240,10 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
       entries.push(entry);
       this.host.work.step();
     }
-    return { ...this.#rest(), entries };
+    return { ...this.outline(), entries };
   }
 
-  /** All contents except the entries. */
-  #rest(): StreamContents {
+  outline(): StreamContents {
     const { lastId, maxDeletedId, entriesAdded } = this;
     return {
       lastId,
@@ -290,7 +296,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   copyTo(other: this): void {
     const copied = this.isUnwritten ? undefined : this.shareRows(ENTRIES);
     if (copied === undefined) return other.assign(this.contents());
-    other.#assign(this.#rest(), () => {
+    other.#assign(this.outline(), () => {
       other.#entries.stand(this.length, this.lastId);
       other.takeRows(this, copied, 1);
     });
@@ -345,9 +351,9 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   #read(from: StreamId, to: StreamId, slice: RowSlice): StreamEntry[] {
     const [first, last] = [rows.idRow(from), rows.idRow(to)];
-    return this.readRows((owner) =>
-      this.host.elements.slice("stream_entry", owner, first, last, slice)
-    ).map(rows.entryOf);
+    return rows.entriesOf(
+      this.readRows((owner) => this.host.elements.slice("stream_entry", owner, first, last, slice)),
+    );
   }
 
   protected fill(elements: ElementTables): void {

@@ -138,3 +138,49 @@ test("a large set read as a whole has its members in the order of their places",
   expect([...set.members(true)]).toEqual(expected);
   void ops.close();
 });
+
+test.each([1, 2, 3])("many draws at once are those of single draws in memory, seed %d", (seed) => {
+  const prng = new Prng(seed);
+  const both = [open(prng, 0, 3), open(prng, 1e9, 1e9)];
+  const [sparse, whole] = both;
+  const change = (count: number, removed: number) => {
+    for (let left = count; left > 0; left--) {
+      const [name, value] = [`f${prng.below(6000)}`, `v${left}`];
+      const isRemoved = prng.next() < removed;
+      for (const ops of both) {
+        const [set, hash] = [ops.edit(0, "set", "set"), ops.edit(0, "hash", "hash")];
+        if (isRemoved) set.remove(name), hash.remove(name);
+        else set.add(name), hash.set(name, value, NO_EXPIRY);
+      }
+    }
+  };
+  const generators = (round: number) =>
+    [new Prng(round), new Prng(round)].map((own) => () => own.next());
+  change(9000, 0);
+  for (let round = 0; round < 8; round++) {
+    for (const ops of both) ops.setApplied({ ...ops.applied, index: round + 1, version: 2 });
+    if (round % 2 === 0) sparse.reload();
+    // Blocks without gaps come first, and changes that SQL does not have later.
+    change(round * 10, round < 3 ? 0 : 0.3);
+    const [one, other] = generators(round);
+    const hash = whole.collection(0, "hash", "hash")!;
+    const fields = Array.from({ length: 700 }, () => hash.random(other));
+    expect(sparse.collection(0, "hash", "hash")!.draw!(one, 700))
+      .toEqual(fields.map((name) => [name, hash.get(name)!.value]));
+    const set = whole.edit(0, "set", "set");
+    expect(sparse.collection(0, "set", "set")!.draw!(one, 700))
+      .toEqual(Array.from({ length: 700 }, () => set.random(other)));
+    const popped = Array.from({ length: 200 }, () => {
+      const member = set.random(other);
+      set.remove(member);
+      return member;
+    });
+    expect(sparse.edit(0, "set", "set").pop!(one, 200)).toEqual(popped);
+    expect(elements(sparse, "set")).toBe(elements(whole, "set"));
+    expect(sparse.find(0, "set")!.version).toBe(whole.find(0, "set")!.version);
+  }
+  for (const ops of both) {
+    ops.setApplied(ops.applied);
+    void ops.close();
+  }
+});
