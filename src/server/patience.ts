@@ -8,6 +8,8 @@ const STILL_MS = 1000;
 export class Patience {
   #tickedMs = Infinity;
   #untilMs = -Infinity;
+  /** When the last stall began. */
+  #stillMs = -Infinity;
   #wasLate = false;
   readonly #mostMs: number;
 
@@ -16,14 +18,18 @@ export class Patience {
     this.#mostMs = mostMs;
   }
 
-  /** Whether overdue requests may be given up. Call it at each tick. */
-  isOver(nowMs: number): boolean {
+  /**
+   * Requests that were due by the returned time may be given up. Those that were overdue when a
+   * stall began get no more time, or stalls in turn would hold them for ever. Call it at each tick.
+   */
+  overdueMs(nowMs: number): number {
     const lateMs = nowMs - this.#tickedMs;
     const isLate = lateMs >= STILL_MS;
     // A loop that is late again and again does not recover.
     if (isLate && !this.#wasLate) this.#untilMs = nowMs + Math.min(lateMs, this.#mostMs);
+    if (isLate) this.#stillMs = this.#tickedMs;
     this.#wasLate = isLate;
     this.#tickedMs = nowMs;
-    return nowMs >= this.#untilMs;
+    return nowMs >= this.#untilMs ? nowMs : this.#stillMs;
   }
 }

@@ -316,10 +316,9 @@ export class Server {
       const isExpiring = this.features.expiresActively && !beside.source.isFollowing;
       const dueMs = isExpiring ? nextMs : Infinity;
       if (this.time.tick(this.#leadership.isLeader, dueMs) && mayTick) this.#writes.proposeTick();
-      if (this.#patience.isOver(nowMs)) {
-        this.#writes.abandonOverdue(nowMs);
-        this.#reads.abandonOverdue(nowMs);
-      }
+      const overdueMs = this.#patience.overdueMs(nowMs);
+      this.#writes.abandonOverdue(overdueMs);
+      this.#reads.abandonOverdue(overdueMs);
       this.#waiters.tick(nowMs);
       this.features.tick(nowMs);
       this.metrics.sample(nowMs);
