@@ -72,6 +72,7 @@ const FOUND = [
   { seed: 863408495, ticks: 20_000, what: "log time is taken from a node that missed a guess" },
   { seed: 243424011, ticks: 8000, what: "keys expire early by a node that missed a guess" },
   { seed: 800611266, ticks: 20_000, what: "stalls in turn hold a request for ever" },
+  { seed: 128860715, ticks: 20_000, what: "log time is taken from a peer that heard it late" },
 ];
 
 let failed = 0;

@@ -15,8 +15,8 @@ const NOTHING = Buffer.alloc(0);
  */
 export class PeerTimes {
   readonly #clock: Clock;
-  /** How far each peer's log time is ahead of this node's monotonic clock, and its term. */
-  readonly #told = new Map<NodeId, { readonly aheadMs: number; readonly term: number }>();
+  /** How far each peer's log time is ahead of this node's monotonic clock. See ToldTime. */
+  readonly #told = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
   #server: Server | undefined;
@@ -34,17 +34,17 @@ export class PeerTimes {
     for (const peer of this.#told.keys()) this.#pass(peer);
   }
 
-  /** The payload of a ping: log time and its term, or nothing while this node does not know it. */
+  /** The payload of a ping: a ToldTime, or nothing while log time is not known. */
   word(): Uint8Array {
     const told = this.#server?.time.told;
-    return told === undefined ? NOTHING : numbers(told.logTimeMs, told.term);
+    return told === undefined ? NOTHING : numbers(told.logTimeMs, told.guessedIn);
   }
 
   heard(from: NodeId, word: Buffer): void {
     if (word.length < NUMBER_BYTES) return;
-    // Earlier releases send no term.
-    const term = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
-    this.#told.set(from, { aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(), term });
+    // Earlier releases tell of no guess.
+    const guessedIn = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
+    this.#told.set(from, { aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(), guessedIn });
     this.#pass(from);
   }
 
@@ -64,7 +64,10 @@ export class PeerTimes {
     if (this.#server === undefined) return;
     this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#server);
     const { leader } = this.#server.leadership;
-    if (leader !== this.#leader && this.#told.has(leader)) this.#pass(leader);
+    if (leader !== this.#leader) {
+      // Without a leader, what any peer has told may count.
+      for (const peer of this.#told.keys()) if (leader === 0 || peer === leader) this.#pass(peer);
+    }
     this.#leader = leader;
     const isKnown = this.#server.time.told !== undefined;
     if (isKnown && !this.#isKnown) {
@@ -77,9 +80,9 @@ export class PeerTimes {
 
   #pass(peer: NodeId): void {
     if (this.#server === undefined) return;
-    const { aheadMs, term } = this.#told.get(peer)!;
-    const { leader, isLeader } = this.#server.leadership;
+    const { aheadMs, guessedIn } = this.#told.get(peer)!;
+    const { leader } = this.#server.leadership;
     const logTimeMs = aheadMs + this.#clock.monotonicMs();
-    this.#server.time.heard({ logTimeMs, term }, peer === leader, isLeader);
+    this.#server.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);
   }
 }

@@ -18,8 +18,8 @@ export interface LogClockOptions {
 /** Log time as one node tells it to another. */
 export interface ToldTime {
   readonly logTimeMs: number;
-  /** The term of the leader that it comes from; 0: not known. */
-  readonly term: number;
+  /** The term in which a leader last had to guess this log time; 0: none did. */
+  readonly guessedIn: number;
 }
 
 /** The clocks of two nodes agree to about this much. A smaller difference counts as none. */
@@ -51,11 +51,10 @@ export class LogClock {
   #firstAheadMs = -Infinity;
   /** Whether this node knows the log time of the cluster, and not only the least that it can be. */
   #isSure = false;
-  /**
-   * The term of the leader that this node has log time from. A later leader may have had to guess
-   * log time, and its keys expire by that guess: the later term counts.
-   */
-  #sourceTerm = 0;
+  /** See ToldTime. Keys expire by the latest guess, of which a node that was away knows nothing. */
+  #guessedIn = 0;
+  /** Whether log time came from a peer that did not lead. Its message may have been slow. */
+  #isHearsay = false;
   /** The latest term in which this node has led and applied all earlier entries. */
   #ledTerm = 0;
   /** How far the wall clock is ahead of the monotonic clock, and log time ahead of the uptime. */
@@ -89,7 +88,7 @@ export class LogClock {
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This also finds a clock that was set while no process ran.
     if (this.#isSure) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
-    if (this.#isSure) this.#sourceTerm = known!.term ?? 0;
+    if (this.#isSure) this.#guessedIn = known!.guessedIn ?? 0;
   }
 
   /** Log time now, in whole milliseconds; at version 1 of the state machine, the wall clock's. */
@@ -128,21 +127,21 @@ export class LogClock {
   /** Log time for the peers; undefined while this node does not know it. */
   get told(): ToldTime | undefined {
     if (!this.#isSure || this.#options.ops.applied.version === 1) return undefined;
-    return { logTimeMs: this.nowMs(), term: this.#sourceTerm };
+    return { logTimeMs: this.nowMs(), guessedIn: this.#guessedIn };
   }
 
   /**
-   * A peer that knows log time has sent it. A node that knows it too follows only the leader, or a
-   * peer that has it from a later leader.
+   * A peer that knows log time has sent it. A node that knows it too follows only the leader. While
+   * there is none, a later guess counts, and so does a message that was faster than the first.
    */
-  heard({ logTimeMs, term }: ToldTime, isFromLeader: boolean, isLeader: boolean): void {
-    if (this.#isSure && !isFromLeader && (isLeader || term <= this.#sourceTerm)) return;
-    if (this.#isSure && Math.abs(logTimeMs - this.#ownMs()) <= JUMP_MS) {
-      this.#sourceTerm = Math.max(this.#sourceTerm, term);
-      return;
-    }
-    this.#setTo(logTimeMs);
-    this.#sourceTerm = term;
+  heard({ logTimeMs, guessedIn }: ToldTime, isFromLeader: boolean, hasLeader: boolean): void {
+    const aheadMs = logTimeMs - this.#ownMs();
+    const isFaster = this.#isHearsay && guessedIn === this.#guessedIn && aheadMs > EXACT_MS;
+    const counts = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));
+    if (this.#isSure && !counts) return;
+    if (!this.#isSure || isFaster || Math.abs(aheadMs) > JUMP_MS) this.#setTo(logTimeMs);
+    this.#guessedIn = guessedIn;
+    this.#isHearsay = !isFromLeader;
     this.#isSure = true;
   }
 
@@ -169,9 +168,9 @@ export class LogClock {
     if (version > 1 && appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
     if (!isOwn) return false;
     // A leader that has applied an entry of its own term has applied all earlier entries.
-    if (!this.#isSure && version > 1) this.#countTimeOff();
+    if (!this.#isSure && version > 1) this.#countTimeOff(term);
     this.#isSure = true;
-    this.#sourceTerm = term;
+    this.#isHearsay = false;
     const isNew = term !== this.#ledTerm;
     this.#ledTerm = term;
     return isNew;
@@ -213,7 +212,8 @@ export class LogClock {
   }
 
   /** No node knows log time: only the wall clock tells how long all machines were off. */
-  #countTimeOff(): void {
+  #countTimeOff(term: number): void {
+    this.#guessedIn = term;
     const { ops, clock, logger } = this.#options;
     const offMs = clock.wallMs() - ops.applied.wall.offsetMs - this.#ownMs();
     logger.info("all machines were restarted: log time goes on by the wall clock", {
@@ -247,11 +247,11 @@ export class LogClock {
     const aheadMs = Math.round(this.#ownMs() - uptime.ms);
     this.#uptimeAheadMs = aheadMs;
     const known = log.clockRecord;
-    const term = this.#sourceTerm;
+    const guessedIn = this.#guessedIn;
     const isSame = known?.boot === boot && Math.abs(known.aheadMs - aheadMs) <= RECORDED_MS;
-    if (isSame && known.term === term) return;
+    if (isSame && (known.guessedIn ?? 0) === guessedIn) return;
     try {
-      log.setClockRecord({ boot, aheadMs, term });
+      log.setClockRecord({ boot, aheadMs, guessedIn });
     } catch (error) {
       // With a full disk, the next check tries again.
       if (!isDiskFull(error)) throw error;

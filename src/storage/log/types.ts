@@ -43,8 +43,8 @@ export interface ClockRecord {
   readonly boot: string;
   /** Log time minus uptime, in milliseconds. */
   readonly aheadMs: number;
-  /** The term of the leader that this log time comes from, if that is known. */
-  readonly term?: number;
+  /** The term in which a leader last had to guess this log time, if one did. */
+  readonly guessedIn?: number;
 }
 
 /** The thread that writes appends: the main one, another one, or ("auto") the best for the disk. */

@@ -152,30 +152,38 @@ test("where the machine was started anew its wall clock tells, or a peer that kn
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
-  time.heard({ logTimeMs: START_MS + 77_000, term: 3 }, false, false);
+  time.heard({ logTimeMs: START_MS + 77_000, guessedIn: 0 }, false, true);
   expect([time.isKnownIn(1), time.nowMs()]).toEqual([true, START_MS + 77_000]);
   // From then on, only the leader's log time counts.
-  time.heard({ logTimeMs: START_MS + 99_000, term: 3 }, false, false);
+  time.heard({ logTimeMs: START_MS + 99_000, guessedIn: 0 }, false, true);
   expect(time.nowMs()).toBe(START_MS + 77_000);
 });
 
-test.each([5000, -5000])("log time from a later leader counts, %d ms away", (byMs) => {
+test.each([5000, -5000])("log time from a later guess counts, %d ms away", (byMs) => {
   machine.pass(10_000);
   const time = machine.start();
   const ownMs = time.nowMs();
-  const guessed = { logTimeMs: ownMs + byMs, term: 4 };
-  // A leader has dated entries by its own log time.
+  const guessed = { logTimeMs: ownMs + byMs, guessedIn: 4 };
+  // The leader has dated entries by its own log time.
   time.heard(guessed, false, true);
-  expect(time.told).toEqual({ logTimeMs: ownMs, term: 1 });
+  expect(time.told).toEqual({ logTimeMs: ownMs, guessedIn: 1 });
   time.heard(guessed, false, false);
   expect(time.told).toEqual(guessed);
   // A peer that was away since before the guess changes nothing, also after a restart.
   machine.pass(1000);
   time.tick(false, Infinity);
-  expect(machine.record?.term).toBe(4);
   const later = machine.create();
-  later.heard({ logTimeMs: ownMs + 1000, term: 3 }, false, false);
-  expect(later.told).toEqual({ logTimeMs: guessed.logTimeMs + 1000, term: 4 });
+  later.heard({ logTimeMs: ownMs + 1000, guessedIn: 3 }, false, false);
+  expect(later.told).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
+});
+
+test("of the peers that tell a restarted machine log time, the fastest message counts", () => {
+  const time = machine.create();
+  const told = [5000, 5300, 4000].map((ms) => {
+    time.heard({ logTimeMs: START_MS + ms, guessedIn: 0 }, false, false);
+    return time.nowMs() - START_MS;
+  });
+  expect(told).toEqual([5000, 5300, 5300]);
 });
 
 test("data that come from another machine do not age by its uptime", () => {

@@ -26,6 +26,7 @@ export class TimeClaims {
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
   /** Leaders of earlier terms have another log time. */
   #termMin = 0;
+  #guessedIn = 0;
   #gainedMs = EXACT_MS + RESTART_MS;
   /** The first entry of each term: a leader that nobody hears continues beside its successor. */
   readonly #terms = new Map<number, Point>();
@@ -37,18 +38,20 @@ export class TimeClaims {
   /** The leader of `term` could not tell how long all machines were off: time counts from here. */
   unknown(term: number): void {
     if (term < this.#termMin) return;
-    this.#termMin = term;
+    this.#termMin = this.#guessedIn = term;
     this.#start = undefined;
     this.#terms.clear();
     this.#gainedMs = EXACT_MS + RESTART_MS + GUESSED_MS;
   }
 
   /**
-   * The leader of `term` has log time from the leader of `sourceTerm`. If a guess came later, and
-   * all machines that knew of it are off, this leader cannot tell.
+   * The leader of `term` has the log time that was guessed in an earlier term. If the cluster has
+   * used another one since, and all machines that knew of it are off, this leader cannot tell.
    */
-  inherited(term: number, sourceTerm: number): void {
-    if (sourceTerm < this.#termMin) this.unknown(term);
+  inherited(term: number, guessedIn: number): void {
+    if (term < this.#termMin || guessedIn === this.#guessedIn) return;
+    this.unknown(term);
+    this.#guessedIn = guessedIn;
   }
 
   /** The leader of `term` dates an entry, at the true time `atMs`. */
