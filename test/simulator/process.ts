@@ -46,6 +46,9 @@ export class Process {
   readonly #startMs: number;
   /** Until then the process does nothing: it is stopped, or waits for its disk. */
   #blockedUntilMs = 0;
+  #blockedSinceMs = 0;
+  /** Stops that overlap count as one. */
+  longestStopMs = 0;
   readonly #waiting: (() => void)[] = [];
   /** Waiting timers, which may have to let messages from others go first. */
   readonly #waitingTimers: (() => void)[];
@@ -79,7 +82,9 @@ export class Process {
 
   /** SIGSTOP, and SIGCONT after a while. */
   block(untilMs: number): void {
+    if (!this.isBlocked) this.#blockedSinceMs = this.#options.scheduler.nowMs;
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
+    this.longestStopMs = Math.max(this.longestStopMs, this.#blockedUntilMs - this.#blockedSinceMs);
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#goOn());
   }
 

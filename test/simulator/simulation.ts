@@ -239,7 +239,8 @@ class Simulation {
       const { text, sinceMs } = oldest;
       // Some commands are blocked until they are served. A large one has its time for each piece.
       if (/^BLPOP .* 9\d+$/.test(text) || text.length > LARGE_BYTES) continue;
-      if (node.process?.isBlocked === true) continue;
+      const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};
+      if (isBlocked || sinceMs > limitMs - Math.max(0, longestStopMs - STALLED_MS / 2)) continue;
       this.#stuck("every request is answered in its time", `${text}, sent at ${sinceMs}`);
     }
   }

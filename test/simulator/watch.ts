@@ -14,7 +14,7 @@ import { LeaderClaims } from "./claims/leaders.ts";
 import { ProposalClaims } from "./claims/proposals.ts";
 import { ReadClaims } from "./claims/reads.ts";
 import type { Truth } from "./truth/truth.ts";
-import { unread, unserved } from "./truth/waiting.ts";
+import { noteBlocked, unread, unserved } from "./truth/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 
@@ -82,12 +82,19 @@ export function watch(
   });
   function inherited(): void {
     const { time: { told }, leadership: { isLeader, term } } = server;
-    if (isLeader && told !== undefined) world.time.inherited(term, told.term);
+    if (isLeader && told !== undefined) world.time.inherited(term, told.guessedIn);
   }
   const applied = server.time.applied.bind(server.time);
   server.time.applied = (leadership, exactMs) => {
     if (storage.ops.applied.term === leadership.term) inherited();
     return applied(leadership, exactMs);
+  };
+  const { blocking } = server.features;
+  const read = blocking.read.bind(blocking);
+  blocking.read = (context, pending, command) => {
+    const reply = read(context, pending, command);
+    noteBlocked(storage, pending);
+    return reply;
   };
   const termAt = (index: number) => truth.shadow(id).termAt(index);
   new LeaderClaims({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });

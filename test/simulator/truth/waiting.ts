@@ -1,4 +1,5 @@
 import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
+import type { Pending } from "../../../src/server/clients/session.ts";
 import { decodeArguments } from "../../../src/server/writes/batch.ts";
 import type { NodeStorage } from "../../../src/server/node_storage.ts";
 import type { Change } from "../../../src/storage/beside_keys/changes.ts";
@@ -86,9 +87,18 @@ function hasNews(
   return stream.last !== undefined && compareIds(stream.last, group.lastId) > 0;
 }
 
-/** By blocked read: the last id of its stream when the read was first seen to be blocked. */
+/** By blocked read: the last id of its stream when the read was blocked. */
 const seen = new WeakMap<object, StreamId>();
 const NO_ENTRY: StreamId = { ms: 0, seq: 0 };
+
+/** Notes what `$` stands for in an XREAD that has just been blocked. */
+export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending): void {
+  if (session.blocked === undefined || argv[0] !== "XREAD") return;
+  const key = argv[argv.length - 2];
+  const isThere = ops.findWithoutUse(db, key) !== undefined;
+  const stream = isThere ? ops.collection(db, key, "stream") : undefined;
+  seen.set(session.blocked, stream?.lastId ?? NO_ENTRY);
+}
 
 /** An XREAD that is blocked on this node although an entry has come since; undefined: none. */
 export function unread(
@@ -105,8 +115,7 @@ export function unread(
     const isThere = record !== undefined && record.expireAtMs > logTimeMs;
     const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
     const before = seen.get(blocked);
-    if (before === undefined) seen.set(blocked, last ?? NO_ENTRY);
-    else if (last !== undefined && compareIds(last, before) > 0) {
+    if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {
       return `${oldest?.text} in ${db}, since ${before.ms}-${before.seq}`;
     }
   }
