@@ -82,10 +82,10 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   get(name: Bytes): HashField | undefined {
-    const { unread } = this;
-    if (unread !== undefined) {
-      if (!findPacked(unread, 2, this.size, name)) return undefined;
-      return { value: foundValue(unread), expireAtMs: NO_EXPIRY };
+    const packed = this.searchPacked();
+    if (packed !== undefined) {
+      if (!findPacked(packed, 2, this.size, name)) return undefined;
+      return { value: foundValue(packed), expireAtMs: NO_EXPIRY };
     }
     if (this.sparse !== undefined) {
       const row = this.sparse.row(name);
@@ -167,6 +167,12 @@ export class CachedHash extends NamedCollection implements HashOperations {
       }
       return;
     }
+    const strings = this.readPacked();
+    for (let at = 0; strings !== undefined && at < strings.length; at += 2) {
+      work.spend();
+      yield [strings[at], { value: strings[at + 1], expireAtMs: NO_EXPIRY }];
+    }
+    if (strings !== undefined) return;
     for (const field of this.#fields.values()) {
       work.spend();
       yield [field.name, field];

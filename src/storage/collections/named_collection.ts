@@ -6,7 +6,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "./element_changes.ts";
 import type { ElementRow, PlacedTableName } from "./element_tables.ts";
 import type { OrderedItem } from "./ordered_map.ts";
-import { staysPacked } from "./packed_elements.ts";
+import { packedStrings, staysPacked } from "./packed_elements.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { type Page, type PageRequest } from "../types.ts";
@@ -17,6 +17,11 @@ import type { WorkMeter } from "../keys/work_meter.ts";
 const POPPED_SHARE_MIN = 10_000;
 /** Fewer elements are drawn one by one, so that the sorted changes are kept. */
 const POPPED_MIN = 100;
+/** After so many lookups between two flushes, a packed collection is busy: objects are faster. */
+const PACKED_USES_MAX = 512;
+/** A change, and a read of all packed elements, count as so many lookups. */
+const USES_PER_CHANGE = 4;
+const USES_PER_READ = 16;
 
 /**
  * A collection whose elements have a name and a place. The elements of a large one stay in SQL
@@ -33,6 +38,8 @@ export abstract class NamedCollection extends Collection {
   /** The names that the log entry `#leftIn` has removed. Several are indexed once one is added. */
   #left: Bytes | Bytes[] | Set<Bytes> | undefined;
   #leftIn = 0;
+  /** How much the packed elements were used since their last flush. */
+  #packedUses = 0;
 
   /** What an element in memory takes beside its strings. */
   protected abstract readonly memberOverheadBytes: number;
@@ -94,13 +101,28 @@ export abstract class NamedCollection extends Collection {
    */
   protected packedFor(added: number, bytes: number): Bytes | undefined {
     const packed = this.isLoaded && this.isBlank ? "" : this.unread;
-    if (packed === undefined) return undefined;
+    if (packed === undefined || this.#packedUses >= PACKED_USES_MAX) return undefined;
     return this.#fitsPacked(added, packed.length + bytes) ? packed : undefined;
+  }
+
+  /** The packed elements for a lookup, if they are to stay packed. */
+  protected searchPacked(): Bytes | undefined {
+    if (this.unread === undefined) return undefined;
+    return ++this.#packedUses < PACKED_USES_MAX ? this.unread : undefined;
+  }
+
+  /** The strings of all elements, if they are packed and are to stay so. */
+  protected readPacked(): Bytes[] | undefined {
+    const packed = this.isLoaded ? undefined : this.packedFor(0, 0);
+    if (packed === undefined) return undefined;
+    this.#packedUses += USES_PER_READ;
+    return packedStrings(packed, this.packedWidth * this.elementCount);
   }
 
   /** Notes a packed element that was added or changed. `tell` must follow. */
   protected notePacked(name: Bytes, packed: Bytes, added: number, longer: number): void {
     if (this.host.entry !== 0) this.#follow(name, false);
+    this.#packedUses += USES_PER_CHANGE;
     this.repack(packed, added, longer);
   }
 
@@ -237,6 +259,7 @@ export abstract class NamedCollection extends Collection {
     super.settled();
     this.#pending = undefined;
     this.#left = undefined;
+    this.#packedUses = 0;
     this.sparse?.settled();
   }
 

@@ -71,6 +71,23 @@ function isAt(packed: Bytes, from: number, name: Bytes): boolean {
   return true;
 }
 
+/** All `count` strings, in their order. */
+export function packedStrings(packed: Bytes, count: number): Bytes[] {
+  const start = packed.indexOf("]") + 1;
+  const strings: Bytes[] = [];
+  let from = start;
+  for (let at = 1; strings.length < count;) {
+    let end = 0;
+    for (let code = packed.charCodeAt(at++); code >= ZERO; code = packed.charCodeAt(at++)) {
+      end = end * 10 + code - ZERO;
+    }
+    strings.push(packed.slice(from, start + end));
+    from = start + end;
+  }
+  assertStored(from === packed.length, "all elements are packed");
+  return strings;
+}
+
 /** The value of the field that was found. */
 export function foundValue(packed: Bytes): Bytes {
   return packed.slice(found.from, found.to);

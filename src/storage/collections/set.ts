@@ -63,7 +63,8 @@ export class CachedSet extends NamedCollection implements SetOperations {
   }
 
   has(name: Bytes): boolean {
-    if (this.unread !== undefined) return findPacked(this.unread, 1, this.size, name);
+    const packed = this.searchPacked();
+    if (packed !== undefined) return findPacked(packed, 1, this.size, name);
     if (this.sparse !== undefined) return this.sparse.row(name) !== undefined;
     return this.#members.get(name) !== undefined;
   }
@@ -151,6 +152,8 @@ export class CachedSet extends NamedCollection implements SetOperations {
       for (const [name] of work.through(rows)) yield name as Bytes;
       return;
     }
+    const strings = this.readPacked();
+    if (strings !== undefined) return yield* work.through(strings);
     for (const { name } of this.#members.values()) {
       work.spend();
       yield name;

@@ -158,3 +158,21 @@ function namesIn(ops: CachedRedisOperations, type: CollectionType): string[] {
   return [...ops.collection(0, "key", "zset")!.range(0, Infinity)].map(({ name }) => name)
     .sort((a, b) => order(a) - order(b));
 }
+
+test("a tiny hash takes little memory until it is busy, and has the same fields then", () => {
+  const { ops } = open();
+  ops.setApplied({ ...ops.applied, index: 1, version: 3 });
+  const names = Array.from({ length: 20 }, (_, at) => `field${at}`);
+  for (const name of names) ops.edit(0, "h", "hash").set(name, "v", NO_EXPIRY);
+  const hash = ops.collection(0, "h", "hash")!;
+  const fields = () => [...hash.entries()].map(([name, { value }]) => [name, value]);
+  const sizes = () => [ops.memory.heldBytes, ops.usage.bytes(0)];
+  expect(fields()).toEqual(names.map((name) => [name, "v"]));
+  const [packedBytes, dataBytes] = sizes();
+  for (let left = 1000; left > 0; left--) expect(hash.get("field7")?.value).toBe("v");
+  expect(fields()).toEqual(names.map((name) => [name, "v"]));
+  expect(sizes()[0]).toBeGreaterThan(4 * packedBytes);
+  expect(sizes()[1]).toBe(dataBytes);
+  ops.setApplied({ ...ops.applied, index: 2 });
+  void ops.close();
+});

@@ -3,6 +3,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import {
   findPacked,
   foundValue,
+  packedStrings,
   withElement,
   withValue,
 } from "../../../src/storage/collections/packed_elements.ts";
@@ -33,6 +34,8 @@ test.each(["hash", "set"] as const)("changes of a packed %s give what packing gi
         row[2] = value;
       }
       expect(packed).toBe(pack(type, rows));
+      expect(packedStrings(packed, width * rows.length))
+        .toEqual(rows.flatMap(([name, , value]) => [name, value].slice(0, width) as string[]));
     }
   }
 });
