@@ -92,6 +92,11 @@ export class Writes {
   #ownsTerm = 0;
   #progressMs = 0;
   #tickProposed = false;
+  /**
+   * The entry that ends version 1 of the state machine, until it is applied; else 0. Later entries
+   * wait for it: with a date of version 1, they would run at the time of that entry.
+   */
+  #raisingIndex = 0;
   /** When an entry with this node's commands was applied, and how many may come with the next. */
   #answeredMs = -Infinity;
   #expectedCommands = 0;
@@ -203,6 +208,10 @@ export class Writes {
 
   /** A `normal` entry was applied. */
   entryApplied(): void {
+    if (this.#raisingIndex !== 0 && this.#options.ops.applied.index >= this.#raisingIndex) {
+      this.#raisingIndex = 0;
+      this.#options.schedule();
+    }
     this.#tickProposed = false;
     this.#noticeLater();
     if (this.#settled === 0) return;
@@ -282,6 +291,7 @@ export class Writes {
     this.#foreignBytes = 0;
     this.#expected.clear();
     this.#tickProposed = false;
+    this.#raisingIndex = 0;
     this.#progressMs = this.#options.clock.monotonicMs();
   }
 
@@ -326,7 +336,7 @@ export class Writes {
 
   get #isTimeKnown(): boolean {
     const { time, leadership } = this.#options;
-    return time.isKnownIn(leadership().term);
+    return this.#raisingIndex === 0 && time.isKnownIn(leadership().term);
   }
 
   #propose(): void {
@@ -416,6 +426,7 @@ export class Writes {
     const batch: Batch = { timeMs, wallAheadMs, seed, segments };
     const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch);
     if (!proposed.ok) return false;
+    if (!isFirst && ops.applied.version === 1) this.#raisingIndex = proposed.index;
     // The clients of another node wait until it knows that their entry is committed.
     if (segments.some(({ node }) => node !== identity.nodeId)) this.#foreignIndex = proposed.index;
     raft.holdsCommitNotice = this.#foreignIndex <= ops.applied.index;

@@ -331,3 +331,18 @@ test("a leader that has no room for writes does not say that there is no leader"
   writes.abandonOverdue(clock.nowMs + 101);
   expect([proposed.length, session.replies]).toEqual([0, [OVERLOADED]]);
 });
+
+test("a write behind the entry that ends version 1 waits for it, and has a date of its own", () => {
+  leadership = { isLeader: true, term: 5, leader: 1 };
+  ops.setApplied({ ...ops.applied, version: 1 });
+  expect(writes.proposeOwn(["\0raise", "3"], 2)).toBe(true);
+  write("a");
+  expect(proposedKeys()).toEqual(["3"]);
+  ops.setApplied({ ...ops.applied, index: 1, version: 3 });
+  const before = turns;
+  writes.entryApplied();
+  expect(turns).toBe(before + 1);
+  writes.send();
+  expect(proposedKeys()).toEqual(["3", "a"]);
+  expect(decodeBatch(proposed[1]).wallAheadMs).toBeDefined();
+});
