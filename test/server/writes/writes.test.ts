@@ -20,6 +20,7 @@ let isHeldBack: boolean;
 let voters: number[];
 let raft: Partial<RaftCore>;
 let ops: ModelRedisOperations;
+let time: ReturnType<typeof fakeTime>;
 
 beforeEach(() => {
   link = new FakeLink();
@@ -45,11 +46,12 @@ beforeEach(() => {
       return { ok: true, index: proposed.length, term: leadership.term };
     },
   };
+  time = fakeTime(clock, ops);
   writes = new Writes({
     raft: raft as RaftCore,
     ops,
     clock,
-    time: fakeTime(clock, ops),
+    time,
     prng: fakePrng(),
     link,
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
@@ -342,6 +344,7 @@ test("a write behind the entry that ends version 1 waits for it, and has a date 
   const before = turns;
   writes.entryApplied();
   expect(turns).toBe(before + 1);
+  time.applied(leadership);
   writes.send();
   expect(proposedKeys()).toEqual(["3", "a"]);
   expect(decodeBatch(proposed[1]).wallAheadMs).toBeDefined();
