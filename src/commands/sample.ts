@@ -9,7 +9,7 @@ const REPEATS_MAX = 2 ** 24;
 const TOO_MANY = err("value is out of range");
 
 /** Larger samples than 1/SPARSE of the collection are drawn from a list of all names. */
-const SPARSE = 3;
+export const SPARSE = 3;
 
 /**
  * Parses the count of HRANDFIELD and the like: any 64-bit integer but the lowest, or Redis's error.

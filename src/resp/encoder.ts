@@ -1,5 +1,4 @@
-import { Buffer } from "node:buffer";
-import { type Bytes, sliceBytes } from "../base/bytes.ts";
+import { asBuffer, type Bytes, sliceBytes } from "../base/bytes.ts";
 import { type Contents, contentsOf, headOf, type Protocol } from "./contents.ts";
 import {
   BigNumberReply,
@@ -109,7 +108,7 @@ function bytesOfStrings(items: readonly Reply[]): number {
 const TINY_LENGTH_MAX = 12;
 /** The most bytes around a string that fits into `tiny`. */
 const FRAME_BYTES_MAX = 10;
-const tiny = Buffer.allocUnsafeSlow(32 * 1024);
+const tiny = asBuffer(new Uint8Array(32 * 1024));
 
 /** Encodes one or more strings of so many `bytes` in all, one after the other. */
 export function encodeStrings(items: readonly Bytes[], bytes: number): Bytes {

@@ -9,15 +9,12 @@ import { FIRST_KEY, readCommand } from "../define.ts";
 import { globMatches } from "../glob.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { optionName } from "../parse.ts";
-import { sampleCount, takeSample } from "../sample.ts";
+import { sampleCount, SPARSE, takeSample } from "../sample.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 
 /** HSCAN in a script returns hashes up to this many fields as a whole. */
 const WHOLE_MAX = 128;
 const OUT_OF_RANGE = err("value is out of range");
-
-/** Up to one field in so many is drawn without reading all. */
-const DRAWN_SHARE_MAX = 3;
 
 /** HRANDFIELD key [count [WITHVALUES]] */
 function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -37,7 +34,7 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return hash === undefined ? null : randomField(context, hash);
   if (hash === undefined) return [];
   const all = () => livingFields(context, hash).map(([name]) => name);
-  if (Math.abs(count) * DRAWN_SHARE_MAX > hash.size) hash.willDraw?.();
+  if (Math.abs(count) * SPARSE > hash.size) hash.willDraw?.();
   const values = new Map<Bytes, Bytes>();
   const names = takeSample(count, hash.size, all, (length) => {
     const drawn = hash.draw?.(() => context.prng.next(), length);

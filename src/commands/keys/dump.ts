@@ -22,9 +22,9 @@ import {
 import { since } from "../since.ts";
 import { fillCollection } from "../rdb/fill.ts";
 import { readValue } from "../rdb/read.ts";
-import { shiftGroups, streamType, writeStream } from "../rdb/stream_write.ts";
+import { shiftGroups } from "../rdb/stream_write.ts";
 import { type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
-import { versionOf, writeValue } from "../rdb/write.ts";
+import { versionOf, writeValue, type WrittenValue } from "../rdb/write.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
 const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
@@ -42,17 +42,21 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  const { ops, db, wall } = context;
-  const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
-  if (stream?.outline === undefined) {
-    const value = valueOf(context, key, record);
-    return withFooter(writeValue(value, ops.work), versionOf(value), ops.work);
-  }
-  // Entries are read as they are written: all at once would take many times the payload's memory.
-  const contents = shifted(stream.outline(), wall.offsetMs);
-  const written = writeStream({ ...contents, entries: stream.range(ID_ZERO, ID_MAX) }, ops.work);
-  const payload = String.fromCharCode(streamType(contents)) + written;
-  return withFooter(payload, versionOf({ type: "stream", contents }), ops.work);
+  const value = streamToWrite(context, key, record) ?? valueOf(context, key, record);
+  const { work } = context.ops;
+  return withFooter(writeValue(value, work), versionOf(value), work);
+}
+
+/** A stream whose entries are read as they are written: all at once would take much memory. */
+function streamToWrite(
+  { ops, db, wall }: DataContext,
+  key: Bytes,
+  { type }: KeyRecord,
+): WrittenValue | undefined {
+  const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
+  if (stream?.outline === undefined) return undefined;
+  const entries = stream.range(ID_ZERO, ID_MAX);
+  return { type: "stream", contents: { ...shifted(stream.outline(), wall.offsetMs), entries } };
 }
 
 /** Reads the value of a key without changing it. */

@@ -75,7 +75,7 @@ function writeListpackString(out: ByteWriter, item: Bytes): void {
 }
 
 function writeListpackInteger(out: ByteWriter, value: Int64): void {
-  const number = typeof value === "number" ? value : Number(value);
+  const number = Number(value);
   if (number >= 0 && number < 128) return out.uint8(number);
   if (number >= -4096 && number < 4096) {
     const bits = number & 0x1fff;

@@ -5,7 +5,7 @@ import { formatCompactDouble } from "../numbers/double.ts";
 import { littleEndian, writeIntset, writeListpack } from "./packed.ts";
 import { writeJsonModule } from "./json.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
-import { streamType, writeStream } from "./stream_write.ts";
+import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
 import { type DumpedField, type DumpedValue, RDB_TYPE } from "./value.ts";
 import { double, writeLength, writeString } from "./writer.ts";
 
@@ -18,11 +18,17 @@ const NODE_BYTES_MAX = 8192;
 const PACKED_NODE = 2;
 const JOINED_AT_ONCE = 1024;
 
+/** A value to write. The entries of a stream may come one by one. */
+export type WrittenValue = DumpedValue | {
+  readonly type: "stream";
+  readonly contents: StreamSource;
+};
+
 /**
  * Writes a value in the format of Redis 7.0, and in that of a later version what 7.0 has no place
  * for: see `versionOf`. `work` is told while it lasts.
  */
-export function writeValue(value: DumpedValue, work?: WorkMeter): Bytes {
+export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
   switch (value.type) {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
@@ -53,12 +59,12 @@ export function writeValue(value: DumpedValue, work?: WorkMeter): Bytes {
 }
 
 /** Whether the value is a hash with fields that expire, which Redis 7.0 can't read. */
-export function needsNewerVersion(value: DumpedValue): boolean {
+export function needsNewerVersion(value: WrittenValue): boolean {
   return value.type === "hash" && value.fields.some(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
 }
 
 /** The first RDB version that has the form in which `writeValue` writes the value. */
-export function versionOf(value: DumpedValue): number {
+export function versionOf(value: WrittenValue): number {
   if (value.type !== "stream") return needsNewerVersion(value) ? VERSION_EXPIRIES : VERSION;
   const type = streamType(value.contents);
   if (type === RDB_TYPE.streamListpacks5) return VERSION_RELEASED;

@@ -15,7 +15,7 @@ export class BlockCounts {
   /** Adds a block at the end. */
   push(count: number): void {
     const end = this.#sums.length + 1;
-    this.#sums.push(count + this.#before(end));
+    this.#sums.push(count + this.#others(end));
   }
 
   /** Keeps at most the first `length` blocks. */
@@ -24,7 +24,14 @@ export class BlockCounts {
   }
 
   at(block: number): number {
-    return this.#sums[block] - this.#before(block + 1);
+    return this.#sums[block] - this.#others(block + 1);
+  }
+
+  /** The number of items in the blocks before this one. */
+  before(block: number): number {
+    let count = 0;
+    for (let end = block; end > 0; end -= end & -end) count += this.#sums[end - 1];
+    return count;
   }
 
   add(block: number, by: number): void {
@@ -46,7 +53,7 @@ export class BlockCounts {
   }
 
   /** What the sum that ends with block `end` - 1 has of other blocks. */
-  #before(end: number): number {
+  #others(end: number): number {
     let sum = 0;
     for (let step = 1; step < (end & -end); step <<= 1) sum += this.#sums[end - step - 1];
     return sum;

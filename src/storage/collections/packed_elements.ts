@@ -36,15 +36,12 @@ export function staysPacked(strings: number, bytes: number): boolean {
 /** Whether there is an element with this name. The other functions refer to the last call. */
 export function findPacked(packed: Bytes, width: 1 | 2, size: number, name: Bytes): boolean {
   const start = found.start = packed.indexOf("]") + 1;
-  let at = 1;
+  found.nextAt = 1;
   let from = start;
   let isFound = false;
   for (let string = 0; string < width * size; string++) {
-    const endAt = at;
-    let end = 0;
-    for (let code = packed.charCodeAt(at++); code >= ZERO; code = packed.charCodeAt(at++)) {
-      end = end * 10 + code - ZERO;
-    }
+    const endAt = found.nextAt;
+    const end = nextEnd(packed);
     const to = start + end;
     const isName = width === 1 || (string & 1) === 0;
     if (isName) isFound = to - from === name.length && isAt(packed, from, name);
@@ -59,8 +56,18 @@ export function findPacked(packed: Bytes, width: 1 | 2, size: number, name: Byte
   }
   const isWhole = isFound ? found.to <= packed.length : from === packed.length;
   assertStored(isWhole, "all elements are packed");
-  found.nextAt = at;
   return isFound;
+}
+
+/** Reads the end of a string at `found.nextAt`, and moves on to the next number. */
+function nextEnd(packed: Bytes): number {
+  let at = found.nextAt;
+  let end = 0;
+  for (let code = packed.charCodeAt(at++); code >= ZERO; code = packed.charCodeAt(at++)) {
+    end = end * 10 + code - ZERO;
+  }
+  found.nextAt = at;
+  return end;
 }
 
 /** Names often begin alike, so their ends are compared first. */
@@ -76,11 +83,8 @@ export function packedStrings(packed: Bytes, count: number): Bytes[] {
   const start = packed.indexOf("]") + 1;
   const strings: Bytes[] = [];
   let from = start;
-  for (let at = 1; strings.length < count;) {
-    let end = 0;
-    for (let code = packed.charCodeAt(at++); code >= ZERO; code = packed.charCodeAt(at++)) {
-      end = end * 10 + code - ZERO;
-    }
+  for (found.nextAt = 1; strings.length < count;) {
+    const end = nextEnd(packed);
     strings.push(packed.slice(from, start + end));
     from = start + end;
   }
@@ -104,15 +108,11 @@ export function withValue(packed: Bytes, size: number, value: Bytes): Bytes {
   const longer = value.length - (to - from);
   if (longer === 0) return flat(packed.slice(0, from) + value + packed.slice(to));
   let ends = packed.slice(0, endAt);
-  let at = endAt;
+  found.nextAt = endAt;
   for (let string = found.string; string < 2 * size; string++) {
-    let end = 0;
-    for (let code = packed.charCodeAt(at++); code >= ZERO; code = packed.charCodeAt(at++)) {
-      end = end * 10 + code - ZERO;
-    }
-    ends += end + longer + ",";
+    ends += nextEnd(packed) + longer + ",";
   }
-  return flat(ends + packed.slice(at, from) + value + packed.slice(to));
+  return flat(ends + packed.slice(found.nextAt, from) + value + packed.slice(to));
 }
 
 /** The collection with the element that was not found as its last one. `packed` "": no others. */

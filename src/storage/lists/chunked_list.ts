@@ -18,7 +18,7 @@ import {
   unreadChunk,
   type UnreadRun,
 } from "./list_chunk.ts";
-import { dropFrom, type DroppedRun, offsetsOf, partsOf, valuesInRun } from "./list_scans.ts";
+import { dropFrom, type DroppedRun, offsetsOf, pagesOfRun, partsOf } from "./list_scans.ts";
 
 /** The most elements of a chunk: enough for few chunks, but few enough to move them cheaply. */
 export const CHUNK_MAX = 256;
@@ -369,7 +369,8 @@ export class ChunkedList {
       const { values, unread } = chunks[c];
       if (unread !== undefined) {
         const skip = offset < 0 ? 0 : reverse ? unread.length - 1 - offset : offset;
-        yield* valuesInRun(unread, this.#sourceOf(), { skip, limit: this.#chunkMax, reverse });
+        const slice = { skip, limit: this.#chunkMax, reverse };
+        for (const page of pagesOfRun(unread, this.#sourceOf(), slice)) yield* page;
         offset = -1;
         continue;
       }

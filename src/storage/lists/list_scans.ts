@@ -24,14 +24,15 @@ export interface DroppedRun extends MeasuredRun {
 }
 
 /** The values of an unread run in pages of `limit`, but not the first (`reverse`: last) `skip`. */
-export function* valuesInRun(
+export function* pagesOfRun(
   run: UnreadRun,
   source: ListSource,
   { skip, limit, reverse }: RunSlice,
-): Iterable<Bytes> {
+): Iterable<readonly Bytes[]> {
   for (let [rest, left] = [run, run.length - skip]; left > 0; skip = 0) {
     const rows = source.read(rest, { skip, limit, reverse });
-    for (const [, value] of rows) yield value;
+    assertStored(rows.length > 0, "SQL has the elements that are not in memory");
+    yield rows.map((row) => row[1]);
     const [last] = rows[rows.length - 1];
     left -= rows.length;
     rest = reverse ? { ...rest, last: last - 1 } : { ...rest, first: last + 1 };
@@ -45,13 +46,7 @@ export function* partsOf(
 ): Iterable<readonly Bytes[]> {
   for (const { values, unread } of chunks) {
     if (unread === undefined) yield values;
-    for (let rest = unread; rest !== undefined && rest.length > 0;) {
-      const rows = source().read(rest, { skip: 0, limit: Math.min(PART_LENGTH, rest.length) });
-      assertStored(rows.length > 0, "SQL has the elements that are not in memory");
-      yield rows.map((row) => row[1]);
-      const first = rows[rows.length - 1][0] + 1;
-      rest = { first, last: rest.last, length: rest.length - rows.length };
-    }
+    else yield* pagesOfRun(unread, source(), { skip: 0, limit: PART_LENGTH });
   }
 }
 

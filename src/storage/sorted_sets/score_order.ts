@@ -1,6 +1,7 @@
 import type { ScoredItem } from "./compare_scored.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { BlockCounts } from "../collections/block_counts.ts";
 import { FIRST_MEMBER, type ScoreBlock } from "./score_blocks.ts";
 
 /** A chunk with more items is split. Neighbours with at most half as many together are joined. */
@@ -33,11 +34,8 @@ export class ScoreOrder<T extends ScoredItem> {
   /** The last item of each chunk, and its score. */
   #lastItems: T[] = [];
   #lasts: number[] = [];
-  /**
-   * #tree[i] is the number of items in the chunks i - (i & -i) … i - 1. Undefined since the chunks
-   * changed, until a rank is needed.
-   */
-  #tree: number[] | undefined;
+  /** The lengths of the chunks. Undefined since the chunks changed, until a rank is needed. */
+  #tree: BlockCounts | undefined;
   #size = 0;
 
   get size(): number {
@@ -71,7 +69,7 @@ export class ScoreOrder<T extends ScoredItem> {
     items.splice(index, 0, item);
     scores.splice(index, 0, item.score);
     if (items.length <= CHUNK_MAX) {
-      this.#count(chunk, 1);
+      this.#tree?.add(chunk, 1);
       return;
     }
     // Items are often added in ascending order, so the full last chunk stays nearly as it is.
@@ -97,7 +95,7 @@ export class ScoreOrder<T extends ScoredItem> {
     if (items.length * 2 < CHUNK_MAX && this.#join(chunk)) return;
     this.#lasts[chunk] = scores[scores.length - 1];
     this.#lastItems[chunk] = items[items.length - 1];
-    this.#count(chunk, -1);
+    this.#tree?.add(chunk, -1);
   }
 
   /** The number of items before this one. */
@@ -194,10 +192,7 @@ export class ScoreOrder<T extends ScoredItem> {
 
   /** The number of items in all chunks before this one. */
   #before(chunk: number): number {
-    const tree = this.#tree ??= this.#makeTree();
-    let count = 0;
-    for (let at = chunk; at > 0; at -= at & -at) count += tree[at];
-    return count;
+    return this.#counts().before(chunk);
   }
 
   /** The place of the item with this rank, which must exist. */
@@ -206,33 +201,16 @@ export class ScoreOrder<T extends ScoredItem> {
     if (rank === 0) return FIRST;
     const last = this.#chunks.length - 1;
     if (rank === this.#size - 1) return { chunk: last, index: this.#chunks[last].items.length - 1 };
-    const tree = this.#tree ??= this.#makeTree();
-    let chunk = 0;
-    let left = rank;
-    for (let step = 1 << (31 - Math.clz32(this.#chunks.length)); step > 0; step >>= 1) {
-      const next = chunk + step;
-      if (next <= this.#chunks.length && tree[next] <= left) {
-        chunk = next;
-        left -= tree[next];
-      }
-    }
-    return { chunk, index: left };
+    const counts = this.#counts();
+    const chunk = counts.find(rank);
+    return { chunk, index: counts.rest };
   }
 
-  #count(chunk: number, change: number): void {
-    const tree = this.#tree;
-    if (tree === undefined) return;
-    for (let at = chunk + 1; at < tree.length; at += at & -at) tree[at] += change;
-  }
-
-  #makeTree(): number[] {
-    const tree = [0];
-    for (const { items } of this.#chunks) tree.push(items.length);
-    for (let at = 1; at < tree.length; at++) {
-      const parent = at + (at & -at);
-      if (parent < tree.length) tree[parent] += tree[at];
-    }
-    return tree;
+  #counts(): BlockCounts {
+    if (this.#tree !== undefined) return this.#tree;
+    const counts = this.#tree = new BlockCounts();
+    for (const { items } of this.#chunks) counts.push(items.length);
+    return counts;
   }
 
   /** Replaces `count` chunks. */

@@ -40,6 +40,7 @@ class Pending implements PendingEntry {
   readonly consumer: Bytes | undefined;
   readonly deliveredAtMs: number;
   readonly deliveries: Uint64;
+  /** Private, as it differs between nodes: copies of the entry must not have it. */
   #slot = NO_SLOT;
 
   constructor({ ms, seq, consumer, deliveredAtMs, deliveries }: PendingEntry) {

@@ -20,6 +20,8 @@ test("each rank is found in its block, while blocks come, change and go", () => 
     }
     expect(plain.map((_, at) => counts.at(at))).toEqual(plain);
     const places = plain.flatMap((length, at) => Array.from({ length }, (_, rest) => [at, rest]));
+    expect(counts.before(plain.length >> 1))
+      .toBe(places.filter(([at]) => at < plain.length >> 1).length);
     expect(places.map((_, rank) => [counts.find(rank), counts.rest])).toEqual(places);
   }
 });
