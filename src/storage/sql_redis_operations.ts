@@ -90,6 +90,7 @@ export class SqlRedisOperations implements RedisOperations {
       work: new WorkMeter(),
       copiedAbove: Infinity,
       isPacking: false,
+      cacheBytes: 0,
       get entry() {
         return currentEntry();
       },

@@ -23,6 +23,8 @@ export interface CollectionHost {
   readonly entry: number;
   /** Collections with more elements than this may be copied in SQL. */
   readonly copiedAbove: number;
+  /** The memory for keys and values, in bytes. */
+  readonly cacheBytes: number;
   /** Whether small collections go into the rows of their keys: since version 3 of the data. */
   readonly isPacking: boolean;
   /** Called when elements of a collection changed. Creates, updates or deletes its key. */

@@ -244,6 +244,18 @@ export class CachedHash extends NamedCollection implements HashOperations {
     }
   }
 
+  protected refillRow([name, , value]: ElementRow): boolean {
+    const field = this.#fields.get(name as Bytes);
+    if (field === undefined) return false;
+    this.bytes -= field.bytes;
+    if (value === undefined) this.#fields.remove(field);
+    else {
+      field.value = value as Bytes;
+      this.bytes += field.bytes;
+    }
+    return true;
+  }
+
   #grow(size: number, name: Bytes, value: Bytes): void {
     if (this.encoding === "listpack" && isLarge(size, name, value)) this.encoding = "hashtable";
   }

@@ -2,6 +2,7 @@ import { type AllRows, allRows, byPlace, renumbered } from "./all_rows.ts";
 import { drawWithoutReturn } from "./block_counts.ts";
 import { Collection } from "./collection.ts";
 import type { ElementPage } from "./types.ts";
+import { assertStored } from "../errors.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "./element_changes.ts";
 import type { ElementRow, PlacedTableName } from "./element_tables.ts";
@@ -9,6 +10,7 @@ import type { OrderedItem } from "./ordered_map.ts";
 import { packedStrings, staysPacked } from "./packed_elements.ts";
 import type { PlaceCounts } from "./place_counts.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
+import { ReturnPace } from "./return_pace.ts";
 import { type Page, type PageRequest } from "../types.ts";
 import { type PlacedItem, SparseElements } from "./sparse_elements.ts";
 import type { WorkMeter } from "../keys/work_meter.ts";
@@ -22,6 +24,8 @@ const PACKED_USES_MAX = 512;
 /** A change, and a read of all packed elements, count as so many lookups. */
 const USES_PER_CHANGE = 4;
 const USES_PER_READ = 16;
+/** The fewest elements that return to memory together, as a share of those that are read at once. */
+const RETURNED_SHARE_MIN = 1 / 32;
 
 /**
  * A collection whose elements have a name and a place. The elements of a large one stay in SQL
@@ -40,6 +44,8 @@ export abstract class NamedCollection extends Collection {
   #leftIn = 0;
   /** How much the packed elements were used since their last flush. */
   #packedUses = 0;
+  /** Undefined until the elements are first left to SQL. */
+  #pace: ReturnPace | undefined;
 
   /** What an element in memory takes beside its strings. */
   protected abstract readonly memberOverheadBytes: number;
@@ -76,15 +82,47 @@ export abstract class NamedCollection extends Collection {
 
   /**
    * Prepares the collection for use: from SQL if it has more than `elementsMax` elements and none
-   * expires, otherwise from memory.
+   * expires, otherwise from memory. The elements of a busy one return to memory.
    */
   override prepare(elementsMax: number): void {
-    if (this.isLoaded || this.sparse !== undefined) return;
+    if (this.isLoaded) return;
+    if (this.sparse !== undefined) return this.#return(this.sparse, this.#pace!, elementsMax);
     if (this.unread !== undefined && this.#fitsPacked(0, this.unread.length)) return;
     if (this.#pending !== undefined) this.whole();
     else if (this.isPacked || this.nextExpiryMs !== NO_EXPIRY) this.whole();
     else if (this.elementCount > elementsMax) this.#thin();
     else this.whole();
+  }
+
+  /** Reads the next elements into memory if that is due. SQL answers until all are there. */
+  #return(sparse: SparseElements, pace: ReturnPace, elementsMax: number): void {
+    const size = this.elementCount;
+    const bytes = this.dataBytes + size * this.memberOverheadBytes;
+    const count = pace.dueRows(size, bytes / this.host.cacheBytes);
+    if (pace.after === undefined || count <= elementsMax * RETURNED_SHARE_MIN) return;
+    if (count > elementsMax && count >= size) return this.whole();
+    const rows = sparse.first(pace.after, Math.min(count, elementsMax + 1));
+    this.#holding(() => this.fillRows(rows));
+    if (this.loadedSize < size) {
+      assertStored(rows.length > 0, "a collection has as many elements as it counts");
+      return pace.reached(rows[rows.length - 1][1] as number);
+    }
+    pace.ended();
+    this.sparse = undefined;
+    this.isLoaded = true;
+  }
+
+  /** Counts the memory that `change` takes. */
+  #holding(change: () => void): void {
+    const before = this.bytes;
+    change();
+    this.keyspace?.hold(this.bytes - before);
+  }
+
+  protected override readRows<T>(read: (owner: number) => T): T {
+    const result = super.readRows(read);
+    this.#pace?.queried(result);
+    return result;
   }
 
   /** Whether elements are used in their packed form, with `added` more of them. */
@@ -202,7 +240,7 @@ export abstract class NamedCollection extends Collection {
     if (!this.isLoaded) this.forget();
     this.isLoaded = true;
     this.sparse = undefined;
-    this.#pending = undefined;
+    this.#pending = this.#pace = undefined;
     super.release();
   }
 
@@ -272,13 +310,19 @@ export abstract class NamedCollection extends Collection {
     this.sparse = undefined;
     this.#pending = undefined;
     this.isLoaded = true;
-    const before = this.bytes;
-    this.fillRows(rows ?? this.#stored());
-    this.keyspace?.hold(this.bytes - before);
+    if (this.#pace?.after !== undefined) {
+      this.forget();
+      this.dropBytes();
+    }
+    this.#pace?.ended();
+    this.#holding(() => this.fillRows(rows ?? this.#stored()));
   }
 
-  /** Fills an empty collection from rows sorted by place. Counts `bytes`, without `mark`. */
+  /** Adds rows sorted by place behind the elements in memory. Counts `bytes`, without `mark`. */
   protected abstract fillRows(rows: readonly ElementRow[]): void;
+
+  /** Like `fillRows`, changes or removes an element in memory. False if there is no such one. */
+  protected abstract refillRow(row: ElementRow): boolean;
 
   protected fill(): void {
     this.fillRows(this.#stored());
@@ -328,6 +372,12 @@ export abstract class NamedCollection extends Collection {
   /** Notes a changed row. This may delete the key, and `sparse` is undefined then. */
   protected markSparse(row: ElementRow): void {
     if (row.length > 1) this.sparse?.put(row);
+    const after = this.#pace?.after;
+    if (after !== undefined) {
+      // A new element may get the place of a removed one.
+      const isPassed = row.length > 1 && (row[1] as number) <= after;
+      this.#holding(() => !this.refillRow(row) && isPassed && this.fillRows([row]));
+    }
     this.mark(0, row[0] as Bytes, row, 0);
   }
 
@@ -390,6 +440,7 @@ export abstract class NamedCollection extends Collection {
 
   #thin(): SparseElements {
     const { elements, work } = this.host;
+    this.#pace ??= new ReturnPace();
     return this.sparse = new SparseElements({
       elements,
       table: this.type,

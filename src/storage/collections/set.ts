@@ -247,6 +247,15 @@ export class CachedSet extends NamedCollection implements SetOperations {
     }
   }
 
+  /** A member that is there changes only by leaving. */
+  protected refillRow([name]: ElementRow): boolean {
+    const member = this.#members.get(name as Bytes);
+    if (member === undefined) return false;
+    this.#members.remove(member);
+    this.bytes -= member.bytes;
+    return true;
+  }
+
   #grow(size: number, name: Bytes): void {
     if (this.encoding !== "intset") return;
     const isFull = size > encodingLimits.setIntegers;

@@ -152,7 +152,7 @@ export class SparseElements {
   /** The row of the element with this rank by place, among `size` elements. */
   ranked(rank: number, size: number): ElementRow {
     const { after, skip } = this.#countsFor(size).find(rank);
-    const row = this.#first(after, skip + 1)[skip];
+    const row = this.first(after, skip + 1)[skip];
     assertStored(row !== undefined, "a collection has as many elements as it counts");
     return row;
   }
@@ -182,7 +182,7 @@ export class SparseElements {
     const rowAt = ({ after, skip, isKnown }: Spot): ElementRow | undefined => {
       if (isKnown) return withPlace(changed, after + 1) ?? withPlace(stored, after + 1);
       // Backwards, the first one in a block needs the most rows.
-      if (block?.after !== after) block = { after, rows: this.#first(after, skip + 1) };
+      if (block?.after !== after) block = { after, rows: this.first(after, skip + 1) };
       return block.rows[skip];
     };
     const rows = spots.toReversed().map(rowAt).reverse();
@@ -191,7 +191,7 @@ export class SparseElements {
   }
 
   /** The first `count` elements with a place above `after`. */
-  #first(after: number, count: number): ElementRow[] {
+  first(after: number, count: number): ElementRow[] {
     const rows: ElementRow[] = [];
     for (const row of this.rows(after, count)) if (rows.push(row) === count) break;
     return rows;

@@ -20,6 +20,7 @@ export interface CollectionStoreOptions {
   readonly keyspaces: () => readonly Keyspace[];
   /** Collections with more elements are not loaded completely, if their type allows that. */
   readonly wholeElementsMax: number;
+  readonly cacheBytes: number;
   /** Returns a number greater than all before. Each call increases it by `count` (1). */
   readonly nextVersion: (count?: number) => number;
   /** The same as CollectionHost.entry. */
@@ -46,6 +47,10 @@ export class CollectionStore implements CollectionHost {
 
   get copiedAbove(): number {
     return this.#options.wholeElementsMax;
+  }
+
+  get cacheBytes(): number {
+    return this.#options.cacheBytes;
   }
 
   get isPacking(): boolean {

@@ -3,7 +3,7 @@ import type { Keyspace } from "./keyspace.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** Elements of a collection with a larger share of the cache are freed even while it is in use. */
-const SHED_SHARE = 0.25;
+const SHED_SHARE = 0.5;
 
 /** The clock hand, which drops records from memory that were not used since it last passed. */
 export class ClockHand {

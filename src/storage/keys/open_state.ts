@@ -73,6 +73,7 @@ export class OpenState {
       keyspaces: () => this.keyspaces,
       work: options.work,
       wholeElementsMax: options.wholeElementsMax,
+      cacheBytes: options.cacheBytes,
       nextVersion: (count = 1) => this.version += count,
       entry: () => this.ledger.keepsPlaces ? this.applied.index + 1 : 0,
       isPacking: () => this.ledger.isPacking,

@@ -81,6 +81,7 @@ export class StateLoader {
       entry: 0,
       copiedAbove: Infinity,
       isPacking: false,
+      cacheBytes: 0,
       changed: () => {},
     };
   }

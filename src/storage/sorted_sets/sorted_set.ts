@@ -174,6 +174,7 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
 
   override settled(): void {
     super.settled();
+    if (this.sparse === undefined) this.#scores = undefined;
     this.#scores?.settled();
   }
 
@@ -264,7 +265,22 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
       this.#members.add(member);
       this.bytes += member.bytes;
     }
-    this.#order.fill(this.host.work.sorted(members, compareScored));
+    if (this.#order.size === 0) this.#order.fill(this.host.work.sorted(members, compareScored));
+    else for (const member of members) this.#order.insert(member);
+  }
+
+  protected refillRow([name, , score]: ElementRow): boolean {
+    const member = this.#members.get(name as Bytes);
+    if (member === undefined) return false;
+    this.#order.remove(member);
+    if (score === undefined) {
+      this.#members.remove(member);
+      this.bytes -= member.bytes;
+    } else {
+      member.score = Number(score);
+      this.#order.insert(member);
+    }
+    return true;
   }
 
   #setSparse(sparse: SparseElements, name: Bytes, score: number): boolean {

@@ -111,6 +111,83 @@ for (const seed of [1, 2, 3, 4]) {
   });
 }
 
+test.each([1, 2, 3, 4, 5, 6])(
+  "busy collections return to memory as they change, seed %d",
+  (seed) => {
+    const prng = new Prng(seed);
+    const both = [open(prng, 1e9, 3), open(prng, 1e9, 1e9)];
+    const [busy, whole] = both;
+    const type = TYPES[seed % 3];
+    const step = (call: Step["call"]) => {
+      // The newest elements come and go most, so that their places are taken again.
+      const n = prng.below(2) === 0 ? prng.below(120) : 110 + prng.below(10);
+      const next = { type, call, name: `f${n}`, number: prng.below(5) };
+      expect([next, run(busy, next)]).toEqual([next, run(whole, next)]);
+      for (const ops of both) {
+        ops.setApplied({ ...ops.applied, index: ops.applied.index + 1, version: 2 });
+        if (prng.below(6) === 0) ops.flushAll();
+      }
+    };
+    for (let left = 300; left > 0; left--) step("put");
+    const prices: number[] = [];
+    let partial = 0;
+    for (let round = 0; round < 3; round++) {
+      busy.flushAll();
+      const collection = busy.collection(0, type, type) as unknown as Collection;
+      expect(collection.shed(3)).toBe(true);
+      const emptyBytes = collection.bytes;
+      let steps = 0;
+      for (; collection.isSparse && steps < 20_000; steps++) {
+        step((["put", "put", "remove", "read", "random"] as const)[prng.below(5)]);
+        if (collection.isSparse && collection.bytes > emptyBytes) partial++;
+      }
+      expect(collection.isSparse).toBe(false);
+      expect(elements(busy, type)).toBe(elements(whole, type));
+      if (type === "zset") {
+        const [a, b] = both.map((ops) =>
+          Array.from(ops.collection(0, type, type)!.range(0, Infinity), ({ name }) => name)
+        );
+        expect(a).toEqual(b);
+      }
+      expect(busy.memory.heldBytes).toBe(whole.memory.heldBytes);
+      prices.push(steps);
+    }
+    expect(partial).toBeGreaterThan(5);
+    expect(prices[2]).toBeGreaterThan(2 * prices[0]);
+    for (const ops of both) void ops.close();
+  },
+);
+
+test("an element that takes the place of a removed one returns to memory too", () => {
+  const ops = open(new Prng(1), 1e9, 3);
+  const names = Array.from({ length: 1000 }, (_, n) => `m${n}`);
+  const set = ops.edit(0, "set", "set");
+  const collection = set as unknown as Collection;
+  set.addAll(names);
+  ops.setApplied({ ...ops.applied, index: 1, version: 2 });
+  ops.flushAll();
+  const nearlyAllBytes = 0.99 * collection.bytes;
+  collection.shed(3);
+  const use = () => ops.collection(0, "set", "set")!.has("m0");
+  while (collection.bytes < nearlyAllBytes) use();
+  for (const name of names.splice(980)) set.remove(name);
+  set.add("new");
+  for (let left = 10; left > 0; left--) use();
+  expect([collection.isSparse, ...set.members()]).toEqual([false, ...names, "new"]);
+  ops.setApplied({ ...ops.applied, index: 2 });
+  void ops.close();
+});
+
+test("a busy collection stays in SQL if it would take much of the cache", () => {
+  const ops = open(new Prng(1), 40_000, 3);
+  ops.edit(0, "set", "set").addAll(Array.from({ length: 100 }, (_, n) => `m${n}`));
+  ops.setApplied({ ...ops.applied, index: 1, version: 2 });
+  ops.reload();
+  for (let n = 0; n < 5000; n++) expect(ops.collection(0, "set", "set")!.has("m1")).toBe(true);
+  expect((ops.collection(0, "set", "set") as unknown as Collection).isSparse).toBe(true);
+  void ops.close();
+});
+
 test("a large set read as a whole has its members in the order of their places", () => {
   const prng = new Prng(5);
   const ops = open(prng, 0, 3);
