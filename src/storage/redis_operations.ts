@@ -28,7 +28,7 @@ export interface KeyRecord {
   /** The value of a string. "" for collections, whose elements have their own operations. */
   readonly value: Bytes;
   /** The same value by its parts, if it is kept in parts. `value` joins them. */
-  readonly long?: Pick<LongString, "length" | "read">;
+  readonly long?: Pick<LongString, "length" | "read" | "onesOfParts">;
   /** A point in log time (see wall_offsets.ts), or NO_EXPIRY. Storage compares it with no clock. */
   readonly expireAtMs: number;
   /** Increases with each change of the key and is never reused. WATCH compares it. */

@@ -9,6 +9,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { PART_BYTES } from "../../storage/collections/element_tables.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { bitAt, countBits, firstBit } from "./bits.ts";
 import type { Command, KeyPositions } from "../command.ts";
@@ -16,13 +17,14 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
-import { eachPart, lengthOf, readPart, writePart } from "../strings/parts.ts";
+import { lengthOf, readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
 const OFFSET_RANGE = err("bit offset is not an integer or out of range");
 const BIT_RANGE = err("bit is not an integer or out of range");
 const NOT_A_BIT = err("The bit argument must be 1 or 0.");
 const ONE_SOURCE = err("BITOP NOT must be called with a single source key.");
+const PART_BITS = 8 * PART_BYTES;
 const BITOP_KEYS: KeyPositions = { first: 2, last: -1, step: 1 };
 
 /**
@@ -96,31 +98,54 @@ function countBitsOf(
 ): number {
   let count = 0;
   ops.work?.visitBytes(Math.max(0, last - first) / 8);
-  for (const [at, part] of partsWith(record, first, last)) {
-    count += countBits(part, Math.max(0, first - at), Math.min(part.length * 8 - 1, last - at));
+  for (const { from, to, ones } of stretchesOf(record, first, last)) {
+    if (ones !== undefined) count += ones;
+    else {
+      const [part, at] = bytesWith(record, from, to);
+      count += countBits(part, from - at, to - at);
+    }
   }
   return count;
 }
 
 /** The offset of the first bit from first to last that equals `bit`, or -1. */
 function firstBitOf(record: KeyRecord, bit: 0 | 1, first: number, last: number): number {
-  for (const [at, part] of partsWith(record, first, last)) {
-    const end = Math.min(part.length * 8 - 1, last - at);
-    const found = firstBit(part, bit, Math.max(0, first - at), end);
+  for (const { from, to, ones } of stretchesOf(record, first, last)) {
+    if (ones === (bit === 1 ? 0 : PART_BITS)) continue;
+    const [part, at] = bytesWith(record, from, to);
+    const found = firstBit(part, bit, from - at, to - at);
     if (found >= 0) return at + found;
   }
   return -1;
 }
 
-/** The bytes with the bits from first to last, in parts, each with the offset of its first bit. */
-function* partsWith(
-  record: KeyRecord,
-  first: number,
-  last: number,
-): Generator<readonly [at: number, part: Bytes]> {
-  if (first > last) return;
-  const bytes = eachPart(record, Math.floor(first / 8), Math.floor(last / 8) + 1);
-  for (const [at, part] of bytes) yield [at * 8, part];
+/** Consecutive bits, with the number of set ones if they are a whole part of a long string. */
+interface Stretch {
+  readonly from: number;
+  readonly to: number;
+  readonly ones?: number;
+}
+
+/** The bits from first to last, in stretches. */
+function* stretchesOf({ long }: KeyRecord, first: number, last: number): Generator<Stretch> {
+  const firstPart = Math.ceil(first / PART_BITS);
+  const endPart = Math.floor((last + 1) / PART_BITS);
+  let from = first;
+  if (long !== undefined && firstPart < endPart) {
+    from = firstPart * PART_BITS;
+    if (first < from) yield { from: first, to: from - 1 };
+    for (const ones of long.onesOfParts(firstPart, endPart)) {
+      yield { from, to: from + PART_BITS - 1, ones };
+      from += PART_BITS;
+    }
+  }
+  if (from <= last) yield { from, to: last };
+}
+
+/** The bytes with the bits from first to last, and the offset of their first bit. */
+function bytesWith(record: KeyRecord, first: number, last: number): readonly [Bytes, number] {
+  const start = Math.floor(first / 8);
+  return [readPart(record, start, Math.floor(last / 8) + 1), start * 8];
 }
 
 /** BITPOS key bit [start [end [BYTE|BIT]]] */

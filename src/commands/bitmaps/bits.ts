@@ -1,3 +1,4 @@
+import { countOnes, population } from "../../base/bit_counts.ts";
 import { asBuffer, type Bytes } from "../../base/bytes.ts";
 
 /** The bit at an offset, where offset 0 is the highest bit of the first byte; 0 beyond the end. */
@@ -16,11 +17,7 @@ export function countBits(value: Bytes, first: number, last: number): number {
   if (first > last) return 0;
   const firstByte = Math.floor(first / 8);
   const lastByte = Math.floor(last / 8);
-  let count = 0;
-  for (let start = firstByte; start <= lastByte; start += chunk.length) {
-    const length = loadWords(value, start, lastByte, 0);
-    for (let at = 0; at < length; at++) if (words[at] !== 0) count += population(words[at]);
-  }
+  let count = countOnes(value.slice(firstByte, lastByte + 1));
   // Subtract the bits of the first and the last byte that are outside the range.
   count -= population(value.charCodeAt(firstByte) & ~(0xff >> (first % 8)));
   return count - population(value.charCodeAt(lastByte) & (0x7f >> (last % 8)));
@@ -63,11 +60,4 @@ function loadWords(value: Bytes, start: number, last: number, filler: number): n
   const count = Math.ceil(length / 4);
   chunk.fill(filler, length, 4 * count);
   return count;
-}
-
-/** The number of set bits in a word, counted in all pairs, nibbles and bytes at once. */
-function population(word: number): number {
-  const pairs = word - ((word >>> 1) & 0x55555555);
-  const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
-  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }

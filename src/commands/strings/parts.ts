@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
-import { PART_BYTES } from "../../storage/collections/element_tables.ts";
 import type { DataContext } from "../data_context.ts";
 
 /** The length of a string's value. */
@@ -11,20 +10,6 @@ export function lengthOf(record: KeyRecord): number {
 /** The bytes [start, end) of a string's value, as far as it has them. */
 export function readPart(record: KeyRecord, start: number, end: number): Bytes {
   return record.long === undefined ? record.value.slice(start, end) : record.long.read(start, end);
-}
-
-/** The bytes [start, end) of a string's value in pieces, each with the place of its first byte. */
-export function* eachPart(
-  record: KeyRecord,
-  start: number,
-  end: number,
-): Generator<readonly [at: number, part: Bytes]> {
-  if (record.long === undefined) return yield [start, record.value.slice(start, end)];
-  for (let at = start; at < end;) {
-    const next = Math.min(end, at - at % PART_BYTES + PART_BYTES);
-    yield [at, record.long.read(at, next)];
-    at = next;
-  }
 }
 
 /**

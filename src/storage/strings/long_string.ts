@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import { countOnes } from "../../base/bit_counts.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
@@ -16,6 +17,11 @@ export interface LongString {
   readonly length: number;
   /** The bytes [start, end), as far as the string has them. */
   read(start: number, end: number): Bytes;
+  /**
+   * The number of set bits in each part from number `first` on, and before `end`. They are
+   * remembered until the part changes. Do not write during the iteration.
+   */
+  onesOfParts(first: number, end: number): Iterable<number>;
   /** Writes `patch` from byte `offset` on. A gap before it is filled with zero bytes. */
   write(offset: number, patch: Bytes): void;
 }
@@ -42,6 +48,8 @@ export class CachedString extends Collection implements LongString {
   #whole: Bytes | undefined;
   /** The parts while `#whole` is undefined. An undefined part is only in SQL. */
   #parts: (Bytes | undefined)[] = [];
+  /** The number of set bits in each part, where it is known. */
+  #ones: (number | undefined)[] = [];
   /** The last part that was read from SQL. */
   #readTo = -Infinity;
   /** The value that the next flush writes before it writes changed parts. */
@@ -88,6 +96,7 @@ export class CachedString extends Collection implements LongString {
     this.#length = whole.length;
     this.#whole = whole;
     this.#unwritten = value;
+    this.#ones = [];
     this.#parts = [];
     this.tell();
   }
@@ -116,6 +125,29 @@ export class CachedString extends Collection implements LongString {
     return parts.join("");
   }
 
+  /** Parts that are read from SQL for this are not kept: they would replace much of the cache. */
+  *onesOfParts(first: number, end: number): Iterable<number> {
+    this.prepare();
+    const ones = this.#ones;
+    while (ones.length < end) ones.push(undefined);
+    for (let n = first; n < end; n++) {
+      if (ones[n] === undefined) this.#countOnes(n, end);
+      const count = ones[n];
+      assertStored(count !== undefined, "SQL has the parts that are not in memory");
+      yield count;
+    }
+  }
+
+  /** Counts the set bits of a part. If that is only in SQL, also those of some before `end`. */
+  #countOnes(n: number, end: number): void {
+    const part = this.#whole?.slice(n * PART_BYTES, (n + 1) * PART_BYTES) ?? this.#parts[n];
+    if (part !== undefined) this.#ones[n] = countOnes(part);
+    for (const row of part === undefined ? this.#rowsFrom(n, Math.min(PARTS_AHEAD, end - n)) : []) {
+      const at = Number(row.n);
+      this.#ones[at] ??= countOnes(this.#parts[at] ?? row.data as Bytes | Uint8Array);
+    }
+  }
+
   write(offset: number, patch: Bytes): void {
     this.prepare();
     this.#cut();
@@ -128,6 +160,7 @@ export class CachedString extends Collection implements LongString {
       const piece = patch.slice(Math.max(0, at - offset), Math.max(0, at + PART_BYTES - offset));
       const part = overwritten(before, from, piece);
       this.#parts[n] = part;
+      if (n < this.#ones.length) this.#ones[n] = undefined;
       this.note(0, n, [n, part], part.length - before.length);
     }
     this.#length = Math.max(length, end);
@@ -161,13 +194,15 @@ export class CachedString extends Collection implements LongString {
     if (known !== undefined) return known;
     const limit = n === this.#readTo + 1 ? PARTS_AHEAD : 1;
     this.#readTo = n + limit - 1;
-    const { elements } = this.host;
-    this.#holdRows(
-      elements.slice("string_part", this.owner, [n], [this.#readTo], { skip: 0, limit }),
-    );
+    this.#holdRows(this.#rowsFrom(n, limit));
     const part = this.#parts[n];
     assertStored(part !== undefined, "SQL has the parts that are not in memory");
     return part;
+  }
+
+  #rowsFrom(n: number, limit: number): SqlRow[] {
+    const { elements } = this.host;
+    return elements.slice("string_part", this.owner, [n], [n + limit - 1], { skip: 0, limit });
   }
 
   #readMissing(): void {

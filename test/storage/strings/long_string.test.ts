@@ -144,6 +144,36 @@ test("a change of a part writes that part only, and reads no other", async () =>
   void store.ops.close();
 });
 
+test("bits are counted and found without keeping parts, and anew after each change", async () => {
+  const store = new Store("bits.db");
+  const model = new LocalRunner(1, new ModelRedisOperations());
+  const both = (...argv: string[]) =>
+    expect([argv[0], new LocalRunner(1, store.ops).exec(argv, 2)])
+      .toEqual([argv[0], model.exec(argv, 2)]);
+  const look = () => {
+    both("BITCOUNT", "s");
+    both("BITCOUNT", "s", `${8 * PART_BYTES + 3}`, `${8 * 30 * PART_BYTES - 1}`, "BIT");
+    both("BITPOS", "s", "1", "1");
+    both("BITPOS", "s", "0", `${10 * PART_BYTES}`);
+  };
+  both("SETRANGE", "s", `${LENGTH}`, "x");
+  both("SETRANGE", "s", `${10 * PART_BYTES}`, "\xff".repeat(3 * PART_BYTES));
+  look();
+  store.flush();
+  await store.reopen();
+  look();
+  expect(store.ops.memory.heldBytes).toBeLessThan(8 * PART_BYTES);
+  both("SETBIT", "s", `${8 * 5 * PART_BYTES + 9}`, "1");
+  both("SETBIT", "s", `${8 * 11 * PART_BYTES + 9}`, "0");
+  look();
+  both("APPEND", "s", "y".repeat(2 * PART_BYTES));
+  look();
+  both("SET", "s", whole(LENGTH));
+  look();
+  store.flush();
+  void store.ops.close();
+});
+
 test("long strings leave the memory when there is too much of them, even if just read", () => {
   const store = new Store("cache.db", 2 * LENGTH);
   for (let n = 0; n < 8; n++) store.ops.set(0, `s${n}`, "x".repeat(LENGTH), NO_EXPIRY);

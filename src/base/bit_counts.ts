@@ -1,0 +1,32 @@
+import { asBuffer, type Bytes } from "./bytes.ts";
+
+/** Part of a string, as words of 32 bits: reading them takes a quarter of the time. */
+const words = new Int32Array(16 * 1024);
+const chunk = asBuffer(new Uint8Array(words.buffer));
+
+/** The number of set bits in a string or an array. */
+export function countOnes(bytes: Bytes | Uint8Array): number {
+  let count = 0;
+  for (let start = 0; start < bytes.length; start += chunk.length) {
+    const length = Math.min(chunk.length, bytes.length - start);
+    if (typeof bytes === "string") chunk.write(bytes.slice(start, start + length), 0, "latin1");
+    else chunk.set(bytes.subarray(start, start + length));
+    const wordCount = Math.ceil(length / 4);
+    chunk.fill(0, length, 4 * wordCount);
+    count += onesOfWords(wordCount);
+  }
+  return count;
+}
+
+function onesOfWords(length: number): number {
+  let count = 0;
+  for (let at = 0; at < length; at++) if (words[at] !== 0) count += population(words[at]);
+  return count;
+}
+
+/** The number of set bits in a word, counted in all pairs, nibbles and bytes at once. */
+export function population(word: number): number {
+  const pairs = word - ((word >>> 1) & 0x55555555);
+  const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
