@@ -42,17 +42,18 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  const value = streamToWrite(context, key, record) ?? valueOf(context, key, record);
+  const value = partsToWrite(context, key, record) ?? valueOf(context, key, record);
   const { work } = context.ops;
   return withFooter(writeValue(value, work), versionOf(value), work);
 }
 
-/** A stream whose entries are read as they are written: all at once would take much memory. */
-function streamToWrite(
+/** A list or stream that is read as it is written: all at once would take much memory. */
+function partsToWrite(
   { ops, db, wall }: DataContext,
   key: Bytes,
   { type }: KeyRecord,
 ): WrittenValue | undefined {
+  if (type === "list") return { type, parts: ops.collection(db, key, type)?.parts() ?? [] };
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream?.outline === undefined) return undefined;
   const entries = stream.range(ID_ZERO, ID_MAX);

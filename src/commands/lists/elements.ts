@@ -68,9 +68,8 @@ export function popMany(
   end: ListEnd,
   count: number,
 ): Bytes[] {
-  const popped: Bytes[] = [];
-  if (count === 0) return popped;
-  for (let left = Math.min(count, list.length); left > 0; left--) popped.push(list.pop(end));
+  if (count === 0) return [];
+  const popped = list.take(end, Math.min(count, list.length));
   notifyPop(context, key, end, list);
   return popped;
 }

@@ -1,4 +1,4 @@
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { asBuffer, type Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 
 /** The Jones polynomial with reversed bits, in two words. */
@@ -9,8 +9,8 @@ const POLYNOMIAL_LOW = 0xac4bc9b5;
  * The effect of a byte with so many others behind it: eight bytes then take no more steps than one.
  * The first 256 words are those of the last byte.
  */
-const FAR_HIGH = new Uint32Array(8 * 256);
-const FAR_LOW = new Uint32Array(8 * 256);
+const FAR_HIGH = new Int32Array(8 * 256);
+const FAR_LOW = new Int32Array(8 * 256);
 const [HIGH, LOW] = [FAR_HIGH, FAR_LOW];
 
 /** Fills the tables before their first use, as a node starts sooner without them. */
@@ -70,7 +70,8 @@ export class Crc64 {
 
   /** Adds all bytes of an array, several at a time. */
   addArray(bytes: Uint8Array): void {
-    let [high, low] = [this.#high, this.#low];
+    let high = this.#high | 0;
+    let low = this.#low | 0;
     const whole = bytes.length - bytes.length % 8;
     let at = 0;
     for (; at < whole; at += 8) {
@@ -108,7 +109,7 @@ export class Crc64 {
   }
 }
 
-/** Long strings are copied into arrays of this size, which takes a quarter of the time. */
+/** Long strings are copied into an array of this size, which takes a quarter of the time. */
 const PIECE_BYTES = 64 * 1024;
 /** A piece takes as long as so many elements. */
 const STEPS_PER_PIECE = 1024;
@@ -118,8 +119,9 @@ export function crc64(bytes: Bytes, work?: WorkMeter): Bytes {
   const sum = new Crc64();
   if (bytes.length < PIECE_BYTES) sum.add(bytes);
   else {
+    const piece = asBuffer(new Uint8Array(PIECE_BYTES));
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      sum.addArray(toBuffer(bytes.slice(at, at + PIECE_BYTES)));
+      sum.addArray(piece.subarray(0, piece.write(bytes.slice(at, at + PIECE_BYTES), "latin1")));
       work?.step(STEPS_PER_PIECE);
     }
   }

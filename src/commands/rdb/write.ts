@@ -1,3 +1,4 @@
+import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -7,7 +8,7 @@ import { writeJsonModule } from "./json.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
 import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
 import { type DumpedField, type DumpedValue, RDB_TYPE } from "./value.ts";
-import { double, writeLength, writeString } from "./writer.ts";
+import { putDouble, putString, writeLength, writeString } from "./writer.ts";
 
 /** Larger collections are written without a compact encoding. */
 const COMPACT_ENTRIES_MAX = 128;
@@ -18,11 +19,11 @@ const NODE_BYTES_MAX = 8192;
 const PACKED_NODE = 2;
 const JOINED_AT_ONCE = 1024;
 
-/** A value to write. The entries of a stream may come one by one. */
-export type WrittenValue = DumpedValue | {
-  readonly type: "stream";
-  readonly contents: StreamSource;
-};
+/** A value to write. The elements of a list and the entries of a stream may come a few at a time. */
+export type WrittenValue =
+  | DumpedValue
+  | { readonly type: "list"; readonly parts: Iterable<readonly Bytes[]> }
+  | { readonly type: "stream"; readonly contents: StreamSource };
 
 /**
  * Writes a value in the format of Redis 7.0, and in that of a later version what 7.0 has no place
@@ -33,7 +34,7 @@ export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
-      return writeList(value.items, work);
+      return writeList("parts" in value ? value.parts : [value.items], work);
     case "set":
       return writeSet(value.items, work);
     case "zset": {
@@ -45,7 +46,10 @@ export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
         }
       }
       return typedRows(RDB_TYPE.zset2, writeLength(members.length), members.toReversed(), {
-        write: ({ name, score }) => writeString(name) + double(score),
+        write: (out, { name, score }) => {
+          putString(out, name);
+          putDouble(out, score);
+        },
         work,
       });
     }
@@ -76,9 +80,12 @@ function typed(type: number, parts: readonly Bytes[]): Bytes {
 }
 
 interface RowWriting<T> {
-  readonly write: (element: T) => Bytes;
+  readonly write: (out: ByteWriter, element: T) => void;
   readonly work: WorkMeter | undefined;
 }
+
+/** Each call of `typedRows` uses it, and keeps this much memory. */
+const rows = new ByteWriter(64 * 1024);
 
 /** Like `typed`, for any number of elements: joining a million parts at once would take 0.2 s. */
 function typedRows<T>(
@@ -89,10 +96,13 @@ function typedRows<T>(
 ): Bytes {
   const parts = [head];
   for (let at = 0; at < elements.length; at += JOINED_AT_ONCE) {
-    const rows = elements.slice(at, at + JOINED_AT_ONCE).map((element) => write(element));
-    parts.push(rows.join(""));
-    work?.step(rows.length);
+    const end = Math.min(elements.length, at + JOINED_AT_ONCE);
+    rows.clear();
+    for (let i = at; i < end; i++) write(rows, elements[i]);
+    parts.push(rows.text);
+    work?.step(end - at);
   }
+  rows.clear();
   return typed(type, parts);
 }
 
@@ -102,26 +112,32 @@ function isCompact(words: readonly Bytes[], each: number): boolean {
     words.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
-function writeList(items: readonly Bytes[], work: WorkMeter | undefined): Bytes {
+function writeList(parts: Iterable<readonly Bytes[]>, work: WorkMeter | undefined): Bytes {
   const nodes: Bytes[] = [];
-  for (let start = 0; start < items.length;) {
-    let end = start;
-    for (let bytes = 0; end < items.length; end++) {
-      bytes += items[end].length + 8;
-      if (end > start && bytes > NODE_BYTES_MAX) break;
+  let items: Bytes[] = [];
+  let bytes = 0;
+  const endNode = () => {
+    nodes.push(writeLength(PACKED_NODE) + writeString(writeListpack(items)));
+    work?.step(items.length);
+    items = [];
+    bytes = 0;
+  };
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at++) {
+      const itemBytes = part[at].length + 8;
+      if (items.length > 0 && bytes + itemBytes > NODE_BYTES_MAX) endNode();
+      items.push(part[at]);
+      bytes += itemBytes;
     }
-    const packed = writeListpack(items.slice(start, end));
-    nodes.push(writeLength(PACKED_NODE) + writeString(packed));
-    work?.step(end - start);
-    start = end;
   }
+  if (items.length > 0) endNode();
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
 }
 
 function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes {
   const intset = items.length <= INTSET_ENTRIES_MAX ? writeIntset(items) : undefined;
   if (intset !== undefined) return typed(RDB_TYPE.setIntset, [writeString(intset)]);
-  return typedRows(RDB_TYPE.set, writeLength(items.length), items, { write: writeString, work });
+  return typedRows(RDB_TYPE.set, writeLength(items.length), items, { write: putString, work });
 }
 
 function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined): Bytes {
@@ -130,9 +146,12 @@ function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined):
   if (earliest !== NO_EXPIRY) {
     const head = littleEndian(earliest, 8) + writeLength(fields.length);
     return typedRows(RDB_TYPE.hashWithExpiries, head, fields, {
-      write: ({ name, value, expireAtMs }) =>
-        writeLength(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliest + 1) +
-        writeString(name) + writeString(value),
+      write: (out, field) => {
+        out.bytes(
+          writeLength(field.expireAtMs === NO_EXPIRY ? 0 : field.expireAtMs - earliest + 1),
+        );
+        putField(out, field);
+      },
       work,
     });
   }
@@ -140,8 +159,10 @@ function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined):
     const flat = fields.flatMap(({ name, value }) => [name, value]);
     if (isCompact(flat, 2)) return typed(RDB_TYPE.hashListpack, [writeString(writeListpack(flat))]);
   }
-  return typedRows(RDB_TYPE.hash, writeLength(fields.length), fields, {
-    write: ({ name, value }) => writeString(name) + writeString(value),
-    work,
-  });
+  return typedRows(RDB_TYPE.hash, writeLength(fields.length), fields, { write: putField, work });
+}
+
+function putField(out: ByteWriter, { name, value }: DumpedField): void {
+  putString(out, name);
+  putString(out, value);
 }

@@ -1,7 +1,10 @@
+import type { ByteWriter } from "../../base/byte_writer.ts";
 import { asBuffer, type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import { littleEndian, signed } from "./packed.ts";
+import { littleEndian } from "./packed.ts";
+
+const scratch = asBuffer(new Uint8Array(8));
 
 /** Writes a length or a number of elements. */
 export function writeLength(length: Uint64): Bytes {
@@ -12,14 +15,18 @@ export function writeLength(length: Uint64): Bytes {
   return "\x80" + bigEndian(small, 4);
 }
 
-/** Encodes an unsigned integer as big-endian. */
+/** Encodes an unsigned integer as big-endian, in up to 8 bytes. */
 export function bigEndian(value: Uint64, size: number): Bytes {
-  return [...signed(BigInt(value), size)].reverse().join("");
+  scratch.writeBigUInt64BE(BigInt.asUintN(64, BigInt(value)));
+  return sliceBytes(scratch, 8 - size, 8);
 }
+
+/** The longest text of an integer of 32 bits. */
+const INTEGER_LENGTH_MAX = 11;
 
 /** Writes a string. Integers of up to 32 bits are written as integers. */
 export function writeString(text: Bytes): Bytes {
-  const number = text.length <= 11 ? parseInt64(text) : undefined;
+  const number = text.length <= INTEGER_LENGTH_MAX ? parseInt64(text) : undefined;
   if (typeof number === "number") {
     for (const [form, size] of [[0xc0, 1], [0xc1, 2], [0xc2, 4]]) {
       const limit = 2 ** (8 * size - 1);
@@ -31,10 +38,19 @@ export function writeString(text: Bytes): Bytes {
   return writeLength(text.length) + text;
 }
 
-const doubleBytes = asBuffer(new Uint8Array(8));
+/** Like `writeString`, into a buffer. */
+export function putString(out: ByteWriter, text: Bytes): void {
+  const { length } = text;
+  if (length <= INTEGER_LENGTH_MAX && parseInt64(text) !== undefined) {
+    return out.bytes(writeString(text));
+  }
+  if (length < 0x40) out.uint8(length);
+  else out.bytes(writeLength(length));
+  out.bytes(text);
+}
 
-/** Encodes a little-endian double. */
-export function double(value: number): Bytes {
-  doubleBytes.writeDoubleLE(value);
-  return sliceBytes(doubleBytes, 0, 8);
+/** Writes a little-endian double into a buffer. */
+export function putDouble(out: ByteWriter, value: number): void {
+  scratch.writeDoubleLE(value);
+  for (let at = 0; at < 8; at++) out.uint8(scratch[at]);
 }

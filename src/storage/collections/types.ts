@@ -115,6 +115,8 @@ export interface ListOperations {
   /** Appends many elements. The caller must not change the array afterwards. */
   append(values: readonly Bytes[]): void;
   pop(end: ListEnd): Bytes;
+  /** Pops `count` elements, at most all, and returns them in that order. */
+  take(end: ListEnd, count: number): Bytes[];
   /** Pops `count` elements that nobody needs: fewer than the list has. */
   drop(end: ListEnd, count: number): void;
   /**
@@ -133,6 +135,8 @@ export interface ListOperations {
   range(start: number, stop: number): Bytes[];
   /** All elements. It counts as much work as `values`. */
   all(): Bytes[];
+  /** Like `all`, a few at a time. Do not change the list during the iteration. */
+  parts(): Iterable<readonly Bytes[]>;
   /** The elements from index `start` on, towards the tail or (`reverse`) the head. */
   values(start: number, reverse?: boolean): Iterable<Bytes>;
 }

@@ -78,11 +78,17 @@ export class CachedList extends Collection implements ListOperations {
 
   all(): Bytes[] {
     const values: Bytes[] = [];
-    for (const some of this.#list.parts()) {
-      this.host.work.spend(some.length);
+    for (const some of this.parts()) {
       for (let at = 0; at < some.length; at++) values.push(some[at]);
     }
     return values;
+  }
+
+  *parts(): Iterable<readonly Bytes[]> {
+    for (const some of this.#list.parts()) {
+      this.host.work.spend(some.length);
+      yield some;
+    }
   }
 
   values(start: number, reverse = false): Iterable<Bytes> {
@@ -140,6 +146,21 @@ export class CachedList extends Collection implements ListOperations {
     } else this.count(heldBytes, -ROW_OVERHEAD_BYTES - value.length, -1);
     this.tell();
     return value;
+  }
+
+  take(end: ListEnd, count: number): Bytes[] {
+    const { length } = this;
+    // The last element takes the key with it.
+    const dropped = Math.min(count, length - 1);
+    let values: Bytes[] = [];
+    if (dropped >= CHUNK_MAX && this.isAppending) {
+      const start = end === "head" ? 0 : length - dropped;
+      values = this.#list.range(start, start + dropped - 1);
+      if (end === "tail") values.reverse();
+      this.drop(end, dropped);
+    }
+    while (values.length < count) values.push(this.pop(end));
+    return values;
   }
 
   drop(end: ListEnd, count: number): void {

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { bytesOf, type ElementRow } from "../collections/element_tables.ts";
+import { assertStored } from "../errors.ts";
 import type { SqlRow, SqlValue } from "../sqlite/types.ts";
 import type { StreamId } from "./id.ts";
 import type { StreamNode } from "./nodes.ts";
@@ -56,13 +57,6 @@ export function entryRow(entry: StreamEntry): ElementRow {
 
 export function entryOf(row: SqlRow): StreamEntry {
   return { ms: wideOf(row.ms), seq: wideOf(row.seq), words: wordsOf(row.fields) };
-}
-
-/** Like `entryOf` for each row. Short entries are parsed together, in half the time. */
-export function entriesOf(rows: readonly SqlRow[]): StreamEntry[] {
-  if (!rows.every(({ fields }) => typeof fields === "string")) return rows.map(entryOf);
-  const words = JSON.parse(`[${rows.map(({ fields }) => fields).join()}]`) as Bytes[][];
-  return rows.map((row, at) => ({ ms: wideOf(row.ms), seq: wideOf(row.seq), words: words[at] }));
 }
 
 export function nodeRow(node: StreamNode): ElementRow {
@@ -163,6 +157,16 @@ function wordsToSql(words: readonly Bytes[]): Bytes {
   return JSON.stringify(words);
 }
 
+/** Words without escapes are cut out at their quotes, several times as fast as by JSON.parse. */
 function wordsOf(value: SqlValue): readonly Bytes[] {
-  return JSON.parse(bytesOf(value)) as Bytes[];
+  const text = bytesOf(value);
+  if (!text.startsWith('["') || text.includes("\\")) return JSON.parse(text) as Bytes[];
+  const words: Bytes[] = [];
+  for (let at = 2; at < text.length;) {
+    const end = text.indexOf('"', at);
+    assertStored(end >= 0, "the words of a stream are JSON");
+    words.push(text.slice(at, end));
+    at = end + '","'.length;
+  }
+  return words;
 }

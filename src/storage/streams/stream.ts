@@ -351,9 +351,11 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   #read(from: StreamId, to: StreamId, slice: RowSlice): StreamEntry[] {
     const [first, last] = [rows.idRow(from), rows.idRow(to)];
-    return rows.entriesOf(
-      this.readRows((owner) => this.host.elements.slice("stream_entry", owner, first, last, slice)),
+    const { elements } = this.host;
+    const page = this.readRows((owner) =>
+      elements.slice("stream_entry", owner, first, last, slice)
     );
+    return page.map(rows.entryOf);
   }
 
   protected fill(elements: ElementTables): void {

@@ -19,7 +19,7 @@ function valuesOf(ops: CachedRedisOperations, key: string): string[] {
 for (const seed of seedsOfToday([1, 2, 3])) {
   test(`long queues, their trims and their copies are as in an array, seed ${seed}`, () => {
     const prng = new Prng(seed);
-    // The first drops many elements at once, the second pops each.
+    // The first drops or takes many elements at once, the second pops each.
     const both = [open(prng, 0, WHOLE_MAX), open(prng, 1e9, 1e9)];
     both.forEach(endEntry);
     const model: string[] = [];
@@ -40,9 +40,11 @@ for (const seed of seedsOfToday([1, 2, 3])) {
         }
       } else if (dice < 8) {
         if (dice < 6) lists[0].drop(end, count);
+        const taken = dice === 6 ? lists[0].take(end, count) : undefined;
         for (let n = 0; n < count; n++) {
           const value = end === "head" ? model.shift() : model.pop();
-          for (const list of lists.slice(dice < 6 ? 1 : 0)) expect(list.pop(end)).toBe(value!);
+          if (taken !== undefined) expect(taken[n]).toBe(value!);
+          for (const list of lists.slice(dice < 7 ? 1 : 0)) expect(list.pop(end)).toBe(value!);
         }
       } else if (dice === 8) {
         for (const list of lists) list.insert(at, "inserted");
@@ -84,4 +86,17 @@ test("elements that are pushed and popped between two flushes are not written", 
   };
   const few = dirtyAfter(1);
   expect(dirtyAfter(5000)).toBe(few);
+});
+
+test.each(["head", "tail"] as const)("taking all elements from the %s deletes the key", (end) => {
+  const ops = open(new Prng(1), 0, WHOLE_MAX);
+  const values = Array.from({ length: 1000 }, (_, n) => `${n}`);
+  ops.edit(0, "list", "list").append(values);
+  endEntry(ops);
+  ops.reload();
+  const taken = ops.edit(0, "list", "list").take(end, values.length);
+  expect(taken).toEqual(end === "head" ? values : values.toReversed());
+  expect([ops.find(0, "list"), ops.usage.bytes(0)]).toEqual([undefined, 0]);
+  endEntry(ops);
+  void ops.close();
 });

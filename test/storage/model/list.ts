@@ -40,6 +40,14 @@ export class ModelList extends ModelCollection implements ListOperations {
     return value as Bytes;
   }
 
+  take(end: ListEnd, count: number): Bytes[] {
+    return Array.from({ length: count }, () => this.pop(end));
+  }
+
+  parts(): Iterable<readonly Bytes[]> {
+    return [this.all()];
+  }
+
   drop(end: ListEnd, count: number): void {
     for (let left = count; left > 0; left--) this.pop(end);
   }
