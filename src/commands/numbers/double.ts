@@ -15,10 +15,10 @@ const NONZERO = /^[^e]*[1-9]/i;
  * or values that are too large or too small for a double. Undefined for anything else.
  */
 export function parseDouble(text: Bytes): number | undefined {
-  const value = readDouble(text);
+  const value = parseDigits(text) ?? readDouble(text);
   if (value === undefined) return undefined;
   if (Math.abs(value) === Infinity) return INFINITE.test(text) ? value : undefined;
-  return value === 0 && vanishes(text) ? undefined : value;
+  return value === 0 && text.length > 1 && vanishes(text) ? undefined : value;
 }
 
 /**
@@ -30,6 +30,21 @@ export function strtod(text: Bytes): number | undefined {
   const line = end < 0 ? text : text.slice(0, end);
   if (line === "") return 0;
   return readDouble(line.replace(/^[ \t-\r]+/, ""));
+}
+
+/** Up to so many digits are exact in a double. */
+const EXACT_DIGITS_MAX = 15;
+
+/** Parses a few digits alone, as most scores are. Undefined for any other text. */
+function parseDigits(text: Bytes): number | undefined {
+  if (text.length === 0 || text.length > EXACT_DIGITS_MAX) return undefined;
+  let value = 0;
+  for (let at = 0; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - 48;
+    if (digit < 0 || digit > 9) return undefined;
+    value = value * 10 + digit;
+  }
+  return value;
 }
 
 function readDouble(text: Bytes): number | undefined {

@@ -113,6 +113,7 @@ export class StateVersions {
   /** Why a request must be refused for now: a part of the cluster would not understand it. */
   refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined {
     if (command.path === "local" || command.needsVersion === undefined) return undefined;
+    if (this.current >= STATE_VERSION_NEWEST) return undefined;
     const needed = command.needsVersion(argv);
     // In a cluster of one, the first entry raises the version, before any command.
     if (needed <= this.current || (this.#isAlone && needed <= this.newest)) return undefined;

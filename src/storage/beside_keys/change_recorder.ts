@@ -45,6 +45,8 @@ export class ChangeRecorder {
   #dbs: number[] = [];
   #keys: Bytes[] = [];
   #count = 0;
+  /** Equal for equal keys. Comparing numbers is several times as fast as comparing the keys. */
+  readonly #marks = new Int32Array(COMPARED_MAX);
   readonly #data = new ByteWriter(KEPT_BYTES);
   /** Called for each change as it happens. Undefined when no listener is needed. */
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
@@ -72,6 +74,9 @@ export class ChangeRecorder {
     const count = this.#count;
     if (count === 0) return;
     const lasts = count > COMPARED_MAX ? this.#lasts() : undefined;
+    if (count > 1 && lasts === undefined) {
+      for (let at = 0; at < count; at++) this.#marks[at] = markOf(this.#keys[at]);
+    }
     const data = this.#data;
     for (let at = 0; at < count; at++) {
       if (lasts === undefined ? this.#comesAgain(at) : lasts[at] === 0) continue;
@@ -87,7 +92,7 @@ export class ChangeRecorder {
   /** Whether a later change of the command takes the place of this one. */
   #comesAgain(at: number): boolean {
     for (let later = at + 1; later < this.#count; later++) {
-      if (this.#keys[later] !== this.#keys[at]) continue;
+      if (this.#marks[later] !== this.#marks[at] || this.#keys[later] !== this.#keys[at]) continue;
       if (this.#subjectOf(later) === this.#subjectOf(at)) return true;
     }
     return false;
@@ -144,6 +149,12 @@ export function decodeChanges(data: Bytes): Change[] {
     at = keyEnd;
   }
   return changes;
+}
+
+/** The keys of a command tend to differ at their ends. */
+function markOf(key: Bytes): number {
+  const { length } = key;
+  return length < 2 ? 0 : key.charCodeAt(length - 1) | key.charCodeAt(length - 2) << 8;
 }
 
 function isOfDatabase(kind: ChangeKind): boolean {

@@ -75,7 +75,8 @@ export class ScoreOrder<T extends ScoredItem> {
     // Items are often added in ascending order, so the full last chunk stays nearly as it is.
     const atEnd = chunk === this.#chunks.length - 1 && index === items.length - 1;
     const cut = atEnd ? CHUNK_FILL : CHUNK_MAX >> 1;
-    this.#replace(chunk, 1, chunkOf(items.slice(0, cut)), chunkOf(items.slice(cut)));
+    const left = { items: items.slice(0, cut), scores: scores.slice(0, cut) };
+    this.#replace(chunk, 1, left, { items: items.slice(cut), scores: scores.slice(cut) });
   }
 
   /** Removes an item, which must be in the order. */
@@ -231,7 +232,8 @@ export class ScoreOrder<T extends ScoredItem> {
       const [left, right] = [this.#chunks[first], this.#chunks[first + 1]];
       if (left === undefined || right === undefined) continue;
       if (left.items.length + right.items.length > CHUNK_MAX >> 1) continue;
-      this.#replace(first, 2, chunkOf(left.items.concat(right.items)));
+      const scores = left.scores.concat(right.scores);
+      this.#replace(first, 2, { items: left.items.concat(right.items), scores });
       return true;
     }
     return false;
