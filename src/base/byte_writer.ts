@@ -1,8 +1,5 @@
 import { Buffer } from "node:buffer";
-import type { Bytes, LatinBuffer } from "./bytes.ts";
-
-/** Up to this length, a loop copies a string faster than a call of the runtime. */
-const LOOPED_LENGTH_MAX = 24;
+import { type Bytes, type LatinBuffer, writeBytes } from "./bytes.ts";
 
 /**
  * Writes numbers (big-endian) and strings one after the other into a buffer that grows. It takes a
@@ -39,11 +36,8 @@ export class ByteWriter {
   }
 
   bytes(bytes: Bytes): void {
-    const { length } = bytes;
-    const at = this.#take(length);
-    const buffer = this.#buffer;
-    if (length > LOOPED_LENGTH_MAX) (buffer as LatinBuffer).latin1Write(bytes, at, length);
-    else for (let i = 0; i < length; i++) buffer[at + i] = bytes.charCodeAt(i);
+    const at = this.#take(bytes.length);
+    writeBytes(this.#buffer, bytes, at);
   }
 
   /** Writes a string after its length in 32 bits. */

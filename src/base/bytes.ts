@@ -34,6 +34,16 @@ export function sliceBytes(buffer: Buffer, start: number, end: number): Bytes {
   return (buffer as LatinBuffer).latin1Slice(start, end);
 }
 
+/** Up to this length, a loop copies a string faster than a call of the runtime. */
+const COPIED_LENGTH_MAX = 24;
+
+/** Copies a string into a buffer that has room for it from `at` on. */
+export function writeBytes(buffer: Buffer, bytes: Bytes, at: number): void {
+  const { length } = bytes;
+  if (length > COPIED_LENGTH_MAX) (buffer as LatinBuffer).latin1Write(bytes, at, length);
+  else for (let i = 0; i < length; i++) buffer[at + i] = bytes.charCodeAt(i);
+}
+
 /** Methods of Buffer in Bun, Deno and Node that Deno's types lack. */
 export type LatinBuffer = Buffer & {
   latin1Slice(start: number, end: number): string;

@@ -57,3 +57,10 @@ export function headOf({ sigil, items = [], pairs }: Contents): Bytes {
   const count = pairs === undefined ? items.length : pairs.length * (sigil === "*" ? 2 : 1);
   return sigil + count + "\r\n";
 }
+
+/** Like `flat`, which takes ten times as long. */
+export function flattened(pairs: readonly (readonly Reply[])[]): Reply[] {
+  const items: Reply[] = [];
+  for (let at = 0; at < pairs.length; at++) items.push(pairs[at][0], pairs[at][1]);
+  return items;
+}

@@ -1,8 +1,8 @@
 import type { Bytes } from "../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../constants.ts";
-import { type Contents, contentsOf, headOf, type Protocol } from "./contents.ts";
+import { type Contents, contentsOf, flattened, headOf, type Protocol } from "./contents.ts";
 import { encodeAnnouncement, encodeReply, encodeStrings } from "./encoder.ts";
-import type { Reply } from "./reply.ts";
+import { DoubleReply, type Reply, Status } from "./reply.ts";
 
 /** Shorter nested replies are encoded at once. */
 const WHOLE_BYTES_MAX = 16 * 1024;
@@ -97,16 +97,15 @@ function shortStrings(row: Row, bytesMax: number): Bytes {
   return at === from ? "" : encodeStrings(items.slice(from, at) as Bytes[], bytes);
 }
 
-/** Like `flat`, which takes ten times as long. */
-function flattened(pairs: readonly (readonly Reply[])[]): Reply[] {
-  const items: Reply[] = [];
-  for (let at = 0; at < pairs.length; at++) items.push(pairs[at][0], pairs[at][1]);
-  return items;
-}
-
 /** The number of digits of a length. */
 function digitsOf(length: number): number {
   return length < 10 ? 1 : length < 100 ? 2 : String(length).length;
+}
+
+/** Whether the reply is of a frequent kind that contains no others. */
+function isScalar(reply: Reply): boolean {
+  return typeof reply !== "object" || reply === null || reply instanceof Status ||
+    reply instanceof DoubleReply;
 }
 
 /** Returns the size of the encoded reply in bytes. */
@@ -117,7 +116,7 @@ export function encodedBytes(reply: Reply, protocol: Protocol): number {
     for (let i = 0; i < reply.length; i++) bytes += encodedBytes(reply[i], protocol);
     return bytes;
   }
-  const contents = contentsOf(reply, protocol);
+  const contents = isScalar(reply) ? undefined : contentsOf(reply, protocol);
   if (contents === undefined) return encodeReply(reply, protocol).length;
   const { items, pairs = [], protocols, before } = contents;
   let bytes = before === undefined ? headOf(contents).length : encodeAnnouncement(before).length;
@@ -138,6 +137,7 @@ export function encodedBytes(reply: Reply, protocol: Protocol): number {
 export function memoryBytes(reply: Reply): number {
   if (typeof reply === "string") return reply.length + REPLY_STRING_BYTES;
   if (Array.isArray(reply)) return REFERENCE_BYTES + memoryOfAll(reply);
+  if (isScalar(reply)) return REFERENCE_BYTES;
   const { items = [], pairs = [] } = contentsOf(reply, 2) ?? {};
   let bytes = REFERENCE_BYTES + memoryOfAll(items);
   for (let i = 0; i < pairs.length; i++) bytes += memoryOfAll(pairs[i]);

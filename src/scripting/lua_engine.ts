@@ -93,10 +93,9 @@ export class LuaEngine {
       instance.restore(this.#image(source.id));
       instance.lua.set_budget(host.unitsMax, Number(host.countsAll));
       instance.host = host;
-      let input = functionName === undefined ? "" : sized(functionName);
-      for (let i = 0; i < keys.length; i++) input += sized(keys[i]);
-      for (let i = 0; i < args.length; i++) input += sized(args[i]);
-      if (!instance.write(input)) return NO_ROOM;
+      const input = keys.concat(args);
+      if (functionName !== undefined) input.unshift(functionName);
+      if (!instance.writeSized(input)) return NO_ROOM;
       const { lua } = instance;
       const status = functionName === undefined
         ? lua.run(keys.length, args.length)

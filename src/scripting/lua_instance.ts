@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { AssertionError } from "../base/assert.ts";
-import type { Bytes, LatinBuffer } from "../base/bytes.ts";
+import { type Bytes, type LatinBuffer, writeBytes } from "../base/bytes.ts";
+import { sliceWord } from "../base/recent_words.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
 
 /** What a running script needs from the server. */
@@ -105,7 +106,23 @@ export class LuaInstance {
   write(bytes: Bytes): boolean {
     const at = this.lua.exchange_room(bytes.length);
     if (at === 0) return false;
-    this.#memory().latin1Write(bytes, at, bytes.length);
+    writeBytes(this.#memory(), bytes, at);
+    return true;
+  }
+
+  /** Like `write` for strings that each follow their length in 32 bits, without joining them. */
+  writeSized(strings: readonly Bytes[]): boolean {
+    let bytes = 0;
+    for (let i = 0; i < strings.length; i++) bytes += 4 + strings[i].length;
+    let at = this.lua.exchange_room(bytes);
+    if (at === 0) return false;
+    const memory = this.#memory();
+    for (let i = 0; i < strings.length; i++) {
+      const { length } = strings[i];
+      memory.writeUInt32LE(length, at);
+      writeBytes(memory, strings[i], at + 4);
+      at += 4 + length;
+    }
     return true;
   }
 
@@ -146,7 +163,7 @@ export class LuaInstance {
       argv.push(
         length === IS_DOUBLE
           ? this.host!.numberText(memory.readDoubleLE(start))
-          : memory.latin1Slice(start, start + length),
+          : sliceWord(memory, start, start + length),
       );
     }
     return argv;

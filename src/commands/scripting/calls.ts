@@ -246,5 +246,6 @@ export class ScriptCalls implements ScriptHost {
 
 function isAllowed(command: RunnableCommand, local: LocalCall | undefined): boolean {
   if (command.path === "local") return local !== undefined;
-  return !NO_SCRIPT.has(command.name) && !/^(acl|script|function)\|/.test(command.name);
+  const { name } = command;
+  return !NO_SCRIPT.has(name) && !(name.includes("|") && /^(acl|script|function)\|/.test(name));
 }

@@ -16,6 +16,7 @@ import {
   Status,
   VerbatimReply,
 } from "../../resp/reply.ts";
+import { flattened } from "../../resp/contents.ts";
 import { sized, uint32 } from "../../scripting/lua_engine.ts";
 import { formatDouble } from "../numbers/double.ts";
 
@@ -55,9 +56,9 @@ function encodeItems(tag: string, items: readonly Reply[], protocol: 2 | 3): Byt
 }
 
 function encodeResp2(reply: Reply): Bytes {
-  if (reply instanceof MapReply) return encodeItems("*", reply.entries.flat(), 2);
+  if (reply instanceof MapReply) return encodeItems("*", flattened(reply.entries), 2);
   if (reply instanceof SetReply) return encodeItems("*", reply.items, 2);
-  if (reply instanceof PairsReply) return encodeItems("*", reply.pairs.flat(), 2);
+  if (reply instanceof PairsReply) return encodeItems("*", flattened(reply.pairs), 2);
   if (reply instanceof KeyedReply) return encodeItems("*", reply.entries, 2);
   if (reply instanceof DoubleReply) return "$" + sized(reply.text);
   if (reply instanceof BooleanReply) return encodeNumber("i", Number(reply.value));

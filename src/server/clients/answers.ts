@@ -123,17 +123,19 @@ export class Answers {
     return true;
   }
 
-  /** Notes that a command of an EXEC ran, since `startMs` on the monotonic clock. */
+  /** Notes that a command of an EXEC ran since `startMs`. Returns the monotonic clock. */
   ran(
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
     startMs: number,
     reply: Reply,
-  ) {
-    const durationMs = this.#options.clock.monotonicMs() - startMs;
+  ): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    const durationMs = nowMs - startMs;
     this.metrics.countCall(command, durationMs, reply);
     this.onCommand?.(session, command, argv, durationMs, reply);
+    return nowMs;
   }
 
   monotonicMs(): number {

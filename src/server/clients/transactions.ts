@@ -127,8 +127,11 @@ export class Transactions {
     if (watches?.isDirty) return answer(NIL_ARRAY);
     const watched = watches?.keys ?? [];
     // A refused SELECT does not change the database of the commands after it.
+    const { commands } = transaction;
     const queue = withDatabases(
-      transaction.commands.map((each) => this.#checked(session, each)),
+      session.restriction === undefined
+        ? commands
+        : commands.map((each) => this.#checked(session, each)),
     );
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
     // An EXEC without commands is local too.
@@ -152,7 +155,6 @@ export class Transactions {
 
   /** Returns a queued command, or one in its place that answers why it may not run any more. */
   #checked(session: Session, each: QueuedCommand): QueuedCommand {
-    if (session.restriction === undefined) return each;
     const refused = this.#options.refusal(session, each.command, each.argv);
     return refused === undefined ? each : { ...each, command: { ...EXEC, run: () => refused } };
   }
@@ -173,7 +175,8 @@ export class Transactions {
 }
 
 /** Returns the commands with the databases in which they run, as SELECT may be among them. */
-function withDatabases(commands: readonly QueuedCommand[]): QueuedCommand[] {
+function withDatabases(commands: readonly QueuedCommand[]): readonly QueuedCommand[] {
+  if (!commands.some(({ command }) => command.name === "select")) return commands;
   let selected: number | undefined;
   return commands.map((each) => {
     const { command, argv } = each;
@@ -201,6 +204,8 @@ class TransactionRun {
   #isHolding = false;
   /** Size of the replies read so far. */
   #readBytes = 0;
+  /** When the last data command ended, on the monotonic clock; undefined after any other. */
+  #endedMs: number | undefined;
   /** The protocol version of each reply. */
   #protocols: (2 | 3)[] = [];
 
@@ -240,16 +245,15 @@ class TransactionRun {
     const written = new WrittenReplies();
     this.#protocols = [];
     this.#readBytes = 0;
+    this.#endedMs = undefined;
     const { work } = context.ops;
     try {
       for (const each of this.#queue) {
-        const run = () =>
-          each.command.path === "local"
-            ? this.#runLocal(each.command, each.argv)
-            : this.#runData(context, each, written);
         // Other nodes run the writes alone, so only these may count.
         const isCounted = each.command.path === "write" || work === undefined;
-        const reply = isCounted ? run() : work.aside(run);
+        const reply = isCounted
+          ? this.#runOne(context, each, written)
+          : work.aside(() => this.#runOne(context, each, written));
         replies.push(reply);
         this.#protocols.push(this.#session.protocol);
       }
@@ -258,6 +262,16 @@ class TransactionRun {
       this.#options.answers.unread.hold(-this.#readBytes);
     }
     return this.#finish(replies, written.all);
+  }
+
+  #runOne(
+    context: DataContext,
+    each: QueuedCommand,
+    written: WrittenReplies,
+  ): Reply | Promise<Reply> {
+    if (each.command.path !== "local") return this.#runData(context, each, written);
+    this.#endedMs = undefined;
+    return this.#runLocal(each.command, each.argv);
   }
 
   /** Runs an EXEC without data commands. */
@@ -337,7 +351,7 @@ class TransactionRun {
     this.#options.monitor(this.#session, command, argv, db);
     const isNoted = this.#session.tracking !== undefined;
     const data = command as DataCommand;
-    const startMs = this.#options.answers.monotonicMs();
+    const startMs = this.#endedMs ?? this.#options.answers.monotonicMs();
     const noted = isNoted ? this.#options.noting(this.#session, data, true) : data;
     const reply = command.path === "read"
       ? this.#read(context, noted, argv)
@@ -345,7 +359,7 @@ class TransactionRun {
     context.callObserver?.release();
     context.prng = prng;
     context.isLocal = isLocal;
-    this.#options.answers.ran(this.#session, command, argv, startMs, reply);
+    this.#endedMs = this.#options.answers.ran(this.#session, command, argv, startMs, reply);
     return reply;
   }
 

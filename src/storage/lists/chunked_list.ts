@@ -320,11 +320,11 @@ export class ChunkedList {
     return offsetsOf(this.#chunks, () => this.#sourceOf(), value, reverse);
   }
 
-  /** Removes one to `limit` elements from the head or (`reverse`) the tail, without reading them. */
-  drop(limit: number, reverse: boolean): DroppedRun {
+  /** Removes one to `limit` elements from the head or (`reverse`) the tail: see DropOptions. */
+  drop(limit: number, reverse: boolean, taken?: Bytes[]): DroppedRun {
     const at = reverse ? this.#chunks.length - 1 : 0;
-    const options = { limit, reverse, epoch: this.epoch };
-    const dropped = dropFrom(this.#chunks[at], () => this.#sourceOf(), options);
+    const options = { limit, reverse, taken };
+    const dropped = dropFrom(this.#chunks[at], () => this.#sourceOf(), this.epoch, options);
     if (this.#chunks[at].length === 0) this.#chunks.splice(at, 1);
     this.#length -= dropped.length;
     return dropped;

@@ -149,28 +149,25 @@ export class CachedList extends Collection implements ListOperations {
   }
 
   take(end: ListEnd, count: number): Bytes[] {
-    const { length } = this;
+    const taken: Bytes[] = [];
     // The last element takes the key with it.
-    const dropped = Math.min(count, length - 1);
-    let values: Bytes[] = [];
-    if (dropped >= CHUNK_MAX && this.isAppending) {
-      const start = end === "head" ? 0 : length - dropped;
-      values = this.#list.range(start, start + dropped - 1);
-      if (end === "tail") values.reverse();
-      this.drop(end, dropped);
-    }
-    while (values.length < count) values.push(this.pop(end));
-    return values;
+    this.drop(end, Math.min(count, this.length - 1), taken);
+    if (taken.length < count) taken.push(this.pop(end));
+    return taken;
   }
 
-  drop(end: ListEnd, count: number): void {
+  /** `taken` gets the values. */
+  drop(end: ListEnd, count: number, taken?: Bytes[]): void {
     if (count < CHUNK_MAX || !this.isAppending) {
-      for (let left = count; left > 0; left--) this.pop(end);
+      for (let left = count; left > 0; left--) {
+        const value = this.pop(end);
+        taken?.push(value);
+      }
       return;
     }
     this.#noteEnds();
     for (let left = count; left > 0;) {
-      const run = this.#list.drop(Math.min(left, RANGE_MAX), end === "tail");
+      const run = this.#list.drop(Math.min(left, RANGE_MAX), end === "tail", taken);
       const bytes = run.valueBytes + run.length * ELEMENT_OVERHEAD_BYTES;
       // They are counted as though they had been read.
       if (!run.wasRead) this.#hold(bytes);

@@ -99,6 +99,13 @@ function* offsetsInRun(
   }
 }
 
+export interface DropOptions {
+  readonly limit: number;
+  readonly reverse: boolean;
+  /** Gets the values, in the order of their removal. Without it, none is read from SQL. */
+  readonly taken: Bytes[] | undefined;
+}
+
 /**
  * Removes up to `limit` elements from the start of a chunk, or (`reverse`) its end. `epoch` is the
  * list's.
@@ -106,12 +113,15 @@ function* offsetsInRun(
 export function dropFrom(
   chunk: Chunk,
   source: () => ListSource,
-  { limit, reverse, epoch }: { limit: number; reverse: boolean; epoch: number },
+  epoch: number,
+  { limit, reverse, taken }: DropOptions,
 ): DroppedRun {
   const length = Math.min(limit, chunk.length);
   const { unread } = chunk;
   if (unread !== undefined) {
-    const dropped = source().measure(unread, length, reverse);
+    const dropped = taken === undefined
+      ? source().measure(unread, length, reverse)
+      : takeRows(source().read(unread, { skip: 0, limit: length, reverse }), taken);
     assertStored(dropped.length === length, "SQL has the elements that are not in memory");
     const ends = reverse ? { last: dropped.first - 1 } : { first: dropped.last + 1 };
     chunk.unread = { ...unread, ...ends, length: unread.length - length };
@@ -120,6 +130,21 @@ export function dropFrom(
   chunk.change(epoch);
   const start = reverse ? chunk.length - length : 0;
   const positions = chunk.positions.splice(start, length);
-  const valueBytes = chunk.values.splice(start, length).reduce((sum, v) => sum + v.length, 0);
+  const values = chunk.values.splice(start, length);
+  const valueBytes = values.reduce((sum, value) => sum + value.length, 0);
+  taken?.push(...reverse ? values.reverse() : values);
   return { first: positions[0], last: positions[length - 1], length, valueBytes, wasRead: true };
+}
+
+/** Adds the values of consecutive rows to `taken`, and returns their run. */
+function takeRows(rows: readonly (readonly [number, Bytes])[], taken: Bytes[]): MeasuredRun {
+  const { length } = rows;
+  assertStored(length > 0, "SQL has the elements that are not in memory");
+  let valueBytes = 0;
+  for (let at = 0; at < length; at++) {
+    taken.push(rows[at][1]);
+    valueBytes += rows[at][1].length;
+  }
+  const ends = [rows[0][0], rows[length - 1][0]];
+  return { first: Math.min(...ends), last: Math.max(...ends), length, valueBytes };
 }
