@@ -18,7 +18,7 @@ import type {
 } from "../raft/types.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
-import type { RedisOperations } from "../storage/redis_operations.ts";
+import { readTogether, type RedisOperations } from "../storage/redis_operations.ts";
 import { Answers } from "./clients/answers.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { nextForgettingMs } from "./beside_keys.ts";
@@ -150,7 +150,7 @@ export class Server {
       undo: () => machine.undo,
     });
     this.driver = new RaftDriver(raft, log, {
-      committed: (entries) => this.#apply(entries),
+      committed: (entries) => readTogether(ops, () => this.#apply(entries)),
       send: (messages) => link.send(messages),
       readable: (id, index) => reads.confirmed(id, index),
       unreadable: (id) => reads.failed(id),

@@ -119,6 +119,8 @@ export interface RedisOperations {
   prefetch?(db: number, keys: readonly Bytes[], count: number): void;
   /** Like `prefetch`, for elements of the collection at a key. */
   prefetchElements?(db: number, key: Bytes, names: readonly Bytes[], count: number): void;
+  /** Runs a series of commands, whose reads from the disk then take less time. */
+  readTogether?(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined;
   /**
@@ -228,4 +230,10 @@ export interface RedisOperations {
   goBack?(): void;
   /** The state in state.db. After a restart, the log is applied from there. */
   readonly durable: Readonly<AppliedState>;
+}
+
+/** Runs a series of commands: see `RedisOperations.readTogether`. */
+export function readTogether(ops: RedisOperations, run: () => void): void {
+  if (ops.readTogether === undefined) run();
+  else ops.readTogether(run);
 }

@@ -5,7 +5,7 @@ import { ageMaxMs, isStale } from "../../commands/read_level.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, NOT_DONE } from "../errors.ts";
 import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
@@ -346,6 +346,10 @@ export class Reads {
   }
 
   #run(reads: readonly Pending[]): void {
+    readTogether(this.#options.ops, () => this.#runEach(reads));
+  }
+
+  #runEach(reads: readonly Pending[]): void {
     const { time, ops, complete, toLog } = this.#options;
     const context = this.#context;
     context.version = ops.applied.version;

@@ -371,7 +371,7 @@ export abstract class NamedCollection extends Collection {
 
   /** Notes a changed row. This may delete the key, and `sparse` is undefined then. */
   protected markSparse(row: ElementRow): void {
-    if (row.length > 1) this.sparse?.put(row);
+    this.sparse?.put(row);
     const after = this.#pace?.after;
     if (after !== undefined) {
       // A new element may get the place of a removed one.

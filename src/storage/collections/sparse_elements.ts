@@ -60,6 +60,8 @@ export class SparseElements {
   #tail: ElementRow[] = [];
   /** Created when an element is first requested by rank. */
   #counts: PlaceCounts | undefined;
+  /** The last lookup, until an element changes: a command looks at an element before it sets it. */
+  #asked: { readonly name: Bytes; readonly row: ElementRow | undefined } | undefined;
 
   constructor({ elements, table, read, overlays, work, count }: SparseElementsOptions) {
     this.#elements = elements;
@@ -80,6 +82,11 @@ export class SparseElements {
 
   /** The row of an element: its name, its place and the other columns of its table. */
   row(name: Bytes): ElementRow | undefined {
+    if (this.#asked?.name !== name) this.#asked = { name, row: this.#find(name) };
+    return this.#asked.row;
+  }
+
+  #find(name: Bytes): ElementRow | undefined {
     if (!this.#names.mayHave(name)) return undefined;
     for (const overlay of this.#overlays()) {
       const row = overlay?.get(name);
@@ -135,13 +142,14 @@ export class SparseElements {
     this.#changed = undefined;
   }
 
-  /** Notes that the overlays have a new row for an element that exists. */
+  /** Notes that the overlays have a new row for an element. */
   put(row: ElementRow): void {
-    if (this.#changed === undefined) return;
+    this.#asked = undefined;
+    if (this.#changed === undefined || !isThere(row)) return;
     const at = firstBehind(this.#changed, placeOf(row) - 1);
     const found = this.#changed[at];
-    const isThere = found !== undefined && placeOf(found) === placeOf(row);
-    this.#changed.splice(at, isThere ? 1 : 0, row);
+    const isKnown = found !== undefined && placeOf(found) === placeOf(row);
+    this.#changed.splice(at, isKnown ? 1 : 0, row);
   }
 
   /** Notes that the overlays lost some of their rows, which SQL has by then. */

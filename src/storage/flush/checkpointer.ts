@@ -24,6 +24,9 @@ export interface Checkpointer {
   close(): Promise<void>;
 }
 
+/** The time between checks whether a checkpoint has ended. */
+export const CHECKPOINT_WAIT_MS = 5;
+
 /** The number of frames (pages of 4 KiB) in the -wal file that starts a checkpoint. */
 const FRAMES_MIN = 256;
 /** Up to this many frames are copied on this thread, without a worker. It takes about 10 ms. */

@@ -8,6 +8,7 @@ import type { Keyspace } from "../keys/keyspace.ts";
 import type { Ledger } from "../keys/ledger.ts";
 import { type AppliedState, PREFETCH_MAX } from "../redis_operations.ts";
 import { mergeStates, recordBytesOf } from "./merge.ts";
+import { rollBack } from "./read_transaction.ts";
 import type { FlushRetry } from "./retry.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
 import type { KeyType } from "../types.ts";
@@ -17,7 +18,6 @@ import {
   LocalTransaction,
   RemoteTransaction,
   type RemoteWriter,
-  rollBack,
 } from "./transactions.ts";
 import { WriteOrder } from "./write_order.ts";
 
@@ -112,6 +112,17 @@ export class StateFlusher {
     return [...this.purges, ...(this.#frozen?.purges ?? [])];
   }
 
+  /** Runs commands. Their reads share a transaction, unless a flush has one on this thread. */
+  readTogether(run: () => void): void {
+    const reads = this.#remote?.recorder.reads;
+    if (this.#transaction?.isRemote !== false) reads?.allow();
+    try {
+      run();
+    } finally {
+      reads?.end();
+    }
+  }
+
   /**
    * Starts to write a state, along with the previous one if that failed. Returns the size of the
    * keys that remain from the previous one, in bytes.
@@ -133,6 +144,8 @@ export class StateFlusher {
    * start.
    */
   step(deadlineMs: number): boolean {
+    // A command may flush. Later reads have to see what the other thread has committed.
+    this.#remote?.recorder.reads.end();
     const frozen = this.#frozen;
     if (frozen === undefined) return true;
     this.hasFailed = false;
@@ -151,6 +164,7 @@ export class StateFlusher {
 
   /** Abandons the flush. state.db then has all of it or nothing. Do not call `step` afterwards. */
   abandon(): void {
+    this.#remote?.recorder.reads.end();
     this.#rollback();
   }
 

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
+import { ReadTransaction } from "./read_transaction.ts";
 import { type Recording, RecordingWriter, UnconvertedBytes } from "./recording.ts";
 
 /** Whether a connection records its statements now. */
@@ -23,6 +24,8 @@ export class RecordedDatabase implements SqlDatabase {
   isOn = false;
   /** The text of each statement. Its index is the statement's number. */
   readonly texts: string[] = [];
+  /** Any statement but a SELECT ends it. */
+  readonly reads: ReadTransaction;
   readonly #inner: SqlDatabase;
   readonly writer = new RecordingWriter();
   /** Statements by text, as the tables are opened again after the data in memory were dropped. */
@@ -30,6 +33,7 @@ export class RecordedDatabase implements SqlDatabase {
 
   constructor(inner: SqlDatabase) {
     this.#inner = inner;
+    this.reads = new ReadTransaction(inner);
   }
 
   /** Wraps a connection in one that can record, unless it is one. */
@@ -42,6 +46,7 @@ export class RecordedDatabase implements SqlDatabase {
   }
 
   exec(sql: string): void {
+    this.reads.end();
     this.#inner.exec(sql);
   }
 
@@ -55,6 +60,7 @@ export class RecordedDatabase implements SqlDatabase {
   }
 
   close(): void {
+    this.reads.end();
     this.#inner.close();
   }
 
@@ -73,28 +79,37 @@ class RecordedStatement implements SqlStatement {
   readonly #database: RecordedDatabase;
   readonly #inner: SqlStatement;
   readonly number: number;
+  readonly #isSelect: boolean;
 
   constructor(database: RecordedDatabase, inner: SqlStatement, number: number) {
     this.#database = database;
     this.#inner = inner;
     this.number = number;
+    this.#isSelect = database.texts[number].startsWith("SELECT");
   }
 
   run(...params: SqlValue[]): number {
-    if (!this.#database.isOn) return this.#inner.run(...params);
+    if (!this.#database.isOn) return this.#ready().run(...params);
     this.#database.writer.statement(this.number, params);
     return 1;
   }
 
   get(...params: SqlValue[]): SqlRow | undefined {
-    return this.#inner.get(...params);
+    return this.#ready().get(...params);
   }
 
   all(...params: SqlValue[]): SqlRow[] {
-    return this.#inner.all(...params);
+    return this.#ready().all(...params);
   }
 
   iterate(...params: SqlValue[]): IterableIterator<SqlRow> {
-    return this.#inner.iterate(...params);
+    return this.#ready().iterate(...params);
+  }
+
+  /** Returns the statement to run now. */
+  #ready(): SqlStatement {
+    if (this.#isSelect) this.#database.reads.read();
+    else this.#database.reads.end();
+    return this.#inner;
   }
 }

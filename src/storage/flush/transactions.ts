@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import { crashPoint } from "../crash_point.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
-import { SqliteError } from "../sqlite/types.ts";
+import { rollBack } from "./read_transaction.ts";
 import type { RecordedDatabase } from "./recorded_database.ts";
 import type { FlushWriter } from "./writer.ts";
 
@@ -111,15 +111,5 @@ export class RemoteTransaction implements FlushTransaction {
   rollback(): void {
     this.#recorder.take();
     this.#writer.abandon();
-  }
-}
-
-/** Rolls back a failed transaction. */
-export function rollBack(sql: SqlDatabase): void {
-  try {
-    sql.exec("ROLLBACK");
-  } catch (error) {
-    // After some errors, such as a full disk, SQLite has already rolled back by itself.
-    if (!(error instanceof SqliteError)) throw error;
   }
 }

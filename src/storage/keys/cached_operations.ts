@@ -1,9 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type JoinedBytes, partsOf } from "../../base/joined_bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import { EVICTION_STEPS, EVICTION_STEPS_MANY } from "./clock_hand.ts";
 import { CachedKey, detailsOf, stringDetails } from "./cached_key.ts";
 import { type CachedRedisOperationsOptions, FLUSH_LIMITS, WORK_LIMITS } from "./options.ts";
-import { type Checkpointer, InlineCheckpointer } from "../flush/checkpointer.ts";
+import {
+  CHECKPOINT_WAIT_MS,
+  type Checkpointer,
+  InlineCheckpointer,
+} from "../flush/checkpointer.ts";
 import type { Collections, CollectionType } from "../collections/types.ts";
 import type { FlushSchedule } from "../flush/schedule.ts";
 import { expiredOf, namesIn, nextExpiryMsOf, swapDatabases } from "./keyspaces.ts";
@@ -32,17 +37,8 @@ import {
 } from "../strings/long_string.ts";
 import type { ChangeRecorder, TouchKind } from "../beside_keys/change_recorder.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
-import { WorkMeter } from "./work_meter.ts";
+import { STEPS_PER_ROW, WorkMeter } from "./work_meter.ts";
 import type { UnwrittenData } from "../flush/unwritten_data.ts";
-
-/** The time between checks whether a checkpoint has ended. */
-const CHECKPOINT_WAIT_MS = 5;
-/** The most records that the clock hand passes for one call that needs memory. */
-const EVICTION_STEPS = 32;
-/** The same limit, once for an entry that changed collections. */
-const EVICTION_STEPS_MANY = 1024;
-/** Writing a row takes as much time as this many changes in memory. */
-const STEPS_PER_ROW = 16;
 
 /**
  * The RedisOperations of the server: reads are answered from memory, and state.db is written later.
@@ -111,13 +107,13 @@ export class CachedRedisOperations implements RedisOperations {
 
   find(db: number, key: Bytes): KeyRecord | undefined {
     const record = this.#state.keyspaces[db].find(key);
-    if (this.#state.ledger.heldBytes > this.#options.cacheBytes) this.#evict(EVICTION_STEPS);
+    this.#evict();
     return record;
   }
 
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined {
     const record = this.#state.keyspaces[db].findWithoutUse(key);
-    if (this.#state.ledger.heldBytes > this.#options.cacheBytes) this.#evict(EVICTION_STEPS);
+    this.#evict();
     return record;
   }
 
@@ -148,7 +144,7 @@ export class CachedRedisOperations implements RedisOperations {
       const version = ++this.#state.version;
       this.#state.keyspaces[db].put(key, "string", value, expireAtMs, version, details);
     }
-    if (this.#state.ledger.heldBytes > this.#options.cacheBytes) this.#evict(EVICTION_STEPS);
+    this.#evict();
   }
 
   prefetch(db: number, keys: readonly Bytes[], count: number): void {
@@ -157,6 +153,10 @@ export class CachedRedisOperations implements RedisOperations {
 
   prefetchElements(db: number, key: Bytes, names: readonly Bytes[], count: number): void {
     this.#state.keyspaces[db].records.get(key)?.collection?.prefetch(names, count);
+  }
+
+  readTogether(run: () => void): void {
+    this.flusher.readTogether(run);
   }
 
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {
@@ -312,7 +312,7 @@ export class CachedRedisOperations implements RedisOperations {
     for (const keyspace of this.#state.keyspaces) keyspace.endEntry();
     if (!this.#state.isEditing) return;
     this.#state.isEditing = false;
-    if (this.#state.ledger.heldBytes > this.#options.cacheBytes) this.#evict(EVICTION_STEPS_MANY);
+    this.#evict(EVICTION_STEPS_MANY);
   }
 
   /** The number of changes of keys so far. */
@@ -489,10 +489,12 @@ export class CachedRedisOperations implements RedisOperations {
     const details = collection === undefined ? record.details : detailsOf(collection);
     if (collection?.isPacked) this.#state.collections.list(collection);
     this.#state.keyspaces[db].put(key, type, text, expireAtMs, ++this.#state.version, details);
-    if (this.#state.ledger.heldBytes > this.#options.cacheBytes) this.#evict(EVICTION_STEPS);
+    this.#evict();
   }
 
-  #evict(stepsMax: number): void {
-    if (!this.#state.isEditing) this.#state.evict(stepsMax, this.#options.cacheBytes);
+  #evict(stepsMax = EVICTION_STEPS): void {
+    const { cacheBytes } = this.#options;
+    const state = this.#state;
+    if (state.ledger.heldBytes > cacheBytes && !state.isEditing) state.evict(stepsMax, cacheBytes);
   }
 }

@@ -2,6 +2,10 @@ import type { CachedKey } from "./cached_key.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Ledger } from "./ledger.ts";
 
+/** The most records that the hand passes for one call that needs memory. */
+export const EVICTION_STEPS = 32;
+/** The same limit, once for an entry that changed collections. */
+export const EVICTION_STEPS_MANY = 1024;
 /** Elements of a collection with a larger share of the cache are freed even while it is in use. */
 const SHED_SHARE = 0.5;
 

@@ -6,6 +6,9 @@ const SORTED_AT_ONCE = 32_768;
 /** The units for storing an element of many. */
 export const STORED_UNITS = 4;
 
+/** Writing a row takes as much time as this many steps. */
+export const STEPS_PER_ROW = 16;
+
 /** Thrown when a command of the log has done more work than one may. */
 export class TooMuchWork extends Error {}
 

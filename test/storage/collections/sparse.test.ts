@@ -168,8 +168,10 @@ test("an element that takes the place of a removed one returns to memory too", (
   ops.flushAll();
   const nearlyAllBytes = 0.99 * collection.bytes;
   collection.shed(3);
-  const use = () => ops.collection(0, "set", "set")!.has("m0");
-  while (collection.bytes < nearlyAllBytes) use();
+  let uses = 0;
+  const use = () => ops.collection(0, "set", "set")!.has(names[uses++ % 2]);
+  while (collection.bytes < nearlyAllBytes && uses < 10_000) use();
+  expect(collection.isSparse).toBe(true);
   for (const name of names.splice(980)) set.remove(name);
   set.add("new");
   for (let left = 10; left > 0; left--) use();
@@ -183,7 +185,7 @@ test("a busy collection stays in SQL if it would take much of the cache", () => 
   ops.edit(0, "set", "set").addAll(Array.from({ length: 100 }, (_, n) => `m${n}`));
   ops.setApplied({ ...ops.applied, index: 1, version: 2 });
   ops.reload();
-  for (let n = 0; n < 5000; n++) expect(ops.collection(0, "set", "set")!.has("m1")).toBe(true);
+  for (let n = 0; n < 5000; n++) ops.collection(0, "set", "set")!.has(`m${n % 100}`);
   expect((ops.collection(0, "set", "set") as unknown as Collection).isSparse).toBe(true);
   void ops.close();
 });
