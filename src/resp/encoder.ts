@@ -162,7 +162,13 @@ function encodePairs(
   protocol: Protocol,
   bytesMax: number,
 ): Bytes {
+  if (pairs.length > bytesMax) return "";
   let out = headOf(contents);
+  const strings = pairs.length * 2 >= STRINGS_MIN ? stringsOf(pairs, protocol) : undefined;
+  if (strings !== undefined) {
+    const bytes = bytesOfStrings(strings);
+    return bytes > bytesMax ? "" : out + encodeStrings(strings, bytes);
+  }
   for (const [key, value] of pairs) {
     const first = encodeReply(key, protocol, bytesMax);
     const second = encodeReply(value, protocol, bytesMax);
@@ -170,6 +176,19 @@ function encodePairs(
     if (first === "" || second === "" || out.length > bytesMax) return "";
   }
   return out;
+}
+
+/** The items of all pairs, if each is encoded as a string. */
+function stringsOf(pairs: readonly (readonly Reply[])[], protocol: Protocol): Bytes[] | undefined {
+  const strings: Bytes[] = [];
+  for (let at = 0; at < pairs.length; at++) {
+    const key = pairs[at][0];
+    const value = pairs[at][1];
+    const text = protocol === 2 && value instanceof DoubleReply ? value.text : value;
+    if (typeof key !== "string" || typeof text !== "string") return undefined;
+    strings.push(key, text);
+  }
+  return strings;
 }
 
 /** Encodes the attributes or the push message that precede a reply in RESP3. */

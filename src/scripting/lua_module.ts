@@ -12,7 +12,22 @@ export function luaModule(): WebAssembly.Module {
   return compiled ??= compileModule(packed);
 }
 
-/** Returns the SHA-1 of bytes in lower-case hexadecimal, which is the name of a script. */
+/** The names of the last scripts: clients of EVAL send the same few texts again and again. */
+const names = new Map<string, string>();
+const NAMES_MAX = 32;
+const NAMED_BYTES_MAX = 16 * 1024;
+
+/** Returns the name of a script: its SHA-1. */
+export function nameOfScript(text: string): string {
+  if (text.length > NAMED_BYTES_MAX) return sha1Hex(text);
+  let name = names.get(text);
+  if (name !== undefined) return name;
+  if (names.size === NAMES_MAX) names.clear();
+  names.set(text, name = sha1Hex(text));
+  return name;
+}
+
+/** Returns the SHA-1 of bytes in lower-case hexadecimal. */
 export function sha1Hex(bytes: string): string {
   return createHash("sha1").update(bytes, "latin1").digest("hex");
 }

@@ -19,11 +19,24 @@ function latitudeMeters(a: number, b: number): number {
 }
 
 /**
+ * Whether two positions are surely more than so many meters apart. The runtime's sine is several
+ * times as fast as the exact one, and the margin is far beyond any difference between the two.
+ */
+function isFarOutside(a: Position, b: Position, meters: number): boolean {
+  const u = Math.sin((b.latitude - a.latitude) * RADIANS / 2);
+  const v = Math.sin((b.longitude - a.longitude) * RADIANS / 2);
+  const haversine = u * u + Math.cos(a.latitude * RADIANS) * Math.cos(b.latitude * RADIANS) * v * v;
+  // A chord is shorter than its arc. Near the antipode, rounding may leave no exact distance.
+  return haversine < 0.99 && 2 * EARTH_RADIUS_METERS * Math.sqrt(haversine) > meters * 1.001 + 1;
+}
+
+/**
  * The distance in meters from the center of a shape to a position; undefined when it is outside.
  */
 export function distanceInside(shape: Shape, position: Position): number | undefined {
   const { unitMeters, radius, width, height } = shape;
   if (radius !== undefined) {
+    if (isFarOutside(shape, position, radius * unitMeters)) return undefined;
     const meters = distanceMeters(shape, position);
     return meters > radius * unitMeters ? undefined : meters;
   }

@@ -34,7 +34,7 @@ interface Area {
 
 /** The cell of a position. `latitudeMax` is the highest latitude that the cells cover. */
 function cellOf({ longitude, latitude }: Position, step: number, latitudeMax = LATITUDE_MAX): Cell {
-  const parts = 2 ** step;
+  const parts = 1 << step;
   return {
     x: Math.floor(((longitude + LONGITUDE_MAX) / (2 * LONGITUDE_MAX)) * parts),
     y: Math.floor(((latitude + latitudeMax) / (2 * latitudeMax)) * parts),
@@ -43,7 +43,7 @@ function cellOf({ longitude, latitude }: Position, step: number, latitudeMax = L
 }
 
 function areaOf({ x, y, step }: Cell): Area {
-  const parts = 2 ** step;
+  const parts = 1 << step;
   const at = (part: number, max: number) => -max + (part / parts) * (2 * max);
   return {
     minLongitude: at(x, LONGITUDE_MAX),

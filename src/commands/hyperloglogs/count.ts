@@ -1,18 +1,19 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply, Status, WRONG_TYPE } from "../../resp/reply.ts";
-import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
   ALL_KEYS,
   type DataRun,
   FIRST_KEY,
+  mayBeNoop,
   readCommand,
   SUBCOMMAND_KEY,
   writeCommand,
 } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
-import { cardinalityOf, CorruptHyperLogLog, HyperLogLog, REGISTERS } from "./value.ts";
+import { cardinalityOf, CorruptHyperLogLog, HyperLogLog, isCounted, REGISTERS } from "./value.ts";
 import { optionName } from "../parse.ts";
 
 const NOT_HYPERLOGLOG = new ErrorReply(
@@ -28,7 +29,10 @@ const SPARSE = new Status("sparse");
 /** Returns the HyperLogLog at a key; undefined when the key does not exist. */
 function findLog(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | undefined {
   const record = context.find(key);
-  if (record === undefined) return undefined;
+  return record && logOf(record);
+}
+
+function logOf(record: KeyRecord): HyperLogLog | ErrorReply {
   if (record.type !== "string") return WRONG_TYPE;
   return HyperLogLog.from(record.value) ?? NOT_HYPERLOGLOG;
 }
@@ -40,6 +44,7 @@ function store(context: DataContext, key: Bytes, log: HyperLogLog): void {
 
 /** PFADD key [element ...] */
 function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (pfaddNoop(context, argv) !== undefined) return 0;
   const found = findLog(context, argv[1]);
   if (found instanceof ErrorReply) return found;
   const log = found ?? HyperLogLog.empty();
@@ -54,6 +59,18 @@ function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
   return changed ? 1 : 0;
 }
 
+/** PFADD of elements that raise no register. */
+function pfaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
+  const record = context.find(argv[1]);
+  if (record?.type !== "string" || argv.length === 2) return undefined;
+  const { value } = record;
+  for (let at = 2; at < argv.length; at++) if (!isCounted(value, argv[at])) return undefined;
+  return 0;
+}
+
+/** What PFCOUNT has found. The record of a string never changes, unless the string is long. */
+const cardinalities = new WeakMap<KeyRecord, Reply>();
+
 /**
  * PFCOUNT key [key ...]
  *
@@ -61,10 +78,16 @@ function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
  */
 function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) {
-    const log = findLog(context, argv[1]);
-    if (log === undefined) return 0;
+    const record = context.find(argv[1]);
+    if (record === undefined) return 0;
     context.ops.work?.spend(REGISTERS / 8);
-    return log instanceof ErrorReply ? log : log.cardinality();
+    const known = cardinalities.get(record);
+    if (known !== undefined) return known;
+    const log = logOf(record);
+    if (log instanceof ErrorReply) return log;
+    const cardinality = log.cardinality();
+    if (record.long === undefined) cardinalities.set(record, cardinality);
+    return cardinality;
   }
   const union = unionOf(context, argv);
   return union instanceof ErrorReply ? union : cardinalityOf(union.registers);
@@ -148,7 +171,7 @@ function guarded(run: DataRun): DataRun {
 
 /** The commands that estimate the number of distinct elements. */
 export const hyperloglogCommands: readonly Command[] = [
-  writeCommand("pfadd", -2, guarded(pfadd), FIRST_KEY),
+  mayBeNoop(writeCommand("pfadd", -2, guarded(pfadd), FIRST_KEY), pfaddNoop),
   readCommand("pfcount", -2, guarded(pfcount), ALL_KEYS),
   writeCommand("pfmerge", -2, guarded(pfmerge), ALL_KEYS),
   writeCommand("pfdebug", 3, guarded(pfdebug), SUBCOMMAND_KEY),

@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { asBuffer, type Bytes, fromUint8Array, writeBytes } from "../../base/bytes.ts";
 import { murmurHash64 } from "./murmur_hash.ts";
 
 export const REGISTERS = 16384;
@@ -34,6 +34,56 @@ export function cardinalityOf(registers: Uint8Array): number {
   return estimate(histogram);
 }
 
+/** The register of an element, and the count that it has at least once the element is added. */
+function registerOf(element: Bytes): { readonly index: number; readonly count: number } {
+  const { high, low } = murmurHash64(element, HASH_SEED);
+  const rest = low >>> INDEX_BITS;
+  let zeros = PATTERN_BITS;
+  if (rest !== 0) zeros = trailingZeros(rest);
+  else if (high !== 0) zeros = 32 - INDEX_BITS + trailingZeros(high);
+  return { index: low & (REGISTERS - 1), count: zeros + 1 };
+}
+
+function isHyperLogLog(value: Bytes): boolean {
+  if (value.length < HEADER_BYTES || !value.startsWith(MAGIC)) return false;
+  const encoding = value.charCodeAt(4);
+  return encoding === SPARSE || (encoding === DENSE && value.length === DENSE_BYTES);
+}
+
+/**
+ * Whether a value is a HyperLogLog that the element would not change, as most elements do not. It
+ * reads one register in place.
+ */
+export function isCounted(value: Bytes, element: Bytes): boolean {
+  if (!isHyperLogLog(value)) return false;
+  const { index, count } = registerOf(element);
+  if (value.charCodeAt(4) === DENSE) {
+    const at = HEADER_BYTES + ((index * 6) >> 3);
+    const next = at + 1 < value.length ? value.charCodeAt(at + 1) : 0;
+    return denseCount(index, value.charCodeAt(at), next) >= count;
+  }
+  for (let at = HEADER_BYTES, end = 0; at < value.length;) {
+    const run = runOf(value.charCodeAt(at), at + 1 < value.length ? value.charCodeAt(at + 1) : 0);
+    end += run.length;
+    if (index < end) return run.count >= count;
+    at += run.bytes;
+  }
+  return false;
+}
+
+/** A dense register from the byte in which it begins, and the next one. */
+function denseCount(index: number, byte: number, next: number): number {
+  return ((byte | (next << 8)) >> ((index * 6) & 7)) & 63;
+}
+
+/** The run that begins with these bytes. */
+function runOf(byte: number, next: number): Run {
+  const isLong = byte >= 0x40 && byte < 0x80;
+  const count = byte >= 0x80 ? ((byte >> 2) & 31) + 1 : 0;
+  const length = byte >= 0x80 ? byte & 3 : isLong ? ((byte & 0x3f) << 8) | next : byte;
+  return { bytes: isLong ? 2 : 1, count, length: length + 1 };
+}
+
 /** A run of equal registers in a sparse value. */
 interface Run {
   /** The size of the encoded run. */
@@ -56,7 +106,7 @@ export class HyperLogLog {
   private constructor(value: Bytes) {
     this.#length = value.length;
     this.#bytes = new Uint8Array(Math.max(value.length, SPARSE_BYTES_MAX));
-    this.#bytes.set(toBuffer(value));
+    writeBytes(asBuffer(this.#bytes), value, 0);
   }
 
   /** Returns an empty HyperLogLog. */
@@ -66,11 +116,7 @@ export class HyperLogLog {
 
   /** Reads a string value; undefined when it is not a HyperLogLog. */
   static from(value: Bytes): HyperLogLog | undefined {
-    if (value.length < HEADER_BYTES || !value.startsWith(MAGIC)) return undefined;
-    const encoding = value.charCodeAt(4);
-    if (encoding > SPARSE) return undefined;
-    if (encoding === DENSE && value.length !== DENSE_BYTES) return undefined;
-    return new HyperLogLog(value);
+    return isHyperLogLog(value) ? new HyperLogLog(value) : undefined;
   }
 
   /** Returns the value as a string. */
@@ -84,12 +130,8 @@ export class HyperLogLog {
 
   /** Adds an element. Returns whether a register changed. */
   add(element: Bytes): boolean {
-    const { high, low } = murmurHash64(element, HASH_SEED);
-    const rest = low >>> INDEX_BITS;
-    let zeros = PATTERN_BITS;
-    if (rest !== 0) zeros = trailingZeros(rest);
-    else if (high !== 0) zeros = 32 - INDEX_BITS + trailingZeros(high);
-    return this.#raise(low & (REGISTERS - 1), zeros + 1);
+    const { index, count } = registerOf(element);
+    return this.#raise(index, count);
   }
 
   /**
@@ -187,10 +229,8 @@ export class HyperLogLog {
   }
 
   #denseRegister(index: number): number {
-    const bit = index * 6;
-    const at = HEADER_BYTES + (bit >> 3);
-    const next = at + 1 < this.#length ? this.#bytes[at + 1] : 0;
-    return ((this.#bytes[at] | (next << 8)) >> (bit & 7)) & 63;
+    const at = HEADER_BYTES + ((index * 6) >> 3);
+    return denseCount(index, this.#bytes[at], at + 1 < this.#length ? this.#bytes[at + 1] : 0);
   }
 
   #raiseDense(index: number, count: number): boolean {
@@ -265,13 +305,7 @@ export class HyperLogLog {
   }
 
   #runAt(at: number): Run {
-    const byte = this.#bytes[at];
-    if (byte >= 0x80) {
-      return { bytes: 1, count: ((byte >> 2) & 31) + 1, length: (byte & 3) + 1 };
-    }
-    if (byte < 0x40) return { bytes: 1, count: 0, length: byte + 1 };
-    const low = at + 1 < this.#length ? this.#bytes[at + 1] : 0;
-    return { bytes: 2, count: 0, length: (((byte & 0x3f) << 8) | low) + 1 };
+    return runOf(this.#bytes[at], at + 1 < this.#length ? this.#bytes[at + 1] : 0);
   }
 }
 

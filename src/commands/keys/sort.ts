@@ -134,8 +134,8 @@ function sortByNumber(
   { by, descending }: Options,
 ): readonly Bytes[] | ErrorReply {
   const weights = new Float64Array(elements.length);
-  for (const [at, element] of elements.entries()) {
-    const text = by === undefined ? element : lookUp(context, by, element);
+  for (let at = 0; at < elements.length; at++) {
+    const text = by === undefined ? elements[at] : lookUp(context, by, elements[at]);
     const weight = text === null ? 0 : weightOf(text);
     if (weight === undefined) return NOT_DOUBLE;
     weights[at] = weight;
@@ -147,16 +147,21 @@ function sortByNumber(
   return itemsAt(elements, order);
 }
 
-/** Integers in the order of the numbers, that are the same for equal ones. */
+/** Integers in the order of the numbers, the same for equal ones. May overwrite them. */
 function ranksOf(weights: Float64Array, descending: boolean): Float64Array {
   let [low, high] = [Infinity, -Infinity];
-  for (const weight of weights) {
-    if (weight < low) low = weight;
-    if (weight > high) high = weight;
+  let areIntegers = true;
+  for (let at = 0; at < weights.length; at++) {
+    low = Math.min(low, weights[at]);
+    high = Math.max(high, weights[at]);
+    areIntegers &&= Number.isInteger(weights[at]);
   }
-  const isDense = (high - low + 1) * weights.length < Number.MAX_SAFE_INTEGER &&
-    weights.every(Number.isInteger);
-  if (isDense) return weights.map((weight) => descending ? high - weight : weight - low);
+  if (areIntegers && (high - low + 1) * weights.length < Number.MAX_SAFE_INTEGER) {
+    for (let at = 0; at < weights.length; at++) {
+      weights[at] = descending ? high - weights[at] : weights[at] - low;
+    }
+    return weights;
+  }
   const ranks = new Map<number, number>();
   const sorted = weights.slice().sort();
   if (descending) sorted.reverse();

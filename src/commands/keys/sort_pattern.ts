@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { DataContext } from "../data_context.ts";
-import { parseDouble } from "../numbers/double.ts";
+import { parseDigits, parseDouble } from "../numbers/double.ts";
 import { findField } from "../hashes/living_field.ts";
 
 /** Smaller doubles have reduced precision, and C's strtod reports them as out of range. */
@@ -43,6 +43,8 @@ function fieldOf(context: DataContext, key: Bytes, field: Bytes): Bytes | null {
  * an empty one is 0. Undefined when it is not a number or is out of a double's range.
  */
 export function weightOf(text: Bytes): number | undefined {
+  const plain = parseDigits(text);
+  if (plain !== undefined) return plain;
   const line = cString(text);
   if (line === "") return 0;
   const value = parseDouble(line.replace(/^[ \t-\r]+/, ""));

@@ -36,7 +36,7 @@ export function strtod(text: Bytes): number | undefined {
 const EXACT_DIGITS_MAX = 15;
 
 /** Parses a few digits alone, as most scores are. Undefined for any other text. */
-function parseDigits(text: Bytes): number | undefined {
+export function parseDigits(text: Bytes): number | undefined {
   if (text.length === 0 || text.length > EXACT_DIGITS_MAX) return undefined;
   let value = 0;
   for (let at = 0; at < text.length; at++) {
@@ -95,6 +95,10 @@ function vanishes(text: Bytes): boolean {
 /** Formats a double as Redis 7.0 does: C's `%.17g`, exact to 17 digits, ties to even. */
 export function formatDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
+  const size = Math.abs(value);
+  // At most five digits before the point and ten after it: the shortest text is exact.
+  if (size < 1e5 && Number.isInteger(value * 2 ** 10)) return String(value);
+  if (size >= 1e-3 && size < 1e15 && !mayTie(value)) return withoutZeros(value.toPrecision(17));
   if (value === Infinity) return "inf";
   if (value === -Infinity) return "-inf";
   const [digits, power] = seventeenDigits(value).split("e");
@@ -136,11 +140,22 @@ export function formatCompactDouble(value: number): Bytes {
   return isInteger ? String(BigInt(value)) : formatDouble(value);
 }
 
+/** Only multiples of 2^-26 can have exactly 18 digits that end in 5. */
+function mayTie(value: number): boolean {
+  return Number.isInteger(value * 2 ** 26);
+}
+
+/** Removes the zeros at the end of a fraction that has another digit. */
+function withoutZeros(text: string): string {
+  let end = text.length;
+  while (text.charCodeAt(end - 1) === 48) end--;
+  return text.slice(0, end);
+}
+
 /** Returns "d.dddde±x" with 17 digits. toExponential rounds ties up, but C rounds them to even. */
 function seventeenDigits(value: number): string {
   const text = value.toExponential(16);
-  // Only multiples of 2^-26 can have exactly 18 digits that end in 5.
-  if ((value * 2 ** 26) % 1 !== 0 || !TIE.test(value.toExponential(60))) return text;
+  if (!mayTie(value) || !TIE.test(value.toExponential(60))) return text;
   const [digits, exponent] = text.split("e");
   const last = Number(digits.at(-1));
   return last % 2 === 0 ? text : `${digits.slice(0, -1)}${last - 1}e${exponent}`;

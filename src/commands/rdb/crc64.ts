@@ -109,21 +109,18 @@ export class Crc64 {
   }
 }
 
-/** Long strings are copied into an array of this size, which takes a quarter of the time. */
-const PIECE_BYTES = 64 * 1024;
+/** Strings are copied into an array a piece at a time, which takes a quarter of the time. */
+const piece = asBuffer(new Uint8Array(16 * 1024));
 /** A piece takes as long as so many elements. */
-const STEPS_PER_PIECE = 1024;
+const STEPS_PER_PIECE = 256;
 
 /** Returns the CRC-64 of `bytes`: 8 bytes, little-endian. `work` is told while it lasts. */
 export function crc64(bytes: Bytes, work?: WorkMeter): Bytes {
   const sum = new Crc64();
-  if (bytes.length < PIECE_BYTES) sum.add(bytes);
-  else {
-    const piece = asBuffer(new Uint8Array(PIECE_BYTES));
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      sum.addArray(piece.subarray(0, piece.write(bytes.slice(at, at + PIECE_BYTES), "latin1")));
-      work?.step(STEPS_PER_PIECE);
-    }
+  for (let at = 0; at < bytes.length; at += piece.length) {
+    const length = piece.write(bytes.slice(at, at + piece.length), "latin1");
+    sum.addArray(piece.subarray(0, length));
+    if (length === piece.length) work?.step(STEPS_PER_PIECE);
   }
   return sum.digest;
 }

@@ -9,7 +9,7 @@ import {
   type Reply,
 } from "../../resp/reply.ts";
 import type { LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
-import { sha1Hex } from "../../scripting/lua_module.ts";
+import { nameOfScript } from "../../scripting/lua_module.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand, writeCommand } from "../define.ts";
@@ -91,7 +91,7 @@ interface Found {
  */
 function ofText(context: DataContext, text: Bytes, isRead: boolean): Found | ErrorReply {
   const surroundings = surroundingsOf(context);
-  const sha1 = sha1Hex(text);
+  const sha1 = nameOfScript(text);
   const head = parseHead(text);
   if (head instanceof ErrorReply) return head;
   const source = sourceOf(sha1, text, head);

@@ -87,14 +87,14 @@ export function membersReply(
   members: Iterable<ScoredMember>,
   withScores: boolean,
 ): Reply {
-  const taken = (name: Bytes) => {
+  const names: Bytes[] = [];
+  const pairs: (readonly [Bytes, Reply])[] = [];
+  for (const { name, score } of members) {
     context.take(name.length);
-    return name;
-  };
-  if (!withScores) return Array.from(members, ({ name }) => taken(name));
-  return new PairsReply(
-    Array.from(members, ({ name, score }) => [taken(name), doubleReply(score)]),
-  );
+    if (withScores) pairs.push([name, doubleReply(score)]);
+    else names.push(name);
+  }
+  return withScores ? new PairsReply(pairs) : names;
 }
 
 function parseRangeOptions(argv: readonly Bytes[], form: RangeForm): RangeOptions | ErrorReply {

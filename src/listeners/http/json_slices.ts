@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { contentsOf } from "../../resp/contents.ts";
+import { contentsOf, flattened } from "../../resp/contents.ts";
 import { AnnouncedReply, ByProtocolReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
 import { textJson, valueJson } from "./reply.ts";
@@ -71,7 +71,7 @@ export class JsonSlices {
     }
     const contents = encodedBytes(reply, 2) > WHOLE_BYTES_MAX ? contentsOf(reply, 2) : undefined;
     if (contents === undefined) return valueJson(reply, this.#isBase64);
-    this.#arrays.push({ items: contents.items ?? contents.pairs?.flat() ?? [], at: 0 });
+    this.#arrays.push({ items: contents.items ?? flattened(contents.pairs ?? []), at: 0 });
     return "[";
   }
 }

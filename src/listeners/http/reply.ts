@@ -1,4 +1,5 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { flattened } from "../../resp/contents.ts";
 import {
   AnnouncedReply,
   BigNumberReply,
@@ -61,13 +62,13 @@ function objectJson(reply: Reply, base64: boolean): string {
   if (reply instanceof SetReply || reply instanceof PushReply) {
     return arrayJson(reply.items, base64);
   }
-  if (reply instanceof MapReply) return arrayJson(reply.entries.flat(), base64);
+  if (reply instanceof MapReply) return arrayJson(flattened(reply.entries), base64);
   if (reply instanceof AnnouncedReply) return valueJson(reply.reply, base64);
   if (reply instanceof ByProtocolReply) return valueJson(reply.resp2, base64);
   if (reply instanceof SequenceReply || reply instanceof TransactionReply) {
     return arrayJson(reply.replies, base64);
   }
-  if (reply instanceof PairsReply) return arrayJson(reply.pairs.flat(), base64);
+  if (reply instanceof PairsReply) return arrayJson(flattened(reply.pairs), base64);
   if (reply instanceof KeyedReply) return arrayJson(reply.entries, base64);
   throw new TypeError("Cannot write as JSON: an unknown kind of reply");
 }

@@ -6,7 +6,7 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { sha1Hex } from "../../scripting/lua_module.ts";
+import { nameOfScript } from "../../scripting/lua_module.ts";
 import { AS_NAME, withoutUser } from "../writes/run_as.ts";
 import type { Pending } from "../clients/session.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
@@ -51,7 +51,7 @@ function readOf(
   if (name !== "evalsha" && name !== "eval") return undefined;
   const isText = name === "eval";
   if (isText && !argv[1].startsWith("#!")) return undefined;
-  const text = scripting.table.find(isText ? sha1Hex(argv[1]) : argv[1].toLowerCase());
+  const text = scripting.table.find(isText ? nameOfScript(argv[1]) : argv[1].toLowerCase());
   if (text === undefined) return undefined;
   const head = parseHead(text);
   if (head instanceof ErrorReply || !head.isReadOnly) return undefined;
