@@ -19,7 +19,7 @@ import { benchBackups } from "./backups.ts";
 import { benchCold } from "./cold.ts";
 import { benchCosts } from "./costs.ts";
 import { benchFiles } from "./data/files.ts";
-import { benchCommands } from "./data/commands.ts";
+import { benchCeiling, benchCommands } from "./data/commands.ts";
 import { LISTED } from "./data/loads.ts";
 import { benchGrowth } from "./growth.ts";
 import { benchHttp } from "./http.ts";
@@ -46,7 +46,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
-Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth,
+Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files.
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md tells the rest.`;
 
@@ -212,6 +212,7 @@ async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
+      ceiling: { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       pipeline: { type: "string" },
       requests: { type: "string" },
@@ -253,7 +254,7 @@ async function main(): Promise<void> {
     console.log(`\n${await benchSlowDisk(values.quick ? 0.2 : 1)}`);
     return;
   }
-  if (values.list || values.defaults || values.profile !== undefined) {
+  if (values.list || values.ceiling || values.defaults || values.profile !== undefined) {
     const names = positionals.length > 0 ? positionals : LISTED;
     const options = {
       clients: CLIENTS,
@@ -262,7 +263,8 @@ async function main(): Promise<void> {
       rounds: values.quick ? 1 : ROUNDS,
       profile: values.profile,
     };
-    console.log(`\n${await benchCommands(names, options)}`);
+    const text = values.ceiling ? benchCeiling(options) : benchCommands(names, options);
+    console.log(`\n${await text}`);
     return;
   }
   if (values.mixes) {

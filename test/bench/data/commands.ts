@@ -1,4 +1,13 @@
-import { cpuSeconds, type Server, startBalsa, startRedis } from "../../system/harness.ts";
+import { fileURLToPath } from "node:url";
+import {
+  cpuSeconds,
+  freePort,
+  launch,
+  scratchDirectory,
+  type Server,
+  startBalsa,
+  startRedis,
+} from "../../system/harness.ts";
 import { median } from "../load.ts";
 import { table } from "../report.ts";
 import { LOADS, prepare, send, type Sending } from "./loads.ts";
@@ -9,6 +18,10 @@ interface Sample {
   /** The server's processor time for a request, in microseconds. */
   readonly cpuUs: number;
 }
+
+const REDIS_ARGS = ["--appendonly", "yes", "--appendfsync", "always"];
+/** The loads that `bare_server.ts` can answer. */
+const BARE_LOADS = ["PING", "SET", "GET", "SET of 10 kB", "SET of 100 kB"];
 
 export interface CommandsOptions extends Omit<Sending, "pipeline"> {
   readonly pipelines: readonly number[];
@@ -28,20 +41,13 @@ export async function benchCommands(
   }
   const env = profile && { BUN_OPTIONS: `--cpu-prof --cpu-prof-dir=${profile}` };
   const servers: Server[] = [await startBalsa({ http: false, env: env || undefined })];
-  const redisArgs = ["--appendonly", "yes", "--appendfsync", "always"];
-  if (profile === undefined) servers.push(await startRedis(redisArgs));
+  if (profile === undefined) servers.push(await startRedis(REDIS_ARGS));
   const tables: string[] = [];
   for (const pipeline of pipelines) {
     const rows: string[][] = [];
     for (const name of names) {
-      const samples: Sample[][] = servers.map(() => []);
-      for (let round = 0; round < rounds; round++) {
-        for (const at of round % 2 === 0 ? [0, 1] : [1, 0]) {
-          if (servers[at] === undefined) continue;
-          const isFirst = round === 0 && pipeline === pipelines[0];
-          samples[at].push(await measure(servers[at], name, { ...sending, pipeline }, isFirst));
-        }
-      }
+      const isFirst = pipeline === pipelines[0];
+      const samples = await inTurns(servers, name, { ...sending, pipeline }, rounds, isFirst);
       rows.push([name, ...cellsOf(samples)]);
       console.log(`pipeline ${pipeline}  ${rows.at(-1)!.join("  ")}`);
     }
@@ -54,8 +60,60 @@ export async function benchCommands(
   return tables.join("\n\n");
 }
 
+/** Balsa and redis-server beside a server that does nothing else than they must. */
+export async function benchCeiling(
+  { pipelines, rounds, ...sending }: CommandsOptions,
+): Promise<string> {
+  const [port, data] = [await freePort(), scratchDirectory()];
+  const path = fileURLToPath(import.meta.resolve("./bare_server.ts"));
+  const bare = launch([process.execPath, path, String(port), data], data, undefined);
+  await bare.waitFor(/listening/);
+  const servers = [
+    await startBalsa({ http: false }),
+    await startRedis(REDIS_ARGS),
+    { ...bare.server, port },
+  ];
+  const rows: string[][] = [];
+  for (const pipeline of pipelines) {
+    for (const name of BARE_LOADS) {
+      const samples = await inTurns(servers, name, { ...sending, pipeline }, rounds, true);
+      const rates = samples.map((all) => median(all.map((one) => one.requestsPerSecond)));
+      const [balsa, redis, most] = rates;
+      const shares = [balsa / most, redis / most].map((share) => share.toFixed(2));
+      rows.push([
+        `${name}, pipeline ${pipeline}`,
+        Math.round(most).toLocaleString("en"),
+        ...shares,
+      ]);
+      console.log(rows.at(-1)!.join("  "));
+    }
+  }
+  for (const server of servers) await server.stop();
+  return table(["requests/s", "bare server", "Balsa's share", "Redis's share"], rows);
+}
+
+type Driven = Pick<Server, "port" | "pid">;
+
+/** The samples of each server. Their order changes with each round. */
+async function inTurns(
+  servers: readonly Driven[],
+  name: string,
+  sending: Sending,
+  rounds: number,
+  isFirst: boolean,
+): Promise<Sample[][]> {
+  const samples: Sample[][] = servers.map(() => []);
+  const order = [...servers.keys()];
+  for (let round = 0; round < rounds; round++, order.reverse()) {
+    for (const at of order) {
+      samples[at].push(await measure(servers[at], name, sending, isFirst && round === 0));
+    }
+  }
+  return samples;
+}
+
 async function measure(
-  { port, pid }: Server,
+  { port, pid }: Driven,
   name: string,
   sending: Sending,
   isFirst: boolean,

@@ -77,6 +77,20 @@ export const LOADS: Readonly<Record<string, CommandLoad>> = {
   "ZADD, same": { words: ["ZADD", "same", "0", "element"] },
   "ZPOPMIN, empty": { words: ["ZPOPMIN", "none"] },
   "SET NX, held": { words: ["SET", "lock", "me", "NX", "PX", "30000"], fill: ["SET", "lock", "x"] },
+  "PFADD, known": { words: ["PFADD", "visitors", "__rand_int__"], names: 10_000 },
+  "PFCOUNT, unchanged": {
+    words: ["PFCOUNT", "counted"],
+    fill: ["PFADD", "counted", "__rand_int__"],
+  },
+  "ZRANGE, 20 with scores": {
+    words: ["ZRANGE", "board", "0", "19", "WITHSCORES"],
+    first: [[
+      "ZADD",
+      "board",
+      ...Array.from({ length: 20 }, (_, n) => [`${n}.37`, `m${n}`]).flat(),
+    ]],
+    share: 0.5,
+  },
 };
 
 /** What the whole table has. */
