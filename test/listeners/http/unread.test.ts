@@ -13,8 +13,11 @@ const RUN = fileURLToPath(new URL("./unread_run.ts", import.meta.url).href);
 /** The number of connections to `port` that are open on the server's side. */
 function established(port: number): number {
   const local = `:${port.toString(16).toUpperCase().padStart(4, "0")}`;
-  const rows = readFileSync("/proc/net/tcp", "utf8").split("\n").map((line) => line.split(/ +/));
-  return rows.filter((row) => row[2]?.endsWith(local) && row[4] === "01").length;
+  // Only the first thousand lines begin with a space.
+  const rows = readFileSync("/proc/net/tcp", "utf8").split("\n").map((line) =>
+    line.trim().split(/ +/)
+  );
+  return rows.filter((row) => row[1]?.endsWith(local) && row[3] === "01").length;
 }
 
 /**
