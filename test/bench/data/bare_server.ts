@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type ClientSocket, createStreamServer } from "../../../src/listeners/stream_server.ts";
 
 /*
- * The least that a durable server must do in this runtime: it reads requests, writes those of a turn
+ * The least that a durable server must do in this runtime: it reads requests, writes a turn's
  * to a file with one fsync, and answers. It keeps no data, and only counts the lines of a request.
  * So all requests of a connection must have as many words as its first one.
  *
