@@ -1,19 +1,32 @@
 import { asBuffer, type Bytes } from "./bytes.ts";
 
 /** Part of a string, as words of 32 bits: reading them takes a quarter of the time. */
-const words = new Int32Array(16 * 1024);
+export const words = new Int32Array(16 * 1024);
 const chunk = asBuffer(new Uint8Array(words.buffer));
+
+/**
+ * Puts the bytes [start, end) into `words`, as many as fit, and fills the last word with `filler`.
+ * Returns the number of words.
+ */
+export function loadWords(
+  bytes: Bytes | Uint8Array,
+  start: number,
+  end: number,
+  filler: number,
+): number {
+  const length = Math.min(chunk.length, end - start);
+  if (typeof bytes === "string") chunk.write(bytes.slice(start, start + length), 0, "latin1");
+  else chunk.set(bytes.subarray(start, start + length));
+  const count = Math.ceil(length / 4);
+  chunk.fill(filler, length, 4 * count);
+  return count;
+}
 
 /** The number of set bits in a string or an array. */
 export function countOnes(bytes: Bytes | Uint8Array): number {
   let count = 0;
   for (let start = 0; start < bytes.length; start += chunk.length) {
-    const length = Math.min(chunk.length, bytes.length - start);
-    if (typeof bytes === "string") chunk.write(bytes.slice(start, start + length), 0, "latin1");
-    else chunk.set(bytes.subarray(start, start + length));
-    const wordCount = Math.ceil(length / 4);
-    chunk.fill(0, length, 4 * wordCount);
-    count += onesOfWords(wordCount);
+    count += onesOfWords(loadWords(bytes, start, bytes.length, 0));
   }
   return count;
 }

@@ -1,5 +1,5 @@
-import { countOnes, population } from "../../base/bit_counts.ts";
-import { asBuffer, type Bytes } from "../../base/bytes.ts";
+import { countOnes, loadWords, population, words } from "../../base/bit_counts.ts";
+import type { Bytes } from "../../base/bytes.ts";
 
 /** The bit at an offset, where offset 0 is the highest bit of the first byte; 0 beyond the end. */
 export function bitAt(value: Bytes, offset: number): 0 | 1 {
@@ -7,10 +7,6 @@ export function bitAt(value: Bytes, offset: number): 0 | 1 {
   if (index >= value.length) return 0;
   return (value.charCodeAt(index) & (0x80 >> (offset % 8))) === 0 ? 0 : 1;
 }
-
-/** Part of a string, as words of 32 bits: reading them takes a quarter of the time. */
-const words = new Int32Array(16 * 1024);
-const chunk = asBuffer(new Uint8Array(words.buffer));
 
 /** Counts the set bits from first to last, both inside the string; 0 for an empty range. */
 export function countBits(value: Bytes, first: number, last: number): number {
@@ -27,8 +23,8 @@ export function countBits(value: Bytes, first: number, last: number): number {
 export function firstBit(value: Bytes, bit: 0 | 1, first: number, last: number): number {
   const none = bit === 1 ? 0 : 0xff;
   const lastByte = Math.floor(last / 8);
-  for (let start = Math.floor(first / 8); start <= lastByte; start += chunk.length) {
-    const length = loadWords(value, start, lastByte, none);
+  for (let start = Math.floor(first / 8); start <= lastByte; start += words.byteLength) {
+    const length = loadWords(value, start, lastByte + 1, none);
     for (let at = 0; at < length; at++) {
       if (words[at] === (none === 0 ? 0 : -1)) continue;
       for (let byte = start + 4 * at; byte < start + 4 * at + 4; byte++) {
@@ -51,13 +47,4 @@ function firstBitOfByte(
     if (bitAt(value, offset) === bit) return offset;
   }
   return -1;
-}
-
-/** Puts the bytes from `start` to `last` into `words`, as many as fit. Returns how many words. */
-function loadWords(value: Bytes, start: number, last: number, filler: number): number {
-  const end = Math.min(start + chunk.length, last + 1);
-  const length = chunk.write(value.slice(start, end), 0, "latin1");
-  const count = Math.ceil(length / 4);
-  chunk.fill(filler, length, 4 * count);
-  return count;
 }

@@ -15,10 +15,12 @@ const NONZERO = /^[^e]*[1-9]/i;
  * or values that are too large or too small for a double. Undefined for anything else.
  */
 export function parseDouble(text: Bytes): number | undefined {
-  const value = parseDigits(text) ?? readDouble(text);
+  const plain = parseDigits(text);
+  if (plain !== undefined) return plain;
+  const value = readDouble(text);
   if (value === undefined) return undefined;
   if (Math.abs(value) === Infinity) return INFINITE.test(text) ? value : undefined;
-  return value === 0 && text.length > 1 && vanishes(text) ? undefined : value;
+  return value === 0 && vanishes(text) ? undefined : value;
 }
 
 /**

@@ -141,8 +141,11 @@ export class CachedString extends Collection implements LongString {
   /** Counts the set bits of a part. If that is only in SQL, also those of some before `end`. */
   #countOnes(n: number, end: number): void {
     const part = this.#whole?.slice(n * PART_BYTES, (n + 1) * PART_BYTES) ?? this.#parts[n];
-    if (part !== undefined) this.#ones[n] = countOnes(part);
-    for (const row of part === undefined ? this.#rowsFrom(n, Math.min(PARTS_AHEAD, end - n)) : []) {
+    if (part !== undefined) {
+      this.#ones[n] = countOnes(part);
+      return;
+    }
+    for (const row of this.#rowsFrom(n, Math.min(PARTS_AHEAD, end - n))) {
       const at = Number(row.n);
       this.#ones[at] ??= countOnes(this.#parts[at] ?? row.data as Bytes | Uint8Array);
     }
