@@ -1,6 +1,7 @@
-import { expect, test } from "bun:test";
+import { expect } from "bun:test";
 import { join } from "node:path";
 import process from "node:process";
+import { testWhere } from "../machine.ts";
 
 const MODULE = join(import.meta.dir, "../../src/runtime/priority.ts");
 
@@ -13,7 +14,7 @@ function after(nice: number): number {
 }
 
 // Windows has no `nice`.
-test.skipIf(process.platform === "win32")("giveWay: behind others of the same start", () => {
+testWhere(process.platform !== "win32", "Unix")("giveWay: behind others of the same start", () => {
   const own = Number(Bun.spawnSync(["nice"]).stdout.toString());
   expect(after(0)).toBe(Math.min(own + 10, 19));
   expect(after(3)).toBe(Math.min(own + 13, 19));

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runBalsa, startNode } from "../run_balsa.ts";
+import { testWhere } from "../../machine.ts";
 
 const MAIN = fileURLToPath(new URL("../../../cli/main.ts", import.meta.url).href);
 
@@ -19,7 +20,7 @@ describe("balsa cli, used as redis-cli is", () => {
   const out = async (args: readonly string[], input = "", environment = {}) =>
     (await runBalsa([...flags, ...args], environment, input)).stdout;
 
-  test.skipIf(!existsSync("/proc/self/cmdline"))("arguments may have any bytes", async () => {
+  testWhere(existsSync("/proc/self/cmdline"), "/proc")("arguments may have any bytes", async () => {
     const run = (words: string) =>
       spawnSync("sh", ["-c", `"$0" "$1" ${flags.join(" ")} ${words}`, process.execPath, MAIN]);
     run(`SET "$(printf 'caf\\351')" 1`);

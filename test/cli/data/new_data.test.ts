@@ -24,6 +24,7 @@ import { VALUES } from "../../commands/rdb/values.ts";
 import { bulkStrings } from "../../commands/redis_reference.ts";
 import { balsaCommand, DEFAULT_RUNTIME } from "../../system/harness.ts";
 import { type BalsaProcess, runBalsa, startBalsa } from "../run_balsa.ts";
+import { testWhere } from "../../machine.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-new-data-"));
 const path = join(directory, "dump.rdb");
@@ -92,7 +93,7 @@ test("a file that is packed in another way is told how, also in a pipe", async (
   expect(existsSync(data)).toBe(false);
 });
 
-test.skipIf(!existsSync("/proc/self/cmdline"))("patterns may have any bytes", () => {
+testWhere(existsSync("/proc/self/cmdline"), "/proc")("patterns may have any bytes", () => {
   writeFileSync(path, toBuffer(fileOf([[0, "caf\xe9:1", TEXT], [0, "caf\xe8:1", TEXT]])));
   const [program, ...before] = balsaCommand(DEFAULT_RUNTIME)!;
   for (const flag of ["--match ", "--match="]) {
