@@ -10,6 +10,9 @@ import { LOOPED_ASCII_MAX, writeByDetour, writeByLoop } from "./latin1_detour.ts
  */
 export type Bytes = string;
 
+/** What the functions below take and return, for layers that import nothing of the runtime. */
+export type { Buffer };
+
 /** The UTF-8 bytes of `text`. */
 export function utf8Encode(text: string): Bytes {
   return isAscii(text) ? text : Buffer.from(text, "utf8").toString("latin1");

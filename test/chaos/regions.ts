@@ -1,6 +1,7 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
 import { runBalsa } from "../cli/run_balsa.ts";
 import { ClusterNode, distinctPort, TestCluster } from "../system/cluster/cluster.ts";
 import { DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../system/harness.ts";
@@ -103,7 +104,8 @@ class World {
     const { cluster } = this;
     await cluster.leader();
     await until(
-      async () => (await (await cluster.leader()).info())?.raft_state_version === "3",
+      async () =>
+        (await (await cluster.leader()).info())?.raft_state_version === `${STATE_VERSION_NEWEST}`,
       "a cluster that knows replicas",
     );
     let feeder = "";

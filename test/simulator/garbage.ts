@@ -1,14 +1,18 @@
+import { withBlocks } from "../../src/storage/blocks/block_table.ts";
 import { ELEMENT_TABLES } from "../../src/storage/collections/element_tables.ts";
 import type { SqlDatabase, SqlStatement } from "../../src/storage/sqlite/types.ts";
 
 const OWNERS = Object.keys(ELEMENT_TABLES).map((name) => `SELECT owner FROM "${name}"`)
   .join(" UNION ");
-const SIZES = ["hash", "set", "list", "zset", "stream"].map((type) => {
-  const table = type === "stream" ? "stream_entry" : type;
+const SIZES = (["hash", "set", "list", "zset", "stream"] as const).map((type) => {
+  const counts = withBlocks(type === "stream" ? "stream_entry" : type).map((table, at) =>
+    `(SELECT ${at === 0 ? "count(*)" : "total(length)"} ` +
+    `FROM "${table}" AS e WHERE e.owner = k.owner)`
+  );
   // If a slot is to be deleted, its elements go before its keys.
   return `SELECT owner FROM keys AS k WHERE type = '${type}' AND ` +
     "slot NOT IN (SELECT slot FROM purge) AND length(value) = 0 AND " +
-    `details ->> 'size' <> (SELECT count(*) FROM "${table}" AS e WHERE e.owner = k.owner)`;
+    `details ->> 'size' <> ${counts.join(" + ")}`;
 }).join(" UNION ALL ");
 
 /** Errors that a state.db may have, and a query for each that finds its rows. */

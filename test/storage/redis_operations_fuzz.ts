@@ -153,9 +153,8 @@ class Fuzz {
   readonly #cacheBytes: number;
   readonly #wholeElementsMax: number;
   readonly #crashes: boolean;
-  /** The entries from which on the data has version 2, and 3. */
-  readonly #raisedAt: number;
-  readonly #packsFrom: number;
+  /** The entries from which on the data has version 2, 3 and 4. */
+  readonly #raisedAt: readonly number[];
   /** The probability that a transaction finds the disk full. */
   readonly #fullShare: number;
   #isFilling = false;
@@ -183,8 +182,9 @@ class Fuzz {
     this.#cacheBytes = this.#pick([0, 1000, 4000, 20_000, 1e9]);
     this.#wholeElementsMax = this.#pick([0, 12, 3, 4096]);
     this.#crashes = this.#chance(0.5);
-    this.#raisedAt = this.#pick([1, 1, 100]);
-    this.#packsFrom = this.#raisedAt + [0, 0, 100, Infinity][options.seed % 4];
+    const second = this.#pick([1, 1, 100]);
+    const third = second + [0, 0, 100, Infinity][options.seed % 4];
+    this.#raisedAt = [second, third, third + [0, 150, 0][options.seed % 3]];
     this.#fullShare = this.#pick([0, 0, 0.3, 0.9]);
     const path = `${options.directory}/fuzz-${options.seed}`;
     this.#sql = new SqlRedisOperations(this.#open(`${path}-sql.db`), { commitChanges: 100 });
@@ -247,7 +247,7 @@ class Fuzz {
     const changes = Array.from({ length: count }, () => this.#makeChange());
     const digest = this.#prng.nextUint32();
     const term = 1 + (index >> 6);
-    const version = index < this.#raisedAt ? 1 : index < this.#packsFrom ? 2 : 3;
+    const version = 1 + this.#raisedAt.filter((from) => index >= from).length;
     const applied = { ...NOTHING_APPLIED, index, term, logTimeMs: 1000 + index, digest, version };
     return { changes, applied };
   }

@@ -24,7 +24,7 @@ import { fillCollection } from "../rdb/fill.ts";
 import { readValue } from "../rdb/read.ts";
 import { shiftGroups } from "../rdb/stream_write.ts";
 import { type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
-import { versionOf, writeValue, type WrittenValue } from "../rdb/write.ts";
+import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
 const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
@@ -44,7 +44,7 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
   const value = partsToWrite(context, key, record) ?? valueOf(context, key, record);
   const { work } = context.ops;
-  return withFooter(writeValue(value, work), versionOf(value), work);
+  return withFooter(valueParts(value, work), versionOf(value), work);
 }
 
 /** A list or stream that is read as it is written: all at once would take much memory. */

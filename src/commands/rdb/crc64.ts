@@ -114,14 +114,21 @@ const piece = asBuffer(new Uint8Array(16 * 1024));
 /** A piece takes as long as so many elements. */
 const STEPS_PER_PIECE = 256;
 
-/** Returns the CRC-64 of `bytes`: 8 bytes, little-endian. `work` is told while it lasts. */
-export function crc64(bytes: Bytes, work?: WorkMeter): Bytes {
+/** The CRC-64 of bytes, or of their parts: 8 bytes, little-endian. `work` is told meanwhile. */
+export function crc64(bytes: Bytes | readonly Bytes[], work?: WorkMeter): Bytes {
   const sum = new Crc64();
-  for (let at = 0; at < bytes.length; at += piece.length) {
-    const length = Math.min(piece.length, bytes.length - at);
-    writeBytes(piece, bytes.slice(at, at + length), 0);
-    sum.addArray(piece.subarray(0, length));
-    if (length === piece.length) work?.step(STEPS_PER_PIECE);
+  let used = 0;
+  for (const part of typeof bytes === "string" ? [bytes] : bytes) {
+    for (let at = 0; at < part.length;) {
+      const some = part.slice(at, at += piece.length - used);
+      writeBytes(piece, some, used);
+      used += some.length;
+      if (used < piece.length) continue;
+      sum.addArray(piece);
+      used = 0;
+      work?.step(STEPS_PER_PIECE);
+    }
   }
+  sum.addArray(piece.subarray(0, used));
   return sum.digest;
 }

@@ -24,12 +24,14 @@ export function isKnownVersion(version: number): boolean {
     (version >= VALKEY_VERSION_MIN && version <= VALKEY_VERSION_MAX);
 }
 
-/** Adds the version and the checksum that RESTORE and FUNCTION RESTORE expect. */
-export function withFooter(content: Bytes, version = VERSION, work?: WorkMeter): Bytes {
-  // Joining the content was one long step, and joining the payload is another.
-  work?.step(content.length);
-  const payload = content + littleEndian(version, 2);
-  return payload + crc64(payload, work);
+/** Adds the version and the checksum that RESTORE expects to a content, or to its parts. */
+export function withFooter(
+  content: Bytes | readonly Bytes[],
+  version = VERSION,
+  work?: WorkMeter,
+): Bytes {
+  const parts = [content, littleEndian(version, 2)].flat();
+  return [...parts, crc64(parts, work)].join("");
 }
 
 /** The version that a payload names. */

@@ -1,18 +1,13 @@
-import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { type Int64, parseInt64 } from "../../base/int64.ts";
+import { parseInt64 } from "../../base/int64.ts";
 import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+import { COUNT_UNKNOWN, LISTPACK_END as END } from "./listpack_writer.ts";
 import { BadDump, Reader } from "./reader.ts";
 
 /*
  * Redis's compact encodings, which store a small collection in one string. They store a number as
  * an integer if its text has the usual form.
  */
-
-const END = 0xff;
-/** The header size of a listpack in bytes. */
-const LISTPACK_HEADER = 6;
-const COUNT_UNKNOWN = 0xffff;
 
 /** Reads the elements of a listpack. */
 export function readListpack(packed: Bytes): Bytes[] {
@@ -41,67 +36,6 @@ function readListpackElement(reader: Reader, first: number): Bytes {
   const size = [2, 3, 4, 8][first - 0xf1];
   if (size === undefined) throw new BadDump();
   return String(reader.signed(size));
-}
-
-/** Each call of `writeListpack` uses it, and keeps this much memory. */
-const listpack = new ByteWriter(16 * 1024);
-
-/** Writes a listpack with these elements. */
-export function writeListpack(items: readonly (Bytes | Int64)[]): Bytes {
-  const out = listpack;
-  for (let at = 0; at < items.length; at++) {
-    const item = items[at];
-    const start = out.length;
-    const number = typeof item === "string" ? parseInt64(item) : item;
-    if (number === undefined) writeListpackString(out, item as Bytes);
-    else writeListpackInteger(out, number);
-    writeBackLength(out, out.length - start);
-  }
-  out.uint8(END);
-  const { text } = out;
-  out.clear();
-  const count = Math.min(items.length, COUNT_UNKNOWN);
-  return littleEndian(LISTPACK_HEADER + text.length, 4) + littleEndian(count, 2) + text;
-}
-
-function writeListpackString(out: ByteWriter, item: Bytes): void {
-  const { length } = item;
-  if (length < 64) out.uint8(0x80 | length);
-  else if (length < 4096) {
-    out.uint8(0xe0 | (length >> 8));
-    out.uint8(length);
-  } else out.bytes("\xf0" + littleEndian(length, 4));
-  out.bytes(item);
-}
-
-function writeListpackInteger(out: ByteWriter, value: Int64): void {
-  const number = Number(value);
-  if (number >= 0 && number < 128) return out.uint8(number);
-  if (number >= -4096 && number < 4096) {
-    const bits = number & 0x1fff;
-    out.uint8(0xc0 | (bits >> 8));
-    return out.uint8(bits);
-  }
-  for (let size = 2, limit = 2 ** 15; size <= 4; size++, limit *= 256) {
-    if (number < -limit || number >= limit) continue;
-    // 0xf1 stands for two bytes.
-    out.uint8(0xef + size);
-    for (let at = 0; at < size; at++) out.uint8(number >> (8 * at));
-    return;
-  }
-  out.bytes("\xf4" + signed(BigInt(value), 8));
-}
-
-/**
- * The length that follows an element, with 7 bits a byte. All bytes but the first have the highest
- * bit set.
- */
-function writeBackLength(out: ByteWriter, size: number): void {
-  if (size < 128) return out.uint8(size);
-  const count = backLengthBytes(size);
-  for (let left = count - 1; left >= 0; left--) {
-    out.uint8((size >>> (7 * left)) % 128 | (left < count - 1 ? 128 : 0));
-  }
 }
 
 /** Reads the elements of a ziplist, the format before Redis 7.0. */

@@ -12,7 +12,8 @@ import {
   type StreamEntry,
 } from "../../storage/streams/types.ts";
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
-import { signed, writeListpack } from "./packed.ts";
+import { beginListpack } from "./listpack_writer.ts";
+import { signed } from "./packed.ts";
 import { RDB_TYPE } from "./value.ts";
 import { bigEndian, writeLength, writeString } from "./writer.ts";
 
@@ -43,13 +44,13 @@ export function streamType({ groups, produced }: Pick<StreamContents, "groups" |
 }
 
 /** Writes a stream without deleted entries, in the format that `streamType` returns. */
-export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes {
+export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes[] {
   const parts: Bytes[] = [];
   for (const part of streamParts(contents)) {
     parts.push(part);
     work?.step(part.length / BYTES_PER_STEP);
   }
-  return parts.join("");
+  return parts;
 }
 
 /** Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most. */
@@ -96,18 +97,20 @@ export function shiftGroups(groups: Groups, byMs: number): Groups {
 
 function writeNode(node: StreamNode, entries: readonly StreamEntry[]): Bytes {
   const { fields } = node;
-  const items: (Bytes | Int64)[] = [entries.length, 0, fields.length, ...fields, 0];
-  for (const entry of entries) {
-    const { words } = entry;
+  const out = beginListpack();
+  for (const number of [entries.length, 0, fields.length]) out.integer(number);
+  for (const field of fields) out.string(field);
+  out.integer(0);
+  for (const { ms, seq, words } of entries) {
     const isSame = hasNodeFields(node, words);
-    const start = items.length;
-    items.push(isSame ? SAME_FIELDS : 0);
-    items.push(difference(entry.ms, node.ms), difference(entry.seq, node.seq));
-    if (!isSame) items.push(words.length / 2);
-    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) items.push(words[i]);
-    items.push(items.length - start);
+    out.integer(isSame ? SAME_FIELDS : 0);
+    out.integer(difference(ms, node.ms));
+    out.integer(difference(seq, node.seq));
+    if (!isSame) out.integer(words.length / 2);
+    for (let i = isSame ? 1 : 0; i < words.length; i += isSame ? 2 : 1) out.string(words[i]);
+    out.integer(isSame ? words.length / 2 + 3 : words.length + 4);
   }
-  return writeListpack(items);
+  return out.take();
 }
 
 function difference(a: Uint64, b: Uint64): Int64 {

@@ -1,9 +1,12 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { BlockPart } from "../../storage/blocks/block_reader.ts";
+import type { ListPart } from "../../storage/collections/types.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { formatCompactDouble } from "../numbers/double.ts";
-import { littleEndian, writeIntset, writeListpack } from "./packed.ts";
+import { beginListpack, viewOf, writeListpack } from "./listpack_writer.ts";
+import { littleEndian, writeIntset } from "./packed.ts";
 import { writeJsonModule } from "./json.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
 import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
@@ -22,7 +25,7 @@ const JOINED_AT_ONCE = 1024;
 /** A value to write. The elements of a list and the entries of a stream may come a few at a time. */
 export type WrittenValue =
   | DumpedValue
-  | { readonly type: "list"; readonly parts: Iterable<readonly Bytes[]> }
+  | { readonly type: "list"; readonly parts: Iterable<ListPart> }
   | { readonly type: "stream"; readonly contents: StreamSource };
 
 /**
@@ -30,6 +33,11 @@ export type WrittenValue =
  * for: see `versionOf`. `work` is told while it lasts.
  */
 export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
+  return valueParts(value, work).join("");
+}
+
+/** Like `writeValue`, in parts. */
+export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
   switch (value.type) {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
@@ -56,7 +64,7 @@ export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
     case "hash":
       return writeHash(value.fields, work);
     case "stream":
-      return typed(streamType(value.contents), [writeStream(value.contents, work)]);
+      return typed(streamType(value.contents), writeStream(value.contents, work));
     case "ReJSON-RL":
       return typed(RDB_TYPE.module, [writeJsonModule(value.root)]);
   }
@@ -75,8 +83,8 @@ export function versionOf(value: WrittenValue): number {
   return type === RDB_TYPE.streamListpacks4 ? VERSION_PRODUCERS : VERSION;
 }
 
-function typed(type: number, parts: readonly Bytes[]): Bytes {
-  return String.fromCharCode(type) + parts.join("");
+function typed(type: number, parts: readonly Bytes[]): Bytes[] {
+  return [String.fromCharCode(type), ...parts];
 }
 
 interface RowWriting<T> {
@@ -93,7 +101,7 @@ function typedRows<T>(
   head: Bytes,
   elements: readonly T[],
   { write, work }: RowWriting<T>,
-): Bytes {
+): Bytes[] {
   const parts = [head];
   for (let at = 0; at < elements.length; at += JOINED_AT_ONCE) {
     const end = Math.min(elements.length, at + JOINED_AT_ONCE);
@@ -112,35 +120,52 @@ function isCompact(words: readonly Bytes[], each: number): boolean {
     words.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
-function writeList(parts: Iterable<readonly Bytes[]>, work: WorkMeter | undefined): Bytes {
+function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Bytes[] {
   const nodes: Bytes[] = [];
-  let items: Bytes[] = [];
+  const out = beginListpack();
   let bytes = 0;
-  const endNode = () => {
-    nodes.push(writeLength(PACKED_NODE) + writeString(writeListpack(items)));
-    work?.step(items.length);
-    items = [];
-    bytes = 0;
+  const endNode = () => nodes.push(writeLength(PACKED_NODE) + writeString(out.take()));
+  const makeRoom = (length: number) => {
+    if (bytes > 0 && bytes + length + 8 > NODE_BYTES_MAX) {
+      endNode();
+      bytes = 0;
+    }
+    bytes += length + 8;
+  };
+  const addItems = (items: readonly Bytes[], from: number) => {
+    for (let at = from; at < Math.min(items.length, from + JOINED_AT_ONCE); at++) {
+      makeRoom(items[at].length);
+      out.string(items[at]);
+    }
+  };
+  const addSlices = ({ block, from, to }: BlockPart) => {
+    const { data, ends } = block;
+    const view = viewOf(data);
+    for (let at = from, start = block.startOf(from); at < to; start = ends[at++]) {
+      makeRoom(ends[at] - start);
+      out.slice(data, view, start, ends[at]);
+    }
   };
   for (const part of parts) {
-    for (let at = 0; at < part.length; at++) {
-      const itemBytes = part[at].length + 8;
-      if (items.length > 0 && bytes + itemBytes > NODE_BYTES_MAX) endNode();
-      items.push(part[at]);
-      bytes += itemBytes;
+    if ("block" in part) addSlices(part);
+    else {
+      for (let from = 0; from < part.length; from += JOINED_AT_ONCE) {
+        addItems(part, from);
+        work?.step(Math.min(JOINED_AT_ONCE, part.length - from));
+      }
     }
   }
-  if (items.length > 0) endNode();
+  if (bytes > 0) endNode();
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);
 }
 
-function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes {
+function writeSet(items: readonly Bytes[], work: WorkMeter | undefined): Bytes[] {
   const intset = items.length <= INTSET_ENTRIES_MAX ? writeIntset(items) : undefined;
   if (intset !== undefined) return typed(RDB_TYPE.setIntset, [writeString(intset)]);
   return typedRows(RDB_TYPE.set, writeLength(items.length), items, { write: putString, work });
 }
 
-function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined): Bytes {
+function writeHash(fields: readonly DumpedField[], work: WorkMeter | undefined): Bytes[] {
   let earliest = NO_EXPIRY;
   for (const { expireAtMs } of fields) earliest = Math.min(earliest, expireAtMs);
   if (earliest !== NO_EXPIRY) {

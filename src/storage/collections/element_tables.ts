@@ -1,11 +1,14 @@
 import { bytesFor, isRecording } from "../flush/recorded_database.ts";
 import { prepareWrite, upsertOf, type Write } from "../flush/element_writes.ts";
+import { GroupedWrites } from "../flush/grouped_writes.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { declareBlocks, type SequenceTableName } from "../blocks/block_table.ts";
+import { SequenceRows } from "../blocks/sequence_rows.ts";
 import { ListRows } from "../lists/list_rows.ts";
 import { createScoreIndex, ScoreRows } from "../sorted_sets/score_rows.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { cutParts, type LongValue } from "../strings/long_value.ts";
-import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
+import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
 
 /** A table of elements. Each row belongs to the collection with the id `owner`. */
 export interface ElementTable {
@@ -13,6 +16,8 @@ export interface ElementTable {
   readonly key: readonly string[];
   /** The other columns, as declared in SQL. */
   readonly columns: readonly string[];
+  /** For long rows: without rowids, SQLite reads a dozen others whole to find one. */
+  readonly hasRowid?: boolean;
 }
 
 /** The tables of elements, by name. Their strings are byte strings; see `bytesToSql`. */
@@ -61,6 +66,8 @@ export const ELEMENT_TABLES = {
   },
   json: { key: ["n INTEGER"], columns: ["is_change INTEGER", "data"] },
   string_part: { key: ["n INTEGER"], columns: ["data"] },
+  list_block: declareBlocks("list"),
+  stream_block: declareBlocks("stream_entry"),
 } as const satisfies Record<string, ElementTable>;
 
 export type ElementTableName = keyof typeof ELEMENT_TABLES;
@@ -78,7 +85,7 @@ const PLACED_TABLES = ["hash", "set", "zset"] as const;
 export type PlacedTableName = typeof PLACED_TABLES[number];
 
 /** Tables whose keys have an order of their own and contain no byte strings. */
-type OrderedTableName = "list" | "stream_entry" | "string_part";
+type OrderedTableName = SequenceTableName | "string_part";
 
 /** An element's columns after the owner, key first. A row with only the key deletes the element. */
 export type ElementRow = readonly SqlValue[];
@@ -101,11 +108,12 @@ export function createElementIndexes(): string {
 
 /** The statements that create missing tables. */
 export function createElementTables(): string {
-  return Object.entries<ElementTable>(ELEMENT_TABLES).map(([name, { key, columns }]) => {
+  return Object.entries<ElementTable>(ELEMENT_TABLES).map(([name, table]) => {
+    const { key, columns, hasRowid } = table;
     const declared = ["owner INTEGER NOT NULL", ...key, ...columns].join(", ");
     const primary = ["owner", ...namesOf(key)].join(", ");
-    return `CREATE TABLE IF NOT EXISTS "${name}"(${declared}, PRIMARY KEY (${primary})) ` +
-      "WITHOUT ROWID;\n";
+    return `CREATE TABLE IF NOT EXISTS "${name}"(${declared}, PRIMARY KEY (${primary}))` +
+      (hasRowid ? ";\n" : " WITHOUT ROWID;\n");
   }).join("");
 }
 
@@ -114,26 +122,28 @@ interface Statements {
   readonly put: Write;
   readonly putText: string;
   readonly removeText: string;
-  readonly remove: ReturnType<SqlDatabase["prepare"]>;
-  readonly read: ReturnType<SqlDatabase["prepare"]>;
-  readonly purge: ReturnType<SqlDatabase["prepare"]>;
-  readonly trim: ReturnType<SqlDatabase["prepare"]>;
+  readonly remove: SqlStatement;
+  readonly read: SqlStatement;
+  readonly purge: SqlStatement;
+  readonly trim: SqlStatement;
 }
 
 type PlacedStatements = Readonly<
   Record<
     "one" | "named" | "page" | "lastPage" | "placed" | "count",
-    ReturnType<SqlDatabase["prepare"]>
+    SqlStatement
   >
 >;
 
-type OrderedStatements = Readonly<Record<"up" | "down", ReturnType<SqlDatabase["prepare"]>>>;
+type OrderedStatements = Readonly<Record<"up" | "down" | "any" | "remove", SqlStatement>>;
 
 /** Selects some of the elements in a range of keys. */
 export interface RowSlice {
   readonly skip: number;
   readonly limit: number;
   readonly reverse?: boolean;
+  /** Whether more may come: the rest of a block, which the next slice would read again. */
+  readonly roundsUp?: boolean;
 }
 
 /** The SQL statements for the tables of elements. It opens no transaction. */
@@ -141,10 +151,11 @@ export class ElementTables {
   readonly #statements = new Map<ElementTableName, Statements>();
   readonly #placedStatements = new Map<PlacedTableName, PlacedStatements>();
   readonly #orderedStatements = new Map<OrderedTableName, OrderedStatements>();
-  #parts: Readonly<Record<"insert" | "remove", ReturnType<SqlDatabase["prepare"]>>> | undefined;
+  #parts: Readonly<Record<"insert" | "remove", SqlStatement>> | undefined;
+  readonly #sequences = new Map<SequenceTableName, SequenceRows>();
   #lists: ListRows | undefined;
   #scores: ScoreRows | undefined;
-  #committed: ReturnType<SqlDatabase["prepare"]> | undefined;
+  #committed: SqlStatement | undefined;
   readonly #sql: SqlDatabase;
 
   /** The tables must exist. */
@@ -159,20 +170,48 @@ export class ElementTables {
 
   /** Ranges of the rows of lists. */
   get lists(): ListRows {
-    return this.#lists ??= new ListRows(this.#sql);
+    return this.#lists ??= new ListRows(this.#sql, this.sequence("list"));
+  }
+
+  /** The elements of lists or streams, whether they have rows or are in blocks. */
+  sequence(table: SequenceTableName): SequenceRows {
+    let rows = this.#sequences.get(table);
+    if (rows === undefined) {
+      rows = new SequenceRows(this.#sql, this, table);
+      this.#sequences.set(table, rows);
+    }
+    return rows;
   }
 
   /** Writes or deletes one element, or deletes those of a `rangeRow`. */
   write(table: ElementTableName, owner: number, row: ElementRow): void {
-    if (isRangeRow(table, row)) return this.lists.remove(owner, row[0] as number, row[1] as number);
+    if (isRangeRow(table, row)) return this.removeRange("list", owner, [row[0]], [row[1]]);
     const { keyLength, put, putText, remove, removeText } = this.#of(table);
     const isRemoved = row.length === keyLength;
     if (isRecording(this.#sql)) {
       return this.#sql.recordRow(isRemoved ? removeText : putText, owner, row);
     }
-    const params: SqlValue[] = [owner];
-    for (const value of row) params.push(this.#param(value));
-    (isRemoved ? remove : put).run(...params);
+    (isRemoved ? remove : put).run(...this.#params(owner, row));
+  }
+
+  /** Writes or deletes elements, several with one statement. The connection must not record. */
+  writeAll(table: ElementTableName, owner: number, rows: readonly ElementRow[]): void {
+    const { keyLength, put, remove } = this.#of(table);
+    const groups = new GroupedWrites();
+    for (const row of rows) {
+      groups.add(row.length === keyLength ? remove : put, this.#params(owner, row));
+    }
+    groups.run();
+  }
+
+  /** Deletes the elements from one key to another, inclusive. */
+  removeRange(table: OrderedTableName, owner: number, from: ElementRow, to: ElementRow): void {
+    this.#ordered(table).remove.run(owner, ...from, ...to);
+  }
+
+  /** Whether a collection has a row in this table. */
+  has(table: OrderedTableName, owner: number): boolean {
+    return this.#ordered(table).any.get(owner) !== undefined;
   }
 
   /**
@@ -302,15 +341,23 @@ export class ElementTables {
     return (reverse ? down : up).all(owner, ...from, ...to, limit, skip);
   }
 
-  /** Deletes up to `limit` elements of a collection, from the first to the one with this key. */
-  trim(table: ElementTableName, owner: number, upTo: ElementRow, limit: number): void {
-    const key = upTo.map((value) => this.#param(value));
-    this.#of(table).trim.run(owner, owner, ...key, limit);
+  /**
+   * Deletes up to `limit` rows of a collection, from the first to the one with this key. Returns
+   * false if it is known that there were none.
+   */
+  trim(table: ElementTableName, owner: number, upTo: ElementRow, limit: number): boolean {
+    return this.#of(table).trim.run(owner, ...this.#params(owner, upTo), limit) > 0;
   }
 
   /** Deletes up to `limit` elements of a collection. Returns true when none is left. */
   purge(table: ElementTableName, owner: number, limit: number): boolean {
     return this.#of(table).purge.run(owner, owner, limit) < limit;
+  }
+
+  #params(owner: number, row: ElementRow): SqlValue[] {
+    const params: SqlValue[] = [owner];
+    for (const value of row) params.push(this.#param(value));
+    return params;
   }
 
   #param(value: SqlValue): SqlValue {
@@ -346,9 +393,11 @@ export class ElementTables {
     if (known !== undefined) return known;
     const { key, columns }: ElementTable = ELEMENT_TABLES[table];
     const names = namesOf(key);
-    const select = `SELECT ${[...names, ...namesOf(columns)].join(", ")} FROM "${table}" ` +
-      `WHERE owner = ? AND ${isFrom(names)} AND ${isUpTo(names)} ORDER BY `;
+    const range = `FROM "${table}" WHERE owner = ? AND ${isFrom(names)} AND ${isUpTo(names)}`;
+    const select = `SELECT ${[...names, ...namesOf(columns)].join(", ")} ${range} ORDER BY `;
     const made = {
+      any: this.#sql.prepare(`SELECT 1 FROM "${table}" WHERE owner = ? LIMIT 1`),
+      remove: this.#sql.prepare(`DELETE ${range}`),
       up: this.#sql.prepare(`${select} ${names.join(", ")} LIMIT +? OFFSET ?`),
       down: this.#sql.prepare(`${select} ${names.join(" DESC, ")} DESC LIMIT +? OFFSET ?`),
     };

@@ -1,5 +1,6 @@
 import type { ScoredMember } from "../sorted_sets/compare_scored.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { BlockPart } from "../blocks/block_reader.ts";
 import type { AllRows } from "./all_rows.ts";
 import type { CombinedInput } from "./combine.ts";
 import type { ElementTableName } from "./element_tables.ts";
@@ -105,6 +106,9 @@ export interface SetOperations extends PagedOperations, CombinedInput, NewCollec
 
 export type ListEnd = "head" | "tail";
 
+/** Consecutive elements of a list: as strings, or as a block of state.db has them. */
+export type ListPart = readonly Bytes[] | BlockPart;
+
 /** A list. Indexes are 0 … length - 1. */
 export interface ListOperations {
   readonly length: number;
@@ -136,7 +140,7 @@ export interface ListOperations {
   /** All elements. It counts as much work as `values`. */
   all(): Bytes[];
   /** Like `all`, a few at a time. Do not change the list during the iteration. */
-  parts(): Iterable<readonly Bytes[]>;
+  parts(): Iterable<ListPart>;
   /** The elements from index `start` on, towards the tail or (`reverse`) the head. */
   values(start: number, reverse?: boolean): Iterable<Bytes>;
 }
@@ -150,7 +154,7 @@ export interface SortedSetOperations extends PagedOperations, CombinedInput, New
   /** Gives an empty sorted set the result of `combine`. Do not use this object afterwards. */
   assign(result: AllRows): void;
   remove(member: Bytes): boolean;
-  /** Removes members that `range` has returned, and that have not changed since. */
+  /** Removes all members that one `range` has returned. Nothing may have changed since. */
   removeAll(members: readonly ScoredMember[]): void;
   rank(member: Bytes): number | undefined;
   /** The number of members with a score below `score`, or (`inclusive`) at most `score`. */

@@ -1,9 +1,7 @@
-import type { FrozenElements, FrozenPart, FrozenState } from "./frozen_state.ts";
+import type { FrozenPart, FrozenState } from "./frozen_state.ts";
 import { assert } from "../../base/assert.ts";
 import { type CachedKey, prefetchRecords } from "../keys/cached_key.ts";
-import { TABLES_OF } from "../collections/types.ts";
-import type { TrimmedRows } from "../collections/unwritten_rows.ts";
-import { type ElementRow, isRangeRow } from "../collections/element_tables.ts";
+import { BYTES_PER_ROW, PURGED_PER_LOOK, writeElements } from "./frozen_elements.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import type { Ledger } from "../keys/ledger.ts";
 import { type AppliedState, PREFETCH_MAX } from "../redis_operations.ts";
@@ -11,7 +9,6 @@ import { mergeStates, recordBytesOf } from "./merge.ts";
 import { rollBack } from "./read_transaction.ts";
 import type { FlushRetry } from "./retry.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
-import type { KeyType } from "../types.ts";
 import type { StateTables } from "./tables.ts";
 import {
   type FlushTransaction,
@@ -21,9 +18,6 @@ import {
 } from "./transactions.ts";
 import { WriteOrder } from "./write_order.ts";
 
-/** The assumed size of a row. It limits the bytes written between two checks of the clock. */
-const BYTES_PER_ROW = 1024;
-const PURGED_PER_LOOK = 64;
 /** Smaller flushes with few rows are written on this thread: 4 MiB take about 10 ms. */
 const REMOTE_BYTES_MIN = 4 * 1024 * 1024;
 
@@ -269,7 +263,10 @@ export class StateFlusher {
     if (this.#phase === "write") {
       if (!this.#eachRecord(deadlineMs, this.#write)) return false;
       this.#phase = "elements";
-      this.#elements = this.#writeElements(frozen.elements);
+      this.#elements = writeElements(this.#tables, frozen, {
+        rowsPerLook: this.#rowsPerLook,
+        isRemote: this.isRemote,
+      });
     }
     while (!this.#elements?.next().done) if (this.#now() >= deadlineMs) return false;
     if (!this.#writeSideTables(deadlineMs)) return false;
@@ -323,44 +320,6 @@ export class StateFlusher {
       }
     }
     return true;
-  }
-
-  /** Writes changed elements, and yields after every few of them. */
-  *#writeElements(parts: readonly FrozenElements[]): Generator<void> {
-    // Copies come first: they need the rows as they were before the other changes.
-    for (const part of parts) yield* this.#copyRows(part);
-    const { elements } = this.#tables;
-    const bytesPerLook = this.#rowsPerLook * BYTES_PER_ROW;
-    let bytes = 0;
-    for (const { type, owner, whole, changes, cleared, trimmed } of parts) {
-      if (whole !== undefined) yield* elements.writeParts(owner, whole);
-      if (cleared !== undefined) yield* this.#trim(type, owner, cleared);
-      for (const [at, rows] of changes.entries()) {
-        const table = TABLES_OF[type][at];
-        for (const row of rows.values()) {
-          elements.write(table, owner, row);
-          bytes += BYTES_PER_ROW + bytesOf(row);
-          if (bytes < bytesPerLook && !isRangeRow(table, row)) continue;
-          bytes = 0;
-          yield;
-        }
-      }
-      if (trimmed !== undefined) yield* this.#trim(type, owner, trimmed);
-    }
-  }
-
-  *#copyRows({ type, owner, copied }: FrozenElements): Generator<void> {
-    if (copied === undefined) return;
-    yield* this.#tables.copier.copy(TABLES_OF[type][copied.table], owner, copied);
-    copied.isWritten = !this.isRemote;
-  }
-
-  *#trim(type: KeyType, owner: number, rows: TrimmedRows): Generator<void> {
-    const table = TABLES_OF[type][rows.table];
-    for (let left = rows.rows; left > 0; left -= PURGED_PER_LOOK) {
-      this.#tables.elements.trim(table, owner, rows.upTo, PURGED_PER_LOOK);
-      yield;
-    }
   }
 
   readonly #write = (keyspace: Keyspace, record: CachedKey): void => {
@@ -419,10 +378,4 @@ export class StateFlusher {
     }
     transaction.rollback();
   }
-}
-
-function bytesOf(row: ElementRow): number {
-  let bytes = 0;
-  for (const value of row) if (typeof value === "string") bytes += value.length;
-  return bytes;
 }

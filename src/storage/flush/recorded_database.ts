@@ -22,7 +22,7 @@ export function bytesFor(sql: SqlDatabase, bytes: Bytes): SqlValue {
  */
 export class RecordedDatabase implements SqlDatabase {
   isOn = false;
-  /** The text of each statement. Its index is the statement's number. */
+  /** The text of each statement, or the name of a call. Its index is its number. */
   readonly texts: string[] = [];
   /** Any statement but a SELECT ends it. */
   readonly reads: ReadTransaction;
@@ -30,6 +30,7 @@ export class RecordedDatabase implements SqlDatabase {
   readonly writer = new RecordingWriter();
   /** Statements by text, as the tables are opened again after the data in memory were dropped. */
   readonly #statements = new Map<string, RecordedStatement>();
+  readonly #calls = new Map<string, number>();
 
   constructor(inner: SqlDatabase) {
     this.#inner = inner;
@@ -67,6 +68,13 @@ export class RecordedDatabase implements SqlDatabase {
   /** Records a prepared statement with the row of an element, in a third of the time of `run`. */
   recordRow(sql: string, owner: number, row: readonly SqlValue[]): void {
     this.writer.row(this.#statements.get(sql)!.number, owner, row);
+  }
+
+  /** Records a call of a function that the other thread knows by this name: see runner.ts. */
+  recordCall(name: string, params: readonly SqlValue[]): void {
+    let number = this.#calls.get(name);
+    if (number === undefined) this.#calls.set(name, number = this.texts.push(name) - 1);
+    this.writer.statement(number, params);
   }
 
   /** Returns what was recorded since the last call. */

@@ -1,4 +1,6 @@
 import { assert } from "../../base/assert.ts";
+import { sequenceWriteOf } from "../blocks/sequence_rows.ts";
+import { ElementTables } from "../collections/element_tables.ts";
 import { crashPoint } from "../crash_point.ts";
 import { ElementWrites, isElementWrite, prepareWrite, type Write } from "./element_writes.ts";
 import { GroupedWrites } from "./grouped_writes.ts";
@@ -19,6 +21,7 @@ interface FlushStatement {
 /** Runs the statements of flushes. After an error it runs nothing until the next flush begins. */
 export class FlushRunner {
   readonly #sql: SqlDatabase;
+  readonly #tables: ElementTables;
   readonly #outcome: WorkerOutcome;
   readonly #statements: FlushStatement[] = [];
   readonly #elements = new ElementWrites();
@@ -29,6 +32,7 @@ export class FlushRunner {
 
   constructor(sql: SqlDatabase, outcome: WorkerOutcome) {
     this.#sql = sql;
+    this.#tables = new ElementTables(sql);
     this.#outcome = outcome;
   }
 
@@ -61,7 +65,7 @@ export class FlushRunner {
 
   #prepare(text: string): void {
     this.#statements.push({
-      write: prepareWrite(this.#sql, text),
+      write: sequenceWriteOf(this.#tables, text) ?? prepareWrite(this.#sql, text),
       isKeyed: KEYED.test(text),
       isElement: isElementWrite(text),
     });

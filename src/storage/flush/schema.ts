@@ -1,12 +1,16 @@
 import { STORED_DATABASE_COUNT } from "../../constants.ts";
-import { createElementIndexes, createElementTables } from "../collections/element_tables.ts";
+import {
+  createElementIndexes,
+  createElementTables,
+  ELEMENT_TABLES,
+} from "../collections/element_tables.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
 export const STATE_FORMAT_VERSION = 2;
 /** Formats of the same tables, with data that earlier releases would misread. */
-const STATE_FORMAT_NEWEST = 4;
+const STATE_FORMAT_NEWEST = 5;
 /** The page cache for state.db. A larger one makes commits longer, see README.md. */
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 /** "BLSA": distinguishes a state.db from other programs' files. */
@@ -101,10 +105,8 @@ export function prepareSchema(sql: SqlDatabase, isReadOnly = false): void {
     );
   }
   if (isReadOnly) return;
-  // The newest of the tables.
-  const newest = "SELECT count(*) FROM sqlite_schema " +
-    "WHERE name IN ('json', 'stream_producer', 'string_part')";
-  if (pragma(sql, newest) < 3) {
+  const names = Object.keys(ELEMENT_TABLES).map((name) => `'${name}'`);
+  if (pragma(sql, `SELECT count(*) FROM sqlite_schema WHERE name IN (${names})`) < names.length) {
     sql.exec("BEGIN IMMEDIATE");
     sql.exec(createElementTables());
     sql.exec("COMMIT");

@@ -12,6 +12,7 @@ import { formatOf, prepareSchema, SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
 import { bytesFor } from "./recorded_database.ts";
 import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
+import { withBlocks } from "../blocks/block_table.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import { ElementTables } from "../collections/element_tables.ts";
 import { detailsFromSql, detailsToSql, type StoredDetails } from "./details.ts";
@@ -180,7 +181,7 @@ export class StateTables {
     );
     this.#format = sql.prepare("PRAGMA user_version");
     this.#setFormat = new Map(
-      [2, 3].map(formatOf).map((to) => [to, sql.prepare(`PRAGMA user_version = ${to}`)]),
+      [2, 3, 4].map(formatOf).map((to) => [to, sql.prepare(`PRAGMA user_version = ${to}`)]),
     );
     this.#addPurge = sql.prepare("INSERT OR IGNORE INTO purge VALUES (?)");
     this.#dropPurge = sql.prepare("DELETE FROM purge WHERE slot = ?");
@@ -381,7 +382,7 @@ export class StateTables {
     if (row === undefined) return true;
     const owner = Number(row.owner);
     const rows = row.type === "string" ? Math.ceil(limit / ROWS_PER_PART) : limit;
-    for (const table of TABLES_OF[row.type as KeyType]) {
+    for (const table of TABLES_OF[row.type as KeyType].flatMap(withBlocks)) {
       if (!this.elements.purge(table, owner, rows)) return false;
     }
     this.#dropOwnerPurge.run(owner);

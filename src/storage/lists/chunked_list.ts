@@ -3,6 +3,7 @@ import { assertStored } from "../errors.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { NewRows } from "../collections/element_changes.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
+import type { ListPart } from "../collections/types.ts";
 import {
   Chunk,
   copiedChunks,
@@ -348,7 +349,7 @@ export class ChunkedList {
   }
 
   /** All values, in parts. What is in SQL stays there. */
-  parts(): Iterable<readonly Bytes[]> {
+  parts(): Iterable<ListPart> {
     return partsOf(this.#chunks, () => this.#sourceOf());
   }
 

@@ -3,13 +3,8 @@ import { CHUNK_MAX, ChunkedList } from "./chunked_list.ts";
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
-import type { ListEnd, ListOperations } from "../collections/types.ts";
-import {
-  bytesOf,
-  type ElementRow,
-  type ElementTables,
-  rangeRow,
-} from "../collections/element_tables.ts";
+import type { ListEnd, ListOperations, ListPart } from "../collections/types.ts";
+import { type ElementRow, type ElementTables, rangeRow } from "../collections/element_tables.ts";
 import { STORED_UNITS } from "../keys/work_meter.ts";
 import { ROW_OVERHEAD_BYTES } from "../collections/element_changes.ts";
 import { EndChanges, RANGE_MAX } from "./end_changes.ts";
@@ -35,6 +30,7 @@ export class CachedList extends Collection implements ListOperations {
   protected readonly elementOverheadBytes = ELEMENT_OVERHEAD_BYTES;
   readonly #list = new ChunkedList({
     read: (run, slice) => this.#read(run, slice),
+    blocks: (...run) => this.readRows((owner) => this.host.elements.lists.blocks(owner, ...run)),
     search: (from, to, value) => this.#search(from, to, value),
     measure: (...run) => this.readRows((owner) => this.host.elements.lists.measure(owner, ...run)),
     loaded: (values) => this.#holdValues(values, 1),
@@ -78,16 +74,17 @@ export class CachedList extends Collection implements ListOperations {
 
   all(): Bytes[] {
     const values: Bytes[] = [];
-    for (const some of this.parts()) {
-      for (let at = 0; at < some.length; at++) values.push(some[at]);
+    for (const part of this.parts()) {
+      if (!("block" in part)) { for (const value of part) values.push(value); }
+      else for (let at = part.from; at < part.to; at++) values.push(part.block.valueAt(at));
     }
     return values;
   }
 
-  *parts(): Iterable<readonly Bytes[]> {
-    for (const some of this.#list.parts()) {
-      this.host.work.spend(some.length);
-      yield some;
+  *parts(): Iterable<ListPart> {
+    for (const part of this.#list.parts()) {
+      this.host.work.spend("block" in part ? part.to - part.from : part.length);
+      yield part;
     }
   }
 
@@ -273,10 +270,8 @@ export class CachedList extends Collection implements ListOperations {
   }
 
   #read({ first, last }: UnreadRun, slice: RunSlice): [number, Bytes][] {
-    const rows = this.readRows((owner) =>
-      this.host.elements.slice("list", owner, [first], [last], slice)
-    );
-    return rows.map((row) => [Number(row.position), bytesOf(row.value)]);
+    const list = this.host.elements.sequence("list");
+    return this.readRows((owner) => list.slice(owner, [first], [last], slice)) as [number, Bytes][];
   }
 
   #search(from: number, to: number, value: Bytes): SearchedRun {
@@ -298,8 +293,8 @@ export class CachedList extends Collection implements ListOperations {
   }
 
   protected fill(elements: ElementTables): void {
-    const rows = this.takeUnread() ?? elements.rows("list", this.owner);
-    for (const [position, value] of rows as [number, Bytes][]) {
+    const rows = this.takeUnread() ?? elements.sequence("list").each(this.owner);
+    for (const [position, value] of rows as Iterable<[number, Bytes]>) {
       this.#list.append(position, value);
       this.bytes += bytesOfElement(value);
     }

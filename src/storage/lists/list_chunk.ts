@@ -1,5 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { BlockPart } from "../blocks/block_reader.ts";
 import type { NewRows } from "../collections/element_changes.ts";
 import type { ElementRow } from "../collections/element_tables.ts";
 
@@ -152,6 +153,8 @@ export interface RunSlice {
 export interface ListSource {
   /** Returns positions and values, in reading order. */
   read(run: UnreadRun, slice: RunSlice): (readonly [number, Bytes])[];
+  /** The first `limit` elements of a run, if they are in blocks. */
+  blocks(run: UnreadRun, limit: number): readonly BlockPart[];
   /** Looks for a value from one position to another, inclusive. */
   search(from: number, to: number, value: Bytes): SearchedRun;
   /** The first `limit` elements of a run, or (`reverse`) the last ones. */

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { ListPart } from "../collections/types.ts";
 import { assertStored } from "../errors.ts";
 import {
   type Chunk,
@@ -16,6 +17,8 @@ const SEARCHED_POSITIONS = 4096 * GAP;
 
 /** So many rows are read at a time when all are: few enough to be collected while young. */
 const PART_LENGTH = 1024;
+/** The same for elements in blocks, which need no objects. */
+const BLOCKS_LENGTH = 4096;
 
 /** Consecutive elements that were removed. */
 export interface DroppedRun extends MeasuredRun {
@@ -43,10 +46,23 @@ export function* pagesOfRun(
 export function* partsOf(
   chunks: readonly Chunk[],
   source: () => ListSource,
-): Iterable<readonly Bytes[]> {
+): Iterable<ListPart> {
   for (const { values, unread } of chunks) {
     if (unread === undefined) yield values;
-    else yield* pagesOfRun(unread, source(), { skip: 0, limit: PART_LENGTH });
+    else yield* partsOfRun(unread, source());
+  }
+}
+
+function* partsOfRun(run: UnreadRun, source: ListSource): Iterable<ListPart> {
+  for (let { first, length } = run; length > 0;) {
+    const rest = { first, last: run.last, length };
+    const parts = source.blocks(rest, Math.min(length, BLOCKS_LENGTH));
+    if (parts.length === 0) return yield* pagesOfRun(rest, source, { skip: 0, limit: PART_LENGTH });
+    for (const part of parts) {
+      yield part;
+      first = part.block.keyAt(part.to - 1)[0] as number + 1;
+      length -= part.to - part.from;
+    }
   }
 }
 

@@ -127,7 +127,7 @@ export class StateView {
   *items(list: ViewedKey): Generator<Bytes> {
     const packed = packedRows("list", list);
     if (packed !== undefined) return yield* packed.map(([, value]) => value as Bytes);
-    for (const row of this.#elements.each("list", list.owner)) yield bytesOf(row.value);
+    for (const row of this.#elements.sequence("list").each(list.owner)) yield row[1] as Bytes;
   }
 
   /** The members of a set: in the order in which they were added if they are `few`. */
@@ -221,7 +221,9 @@ export class StateView {
   }
 
   *#entries(owner: number): Generator<StreamEntry> {
-    for (const row of this.#elements.each("stream_entry", owner)) yield streamRows.entryOf(row);
+    for (const row of this.#elements.sequence("stream_entry").each(owner)) {
+      yield streamRows.entryOf(row);
+    }
   }
 
   #placed(table: "hash" | "set", owner: number, few: boolean): Iterable<SqlRow> {

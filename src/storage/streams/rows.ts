@@ -55,8 +55,8 @@ export function entryRow(entry: StreamEntry): ElementRow {
   return [wide(entry.ms), wide(entry.seq), wordsToSql(entry.words)];
 }
 
-export function entryOf(row: SqlRow): StreamEntry {
-  return { ms: wideOf(row.ms), seq: wideOf(row.seq), words: wordsOf(row.fields) };
+export function entryOf(row: ElementRow): StreamEntry {
+  return { ms: wideOf(row[0]), seq: wideOf(row[1]), words: wordsOf(row[2]) };
 }
 
 export function nodeRow(node: StreamNode): ElementRow {

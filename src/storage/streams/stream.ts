@@ -351,16 +351,13 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   #read(from: StreamId, to: StreamId, slice: RowSlice): StreamEntry[] {
     const [first, last] = [rows.idRow(from), rows.idRow(to)];
-    const { elements } = this.host;
-    const page = this.readRows((owner) =>
-      elements.slice("stream_entry", owner, first, last, slice)
-    );
-    return page.map(rows.entryOf);
+    const entries = this.host.elements.sequence("stream_entry");
+    return this.readRows((owner) => entries.slice(owner, first, last, slice)).map(rows.entryOf);
   }
 
   protected fill(elements: ElementTables): void {
     this.#fillRest(elements);
-    for (const row of elements.read("stream_entry", this.owner)) {
+    for (const row of elements.sequence("stream_entry").each(this.owner)) {
       const entry = rows.entryOf(row);
       this.#entries.set(entry);
       this.bytes += heldBytes(entry);

@@ -12,7 +12,7 @@ import {
 import { RdbFileWriter } from "../../../src/commands/rdb/file_writer.ts";
 import { withFooter } from "../../../src/commands/rdb/footer.ts";
 import type { DumpedValue } from "../../../src/commands/rdb/value.ts";
-import { writeListpack } from "../../../src/commands/rdb/packed.ts";
+import { writeListpack } from "../../../src/commands/rdb/listpack_writer.ts";
 import { writeValue } from "../../../src/commands/rdb/write.ts";
 import { writeString } from "../../../src/commands/rdb/writer.ts";
 import { DataLoader } from "../../../src/node/imports/data_loader.ts";

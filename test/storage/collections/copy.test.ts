@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
+import { BLOCKS_VERSION } from "../../../src/storage/blocks/block_table.ts";
 import type { Collection } from "../../../src/storage/collections/collection.ts";
 import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
@@ -53,7 +54,7 @@ for (const type of TYPES) {
         if (dice > 0 && dice < 6 && key !== other && copy?.isSparse && !copy.hasRows) used++;
       }
       for (const ops of [shared, whole]) {
-        ops.setApplied({ ...ops.applied, index, version: 2 });
+        ops.setApplied({ ...ops.applied, index, version: index < 350 ? 2 : BLOCKS_VERSION });
         if (prng.below(3) === 0) ops.flushStep(prng.below(8));
         if (prng.below(30) === 0) ops.flushAll();
       }

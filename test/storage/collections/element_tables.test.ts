@@ -18,6 +18,7 @@ test.each(keyed)("the first rows of %s are deleted by a range of whole keys", (t
   const names = namesOf(key);
   const plan = sql.prepare(`EXPLAIN QUERY PLAN ${deleteFirst(table, names, "TRUE")}`).all(1, 1, 9);
   const range = names.length === 1 ? `${names[0]}<?` : `(${names})<(${names.map(() => "?")})`;
-  expect(plan[0].detail).toContain(`USING PRIMARY KEY (owner=? AND ${range})`);
+  expect(plan[0].detail).toMatch(/ USING (PRIMARY KEY|(COVERING )?INDEX sqlite_autoindex)/);
+  expect(plan[0].detail).toContain(`(owner=? AND ${range})`);
   sql.close();
 });

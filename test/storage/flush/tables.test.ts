@@ -134,5 +134,7 @@ test("data of the first release are at version 1, and once raised it does not op
   tables.setApplied({ ...tables.applied().applied, version: 2 }, 0);
   expect(format()).toBe(3);
   expect(new StateTables(sql).applied().applied.version).toBe(2);
+  tables.setApplied({ ...tables.applied().applied, version: 4 }, 0);
+  expect(format()).toBe(5);
   sql.close();
 });

@@ -3,11 +3,17 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Prng } from "../../../src/base/prng.ts";
+import { BLOCKS_VERSION } from "../../../src/storage/blocks/block_table.ts";
 import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { FakeFlushCheckpointer } from "../flush/fake_writer.ts";
 
 const driver = await loadSqlite();
+
+/** Each seed with data of an earlier version, which have a row for each element, and with blocks. */
+export function inBothForms(seeds: readonly number[], earlier: number): [number, number][] {
+  return seeds.flatMap((seed) => [[seed, earlier], [seed, BLOCKS_VERSION]] as [number, number][]);
+}
 
 /** Opens a new database. Its flushes run at random times, and its clock advances with each read. */
 type Open = (prng: Prng, cacheBytes: number, wholeElementsMax: number) => CachedRedisOperations;

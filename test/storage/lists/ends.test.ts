@@ -3,72 +3,82 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { ListEnd } from "../../../src/storage/collections/types.ts";
 import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
 import { seedsOfToday } from "../../machine.ts";
-import { makeOpen } from "../fuzz/sparse_ops.ts";
+import { inBothForms, makeOpen } from "../fuzz/sparse_ops.ts";
 
 const open = makeOpen();
 const WHOLE_MAX = 48;
 
-function endEntry(ops: CachedRedisOperations): void {
-  ops.setApplied({ ...ops.applied, version: 3, index: ops.applied.index + 1 });
+function endEntry(ops: CachedRedisOperations, version = 3): void {
+  ops.setApplied({ ...ops.applied, version, index: ops.applied.index + 1 });
 }
 
 function valuesOf(ops: CachedRedisOperations, key: string): string[] {
   return ops.collection(0, key, "list")?.all() ?? [];
 }
 
-for (const seed of seedsOfToday([1, 2, 3])) {
-  test(`long queues, their trims and their copies are as in an array, seed ${seed}`, () => {
-    const prng = new Prng(seed);
-    // The first drops or takes many elements at once, the second pops each.
-    const both = [open(prng, 0, WHOLE_MAX), open(prng, 1e9, 1e9)];
-    both.forEach(endEntry);
-    const model: string[] = [];
-    let copied: string[] = [];
-    for (let step = 0; step < 120; step++) {
-      const end: ListEnd = prng.below(2) === 0 ? "head" : "tail";
-      const dice = model.length < 10 ? 0 : prng.below(10);
-      const most = prng.below(3) === 0 ? 3000 : 5;
-      const count = 1 + prng.below(dice < 4 ? most : Math.min(most, model.length - 1));
-      const lists = both.map((ops) => ops.edit(0, "list", "list"));
-      const at = prng.below(model.length || 1);
-      if (dice < 4) {
-        for (let n = 0; n < count; n++) {
-          const value = n % 7 === 0 ? `\xff${step}` : `${step}:${n}`;
-          for (const list of lists) list.push(end, value);
-          if (end === "head") model.unshift(value);
-          else model.push(value);
+for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 3)) {
+  test(
+    `long queues, their trims and their copies are as in an array, seed ${seed}, version ${version}`,
+    () => {
+      const prng = new Prng(seed);
+      // The first drops or takes many elements at once, the second pops each.
+      const both = [open(prng, 0, WHOLE_MAX), open(prng, 1e9, 1e9)];
+      for (const ops of both) endEntry(ops, version);
+      const model: string[] = [];
+      let copied: string[] = [];
+      for (let step = 0; step < 120; step++) {
+        const end: ListEnd = prng.below(2) === 0 ? "head" : "tail";
+        const dice = model.length < 10 ? 0 : prng.below(10);
+        const most = prng.below(3) === 0 ? 3000 : 5;
+        const count = 1 + prng.below(dice < 4 ? most : Math.min(most, model.length - 1));
+        const lists = both.map((ops) => ops.edit(0, "list", "list"));
+        const at = prng.below(model.length || 1);
+        if (dice < 4) {
+          for (let n = 0; n < count; n++) {
+            const value = n % 7 === 0 ? `\xff${step}` : `${step}:${n}`;
+            for (const list of lists) list.push(end, value);
+            if (end === "head") model.unshift(value);
+            else model.push(value);
+          }
+        } else if (dice < 8) {
+          if (dice < 6) lists[0].drop(end, count);
+          const taken = dice === 6 ? lists[0].take(end, count) : undefined;
+          for (let n = 0; n < count; n++) {
+            const value = end === "head" ? model.shift() : model.pop();
+            if (taken !== undefined) expect(taken[n]).toBe(value!);
+            for (const list of lists.slice(dice < 7 ? 1 : 0)) expect(list.pop(end)).toBe(value!);
+          }
+        } else if (dice === 8) {
+          for (const list of lists) list.insert(at, "inserted");
+          model.splice(at, 0, "inserted");
+        } else {
+          for (const ops of both) ops.copy(0, "list", 0, "copy");
+          copied = model.slice();
         }
-      } else if (dice < 8) {
-        if (dice < 6) lists[0].drop(end, count);
-        const taken = dice === 6 ? lists[0].take(end, count) : undefined;
-        for (let n = 0; n < count; n++) {
-          const value = end === "head" ? model.shift() : model.pop();
-          if (taken !== undefined) expect(taken[n]).toBe(value!);
-          for (const list of lists.slice(dice < 7 ? 1 : 0)) expect(list.pop(end)).toBe(value!);
+        for (const ops of both) {
+          endEntry(ops, version);
+          if (prng.below(3) === 0) ops.flushStep(prng.below(8));
+          if (prng.below(6) === 0) ops.reload();
         }
-      } else if (dice === 8) {
-        for (const list of lists) list.insert(at, "inserted");
-        model.splice(at, 0, "inserted");
-      } else {
-        for (const ops of both) ops.copy(0, "list", 0, "copy");
-        copied = model.slice();
+        const facts = both.map((ops) => [ops.find(0, "list")?.version, ops.usage.bytes(0)]);
+        expect([step, facts[0]]).toEqual([step, facts[1]]);
+        const sought = model[prng.below(model.length)];
+        const offsets = model.toReversed().flatMap((value, at) => value === sought ? [at] : []);
+        expect([...both[0].collection(0, "list", "list")!.offsetsOf(sought, true)]).toEqual(
+          offsets,
+        );
+        if (prng.below(5) > 0) continue;
+        for (const ops of both) {
+          expect([step, valuesOf(ops, "list"), valuesOf(ops, "copy")]).toEqual([
+            step,
+            model,
+            copied,
+          ]);
+        }
       }
-      for (const ops of both) {
-        endEntry(ops);
-        if (prng.below(3) === 0) ops.flushStep(prng.below(8));
-        if (prng.below(6) === 0) ops.reload();
-      }
-      const facts = both.map((ops) => [ops.find(0, "list")?.version, ops.usage.bytes(0)]);
-      expect([step, facts[0]]).toEqual([step, facts[1]]);
-      const sought = model[prng.below(model.length)];
-      const offsets = model.toReversed().flatMap((value, at) => value === sought ? [at] : []);
-      expect([...both[0].collection(0, "list", "list")!.offsetsOf(sought, true)]).toEqual(offsets);
-      if (prng.below(5) > 0) continue;
-      for (const ops of both) {
-        expect([step, valuesOf(ops, "list"), valuesOf(ops, "copy")]).toEqual([step, model, copied]);
-      }
-    }
-  }, 120_000);
+    },
+    120_000,
+  );
 }
 
 test("elements that are pushed and popped between two flushes are not written", () => {

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { STATE_VERSION_NEWEST } from "../../../src/constants.ts";
 import { type Decoded, RespError } from "../resp_client.ts";
 import { cleanupAll, ROOT, runToEnd, sleep, until } from "../harness.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
@@ -12,7 +13,8 @@ let replicas: readonly ClusterNode[];
 beforeAll(async () => {
   cluster = await TestCluster.start({ args: ["--request-timeout", "2s"] });
   await until(
-    async () => (await (await cluster.leader()).info())?.raft_state_version === "3",
+    async () =>
+      (await (await cluster.leader()).info())?.raft_state_version === `${STATE_VERSION_NEWEST}`,
     "a cluster that knows replicas",
   );
   replicas = [await cluster.add(["--replica"]), await cluster.add(["--replica"])];

@@ -1,0 +1,166 @@
+import {
+  asBuffer,
+  type Buffer,
+  type Bytes,
+  growBuffer,
+  sliceBytes,
+  writeBytes,
+} from "../../base/bytes.ts";
+import { type Int64, parseInt64 } from "../../base/int64.ts";
+import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+
+/** The last byte of a listpack, and what its header has in place of a count above this. */
+export const LISTPACK_END = 0xff;
+export const COUNT_UNKNOWN = 0xffff;
+const HEADER_BYTES = 6;
+/** The most bytes that an element takes beside its string, and the end after it. */
+const FRAME_BYTES = 16;
+/** The memory that a writer keeps. */
+const KEPT_BYTES = 16 * 1024;
+/** Longer strings are copied by the runtime. */
+const LOOPED_BYTES_MAX = 128;
+const [MINUS, NINE, INTEGER_LENGTH_MAX] = [45, 57, 20];
+
+/** Writes listpacks, one after the other. Strings that are integers are stored as such. */
+export class ListpackWriter {
+  #count = 0;
+  #at = HEADER_BYTES;
+  #buffer: Buffer = asBuffer(new Uint8Array(KEPT_BYTES));
+  #view = viewOf(this.#buffer);
+
+  string(item: Bytes): void {
+    const { length } = item;
+    const number = mayBeInteger(length, item.charCodeAt(0)) ? parseInt64(item) : undefined;
+    if (number !== undefined) return this.integer(number);
+    const at = this.#beginString(length);
+    writeBytes(this.#buffer, item, at);
+    this.#end(at + length);
+  }
+
+  /** Like `string`, for the bytes [start, end) of a buffer. `view` has the same memory. */
+  slice(data: Buffer, view: DataView, start: number, end: number): void {
+    const length = end - start;
+    if (length < 4 || mayBeInteger(length, data[start])) {
+      return this.string(sliceBytes(data, start, end));
+    }
+    const at = this.#beginString(length);
+    const out = this.#view;
+    if (length > LOOPED_BYTES_MAX) data.copy(this.#buffer, at, start, end);
+    else {
+      for (let i = 0; i < length - 4; i += 4) {
+        out.setInt32(at + i, view.getInt32(start + i, true), true);
+      }
+      out.setInt32(at + length - 4, view.getInt32(end - 4, true), true);
+    }
+    this.#end(at + length);
+  }
+
+  integer(value: Int64): void {
+    this.#makeRoom(0);
+    const [number, at, out] = [Number(value), this.#at, this.#view];
+    if (number >= 0 && number < 128) {
+      out.setUint8(at, number);
+      return this.#end(at + 1);
+    }
+    if (number >= -4096 && number < 4096) {
+      out.setUint16(at, 0xc000 | (number & 0x1fff));
+      return this.#end(at + 2);
+    }
+    for (let size = 2, limit = 2 ** 15; size <= 4; size++, limit *= 256) {
+      if (number < -limit || number >= limit) continue;
+      // 0xf1 stands for two bytes.
+      out.setUint8(at, 0xef + size);
+      out.setInt32(at + 1, number, true);
+      return this.#end(at + 1 + size);
+    }
+    out.setUint8(at, 0xf4);
+    out.setBigInt64(at + 1, BigInt(value), true);
+    this.#end(at + 9);
+  }
+
+  /** Returns the listpack, and begins the next one. */
+  take(): Bytes {
+    const size = this.#at + 1;
+    this.#view.setUint32(0, size, true);
+    this.#view.setUint16(4, Math.min(this.#count, COUNT_UNKNOWN), true);
+    this.#buffer[this.#at] = LISTPACK_END;
+    const packed = sliceBytes(this.#buffer, 0, size);
+    this.clear();
+    return packed;
+  }
+
+  /** Drops the elements so far. */
+  clear(): void {
+    this.#count = 0;
+    this.#at = HEADER_BYTES;
+    if (this.#buffer.length > KEPT_BYTES) this.#use(asBuffer(new Uint8Array(KEPT_BYTES)));
+  }
+
+  /** Writes what stands before a string. Returns where the string begins. */
+  #beginString(length: number): number {
+    this.#makeRoom(length);
+    const at = this.#at;
+    if (length < 64) {
+      this.#buffer[at] = 0x80 | length;
+      return at + 1;
+    }
+    if (length < 4096) {
+      this.#view.setUint16(at, 0xe000 | length);
+      return at + 2;
+    }
+    this.#buffer[at] = 0xf0;
+    this.#view.setUint32(at + 1, length, true);
+    return at + 5;
+  }
+
+  /**
+   * Writes the size of the element that ends here, with 7 bits a byte. All bytes but the first have
+   * the highest bit set.
+   */
+  #end(at: number): void {
+    const size = at - this.#at;
+    const count = backLengthBytes(size);
+    this.#buffer[at] = (size >>> (7 * (count - 1))) & 127;
+    for (let i = 1; i < count; i++) this.#buffer[at + i] = (size >>> (7 * (count - 1 - i))) | 128;
+    this.#at = at + count;
+    this.#count++;
+  }
+
+  #makeRoom(bytes: number): void {
+    const needed = this.#at + bytes + FRAME_BYTES;
+    if (needed <= this.#buffer.length) return;
+    this.#use(growBuffer(this.#buffer, this.#at, needed, needed + this.#at));
+  }
+
+  #use(buffer: Buffer): void {
+    this.#buffer = buffer;
+    this.#view = viewOf(buffer);
+  }
+}
+
+/** A view of the same memory. */
+export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length);
+}
+
+function mayBeInteger(length: number, first: number): boolean {
+  return length <= INTEGER_LENGTH_MAX && first >= MINUS && first <= NINE;
+}
+
+const shared = new ListpackWriter();
+
+/** An empty writer. The next call returns the same one. */
+export function beginListpack(): ListpackWriter {
+  shared.clear();
+  return shared;
+}
+
+/** Writes a listpack with these elements. */
+export function writeListpack(items: readonly (Bytes | Int64)[]): Bytes {
+  const out = beginListpack();
+  for (const item of items) {
+    if (typeof item === "string") out.string(item);
+    else out.integer(item);
+  }
+  return out.take();
+}
