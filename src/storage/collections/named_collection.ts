@@ -4,7 +4,7 @@ import { Collection } from "./collection.ts";
 import type { ElementPage } from "./types.ts";
 import { assertStored } from "../errors.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { NewRows } from "./element_changes.ts";
+import { type NewRows, ROW_OVERHEAD_BYTES } from "./element_changes.ts";
 import type { ElementRow, PlacedTableName } from "./element_tables.ts";
 import type { OrderedItem } from "./ordered_map.ts";
 import { packedStrings, staysPacked } from "./packed_elements.ts";
@@ -254,6 +254,18 @@ export abstract class NamedCollection extends Collection {
     if (this.host.entry !== 0) this.#follow(item.name, row.length === 1);
     item.slot = this.noteInSlot(0, item.slot, row, heldBytes);
     this.tell();
+  }
+
+  /** Calls `markItem` for removed elements that had rows. Others must be left. */
+  protected markRemoved(names: readonly Bytes[], heldBytes: number): void {
+    let writtenBytes = 0;
+    for (const name of names) {
+      if (this.host.entry !== 0) this.#follow(name, true);
+      writtenBytes += ROW_OVERHEAD_BYTES + name.length;
+    }
+    this.changesOf(0).addNew({ length: names.length, row: (at) => [names[at]] });
+    this.count(heldBytes, writtenBytes, names.length);
+    this.tell("set", names.length);
   }
 
   /** An element in memory has grown by as much as its row. */

@@ -99,8 +99,21 @@ export class ScoreOrder<T extends ScoredItem> {
     this.#tree?.add(chunk, -1);
   }
 
+  /** Removes and returns `count` items from a rank on, which must exist. */
+  takeRange(start: number, count: number): T[] {
+    const first = this.#seek(start);
+    const last = this.#seek(start + count - 1);
+    const items = this.#chunks.slice(first.chunk, last.chunk + 1).flatMap(({ items }) => items);
+    const taken = items.splice(first.index, count);
+    const rest = [items.slice(0, first.index), items.slice(first.index)];
+    const chunks = (items.length <= CHUNK_MAX ? [items] : rest).filter(({ length }) => length > 0);
+    this.#replace(first.chunk, last.chunk - first.chunk + 1, ...chunks.map(chunkOf));
+    this.#size -= count;
+    return taken;
+  }
+
   /** The number of items before this one. */
-  rankOf(item: T): number {
+  rankOf(item: ScoredItem): number {
     const { chunk, index } = this.#placeOf(item);
     return this.#before(chunk) + index;
   }

@@ -1,5 +1,6 @@
 import type { Page, PageRequest } from "../types.ts";
 import type { AllRows } from "../collections/all_rows.ts";
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
 import type { ReadRows } from "../collections/copied_rows.ts";
@@ -11,6 +12,7 @@ import { STORED_UNITS } from "../keys/work_meter.ts";
 import { encodingLimits } from "../collections/encoding_limits.ts";
 import { NamedCollection } from "../collections/named_collection.ts";
 import { OrderedMap } from "../collections/ordered_map.ts";
+import { PREFETCH_MAX } from "../redis_operations.ts";
 import type { ScoreBlock } from "./score_blocks.ts";
 import { ScoreOrder } from "./score_order.ts";
 import { compareScored } from "./compare_scored.ts";
@@ -23,7 +25,8 @@ const MEMBER_OVERHEAD_BYTES = 200;
 
 /**
  * So many members are removed by what is known of them, instead of reading each from SQL. Then the
- * last places have to be read again, which costs as much as a few hundred members.
+ * last places have to be read again, which costs as much as a few hundred members. In memory, so
+ * many are removed together. They are too many to be packed.
  */
 const MANY_MEMBERS = 1000;
 const UNKNOWN_PLACE = 0;
@@ -110,9 +113,29 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
 
   removeAll(members: readonly ScoredMember[]): void {
     const { sparse } = this;
-    if (sparse === undefined || members.length < MANY_MEMBERS) {
-      for (const { name } of members) this.remove(name);
-    } else this.removeKnown(sparse, members.map(({ name, score }) => [name, UNKNOWN_PLACE, score]));
+    if (members.length < MANY_MEMBERS) { for (const { name } of members) this.remove(name); }
+    else if (sparse === undefined) this.#removeRange(members);
+    else this.removeKnown(sparse, members.map(({ name, score }) => [name, UNKNOWN_PLACE, score]));
+  }
+
+  /** Removes consecutive members in memory. The first goes last, as it may take the key along. */
+  #removeRange(members: readonly ScoredMember[]): void {
+    const [first, last] = [members[0], members[members.length - 1]].sort(compareScored);
+    const taken = this.#order.takeRange(this.#order.rankOf(first) + 1, members.length - 1);
+    assert(taken[taken.length - 1].name === last.name, "a range has consecutive members");
+    const names = taken.map(({ name }) => name);
+    let heldBytes = 0;
+    for (let from = 0; from < taken.length; from += PREFETCH_MAX) {
+      const some = names.slice(from, from + PREFETCH_MAX);
+      this.#members.prefetch(some, some.length);
+      for (let at = from; at < from + some.length; at++) {
+        this.#members.remove(taken[at]);
+        heldBytes -= taken[at].bytes;
+      }
+      this.work.step(some.length);
+    }
+    this.markRemoved(names, heldBytes);
+    this.remove(first.name);
   }
 
   rank(name: Bytes): number | undefined {

@@ -57,6 +57,19 @@ describe("ScoreOrder", () => {
     });
   }
 
+  test("takes ranges within a chunk, across chunks and at both ends", () => {
+    const prng = new Prng(3);
+    const order = new ScoreOrder<Item>();
+    const items = Array.from({ length: 20_000 }, (_, n) => ({ name: `${n}`, score: n }));
+    for (const item of items.toReversed()) order.insert(item);
+    for (let round = 0; items.length > 0; round++) {
+      const count = Math.min(items.length, 1 + prng.below(round % 2 === 0 ? 50 : 1500));
+      const start = [0, items.length - count][round % 5] ?? prng.below(items.length - count + 1);
+      expect(order.takeRange(start, count)).toEqual(items.splice(start, count));
+      expectSame(order, new Set(items), prng);
+    }
+  });
+
   test("fills, orders infinities and names by bytes", () => {
     const order = new ScoreOrder<Item>();
     const scores = [Infinity, 1, -Infinity, 0, Infinity, -Infinity, 1];

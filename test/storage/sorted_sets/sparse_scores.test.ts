@@ -121,3 +121,32 @@ for (const seed of seedsOfToday([1, 2, 3])) {
     for (const ops of both) void ops.close();
   }, LONG);
 }
+
+test.each([[0, 1499], [200, 1799], [0, 1999]])(
+  "ranks %d to %d go as they do one by one",
+  (...ranks) => {
+    const [together, single] = [true, false].map((isTogether) => {
+      const ops = open(new Prng(1), 1e9, 1e9);
+      const zset = () => ops.edit(0, "zset", "zset");
+      const applied = (index: number) => ops.setApplied({ ...ops.applied, index, version: 3 });
+      applied(1);
+      for (let n = 0; n < MEMBERS; n++) {
+        zset().set(nameOf(n), n % 7);
+        if (n !== MEMBERS / 2) continue;
+        applied(2);
+        ops.flushAll();
+      }
+      const members = Array.from(zset().range(ranks[0], ranks[1], ranks[0] > 0));
+      if (isTogether) zset().removeAll(members);
+      else for (const { name } of members) zset().remove(name);
+      zset().set(members[9].name, 0.5);
+      applied(3);
+      const { bytes, dataBytes, lineage } = zset() as unknown as Collection;
+      const before = plain(zset().range(0, 1e9));
+      ops.reload();
+      expect(plain(zset().range(0, 1e9))).toBe(before);
+      return [before, bytes, dataBytes, lineage, ops.find(0, "zset")?.version];
+    });
+    expect(together).toEqual(single);
+  },
+);
