@@ -3,6 +3,14 @@ import { compareIds, type StreamId } from "../streams/id.ts";
 /** The most items of a chunk: few enough to move them cheaply. */
 const CHUNK_MAX = 256;
 
+/** The first items of a map, which were removed. */
+export interface Dropped<T> {
+  readonly count: number;
+  /** The sum of their weights. */
+  readonly weight: number;
+  readonly last: T | undefined;
+}
+
 /**
  * Items sorted by id. Access takes O(1) at both ends and O(log n) elsewhere. Adding or removing an
  * item moves at most one chunk.
@@ -10,10 +18,18 @@ const CHUNK_MAX = 256;
 export class IdMap<T extends StreamId> {
   /** Contains no empty chunk. */
   #chunks: T[][] = [];
+  /** The weight of each chunk: adding up that of its items would wait for the memory of each. */
+  readonly #weights: number[] = [];
+  readonly #weigh: (item: T) => number;
   #size = 0;
   /** The result of `#seek`: a chunk, and an index in it. */
   #chunk = 0;
   #offset = 0;
+
+  /** `weigh` must always return the same for an item. */
+  constructor(weigh: (item: T) => number = weightless) {
+    this.#weigh = weigh;
+  }
 
   get size(): number {
     return this.#size;
@@ -52,14 +68,18 @@ export class IdMap<T extends StreamId> {
   set(item: T): void {
     if (!this.#seek(item)) return this.#append(item);
     const chunk = this.#chunks[this.#chunk];
+    this.#weights[this.#chunk] += this.#weigh(item);
     if (compareIds(chunk[this.#offset], item) === 0) {
+      this.#weights[this.#chunk] -= this.#weigh(chunk[this.#offset]);
       chunk[this.#offset] = item;
       return;
     }
     chunk.splice(this.#offset, 0, item);
     this.#size += 1;
     if (chunk.length > CHUNK_MAX) {
-      this.#chunks.splice(this.#chunk + 1, 0, chunk.splice(chunk.length >> 1));
+      const second = chunk.splice(chunk.length >> 1);
+      this.#chunks.splice(this.#chunk + 1, 0, second);
+      this.#weights.splice(this.#chunk, 1, this.#weightOf(chunk), this.#weightOf(second));
     }
   }
 
@@ -71,37 +91,34 @@ export class IdMap<T extends StreamId> {
     if (compareIds(item, id) !== 0) return undefined;
     if (this.#offset === 0) chunk.shift();
     else chunk.splice(this.#offset, 1);
-    if (chunk.length === 0) this.#chunks.splice(this.#chunk, 1);
+    this.#weights[this.#chunk] -= this.#weigh(item);
+    if (chunk.length === 0) this.#removeChunks(this.#chunk, 1);
     this.#size -= 1;
     return item;
   }
 
-  /** Removes and returns the first `count` items, or all if there are fewer. */
-  takeFirst(count: number): T[] {
-    const taken: T[] = [];
-    let whole = 0;
-    for (; whole < this.#chunks.length; whole++) {
-      const chunk = this.#chunks[whole];
-      if (taken.length + chunk.length > count) break;
-      for (const item of chunk) taken.push(item);
-    }
-    if (whole > 0) this.#chunks.splice(0, whole);
-    if (taken.length < count && this.#chunks.length > 0) {
-      for (const item of this.#chunks[0].splice(0, count - taken.length)) taken.push(item);
-    }
-    this.#size -= taken.length;
-    return taken;
-  }
-
-  /** Removes and returns the first items up to the id `id`, at most `limit`. */
-  takeUpTo(id: StreamId, limit: number): T[] {
-    let count = 0;
+  /** Removes the first items up to the id `id`, at most `limit`. */
+  dropUpTo(id: StreamId, limit: number): Dropped<T> {
+    let [count, weight, whole] = [0, 0, 0];
+    let last: T | undefined;
     for (const chunk of this.#chunks) {
-      const isWhole = compareIds(chunk[chunk.length - 1], id) <= 0;
-      count += isWhole ? chunk.length : chunk.findIndex((item) => compareIds(item, id) > 0);
-      if (!isWhole || count >= limit) break;
+      if (count + chunk.length > limit || compareIds(chunk[chunk.length - 1], id) > 0) break;
+      count += chunk.length;
+      weight += this.#weights[whole++];
+      last = chunk[chunk.length - 1];
     }
-    return this.takeFirst(Math.min(count, limit));
+    if (whole > 0) this.#removeChunks(0, whole);
+    const [chunk = []] = this.#chunks;
+    let part = 0;
+    while (part < chunk.length && count + part < limit && compareIds(chunk[part], id) <= 0) part++;
+    if (part > 0) {
+      last = chunk[part - 1];
+      const partWeight = this.#weightOf(chunk.splice(0, part));
+      this.#weights[0] -= partWeight;
+      weight += partWeight;
+    }
+    this.#size -= count + part;
+    return { count: count + part, weight, last };
   }
 
   /** The items from this id on, ascending. Do not add or remove items during the iteration. */
@@ -132,9 +149,21 @@ export class IdMap<T extends StreamId> {
 
   #append(item: T): void {
     const chunk = this.#chunks[this.#chunks.length - 1];
-    if (chunk === undefined || chunk.length >= CHUNK_MAX) this.#chunks.push([item]);
-    else chunk.push(item);
+    if (chunk === undefined || chunk.length >= CHUNK_MAX) {
+      this.#chunks.push([item]);
+      this.#weights.push(0);
+    } else chunk.push(item);
+    this.#weights[this.#chunks.length - 1] += this.#weigh(item);
     this.#size += 1;
+  }
+
+  #removeChunks(first: number, count: number): void {
+    this.#chunks.splice(first, count);
+    this.#weights.splice(first, count);
+  }
+
+  #weightOf(items: readonly T[]): number {
+    return items.reduce((sum, item) => sum + this.#weigh(item), 0);
   }
 
   /** Consumers read and acknowledge in order: tries the item found last, and the next one. */
@@ -182,4 +211,8 @@ export class IdMap<T extends StreamId> {
     this.#offset = from;
     return true;
   }
+}
+
+function weightless(): number {
+  return 0;
 }

@@ -47,7 +47,7 @@ interface Page {
  * not kept in memory.
  */
 export class StreamEntries {
-  readonly #recent = new IdMap<StreamEntry>();
+  readonly #recent = new IdMap<StreamEntry>(heldBytes);
   readonly #source: EntrySource;
   /** The number of entries only in SQL. Their ids are at most `#storedTo`, all others greater. */
   #stored = 0;
@@ -105,13 +105,12 @@ export class StreamEntries {
 
   /** Frees up to `limit` entries up to the id `upTo` that SQL has too. Returns the bytes freed. */
   shed(upTo: StreamId, limit: number): number {
-    const gone = this.#recent.takeUpTo(upTo, limit);
-    const last = gone.at(-1);
+    const { count, weight, last } = this.#recent.dropUpTo(upTo, limit);
     if (last === undefined) return 0;
-    this.#stored += gone.length;
+    this.#stored += count;
     this.#storedTo = idOf(last);
     this.#last = last;
-    return gone.reduce((sum, entry) => sum + heldBytes(entry), 0);
+    return weight;
   }
 
   get(id: StreamId): StreamEntry | undefined {
@@ -139,13 +138,13 @@ export class StreamEntries {
 
   /** Removes all entries up to an id. `count` is their number. Returns their memory in bytes. */
   takeUpTo(id: StreamId, count: number): number {
-    const taken = this.#isStored(id) ? [] : this.#recent.takeUpTo(id, count);
-    const stored = count - taken.length;
+    const taken = this.#recent.dropUpTo(id, count);
+    const stored = count - taken.count;
     assert(stored <= this.#stored, "no more entries are taken than there are");
     if (stored > 0) this.#forgetEnds();
     this.#stored -= stored;
     this.#trimmedTo = idOf(id);
-    return taken.reduce((sum, entry) => sum + heldBytes(entry), 0);
+    return taken.weight;
   }
 
   /** The entries from `from` to `to`, inclusive, or (`reverse`) in descending order. */
@@ -184,7 +183,8 @@ export class StreamEntries {
     }
     const limitMin = reverse ? PAGE_MIN : this.#nextLimit(from);
     for (let limit = limitMin; compareIds(from, to) <= 0; limit = Math.min(PAGE_MAX, limit * 4)) {
-      const page = this.#source.read(from, to, { skip: 0, limit, reverse });
+      const roundsUp = limit === PAGE_MAX;
+      const page = this.#source.read(from, to, { skip: 0, limit, reverse, roundsUp });
       const changes = this.#source.changes();
       // An entry that is in SQL and has changed since was deleted.
       const entries = changes.length === 0 ? page : page.filter((entry) => {

@@ -25,35 +25,40 @@ export function trimStream(
   const { isApproximate, limit } = request;
   let [count, heldBytes] = [0, 0];
   let upTo: StreamId | undefined;
-  const takeUpTo = (id: StreamId, taken: number) => {
-    heldBytes += entries.takeUpTo(id, taken);
-    count += taken;
-    if (taken > 0) upTo = idOf(id);
-  };
-  for (let node = nodes.first; node !== undefined; node = nodes.first) {
-    if ("lengthMax" in request && entries.size <= request.lengthMax) break;
-    if (limit > 0 && count + node.live > limit) break;
-    const isWhole = "lengthMax" in request
-      ? entries.size - node.live >= request.lengthMax
-      : compareIds(node.lastId, request.minId) < 0;
-    if (isWhole) {
-      takeUpTo(node.lastId, node.live);
-      changed(node, true);
-      continue;
+  let [whole, last]: [number, StreamNode | undefined] = [0, undefined];
+  let node = nodes.first;
+  for (; node !== undefined; node = nodes.first) {
+    const size = entries.size - whole;
+    const isDone = ("lengthMax" in request && size <= request.lengthMax) ||
+      (limit > 0 && whole + node.live > limit);
+    if (isDone) node = undefined;
+    if (node === undefined || !isWhole(request, node, size)) break;
+    whole += node.live;
+    if (node.live > 0) upTo = idOf(node.lastId);
+    last = node;
+    changed(node, true);
+  }
+  if (last !== undefined) {
+    heldBytes = entries.takeUpTo(last.lastId, whole);
+    count = whole;
+  }
+  if (node !== undefined && !isApproximate) {
+    for (let left = node.live; left > 0 && isTooOld(request, entries); left--, count++) {
+      upTo = idOf(entries.first as StreamId);
+      heldBytes += entries.takeUpTo(upTo, 1);
     }
-    if (!isApproximate) {
-      const before = count;
-      for (let left = node.live; left > 0 && isTooOld(request, entries); left--) {
-        takeUpTo(entries.first as StreamId, 1);
-      }
-      const taken = count - before;
-      if (taken > 0) {
-        changed({ ...node, live: node.live - taken, deleted: node.deleted + taken }, false);
-      }
+    const taken = count - whole;
+    if (taken > 0) {
+      changed({ ...node, live: node.live - taken, deleted: node.deleted + taken }, false);
     }
-    break;
   }
   return { count, upTo, heldBytes };
+}
+
+/** Whether all entries of the first node must be removed from a stream of this size. */
+function isWhole(request: TrimRequest, node: StreamNode, size: number): boolean {
+  if ("lengthMax" in request) return size - node.live >= request.lengthMax;
+  return compareIds(node.lastId, request.minId) < 0;
 }
 
 /** Whether the first entry must be removed. */

@@ -59,7 +59,7 @@ test("IdMap: as a sorted array, whatever is put in and taken out", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const prng = new Prng(seed);
     const range = [3, 30, 300][seed % 3];
-    const map = new IdMap<Item>();
+    const map = new IdMap<Item>(({ text }) => text.length);
     let items: Item[] = [];
     for (let step = 0; step < 1500; step++) {
       const id = makeId(prng, range);
@@ -76,7 +76,15 @@ test("IdMap: as a sorted array, whatever is put in and taken out", () => {
         items = items.filter((other) => compareIds(other, id) !== 0);
       } else {
         const count = prng.below(items.length + 2);
-        expect(map.takeFirst(count)).toEqual(items.splice(0, count));
+        const upTo = step % 2 === 0 ? id : ID_MAX;
+        const below = items.filter((item) => compareIds(item, upTo) <= 0).length;
+        const gone = items.splice(0, Math.min(count, below));
+        const weight = gone.reduce((sum, { text }) => sum + text.length, 0);
+        expect(map.dropUpTo(upTo, count)).toEqual({
+          count: gone.length,
+          weight,
+          last: gone.at(-1),
+        });
       }
       if (step % 50 === 0) expect(shown(map, id)).toEqual(expected(items, id));
     }
