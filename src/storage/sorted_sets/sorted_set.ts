@@ -123,18 +123,16 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
     const [first, last] = [members[0], members[members.length - 1]].sort(compareScored);
     const taken = this.#order.takeRange(this.#order.rankOf(first) + 1, members.length - 1);
     assert(taken[taken.length - 1].name === last.name, "a range has consecutive members");
-    const names = taken.map(({ name }) => name);
-    let heldBytes = 0;
+    // Each pass over all members would wait for the memory of each.
     for (let from = 0; from < taken.length; from += PREFETCH_MAX) {
-      const some = names.slice(from, from + PREFETCH_MAX);
-      this.#members.prefetch(some, some.length);
-      for (let at = from; at < from + some.length; at++) {
-        this.#members.remove(taken[at]);
-        heldBytes -= taken[at].bytes;
-      }
+      const some = taken.slice(from, from + PREFETCH_MAX);
+      const names = some.map(({ name }) => name);
+      const heldBytes = some.reduce((sum, { bytes }) => sum + bytes, 0);
+      this.#members.prefetch(names, names.length);
+      for (const member of some) this.#members.remove(member);
+      this.markRemoved(names, -heldBytes);
       this.work.step(some.length);
     }
-    this.markRemoved(names, heldBytes);
     this.remove(first.name);
   }
 
