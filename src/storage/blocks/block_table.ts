@@ -29,7 +29,7 @@ export function declareBlocks(table: SequenceTableName): ElementTable {
 
 /** What the statements for one table of blocks are made of. */
 export class BlockTable {
-  readonly name: string;
+  readonly name: ElementTableName;
   /** The number of columns of a key. */
   readonly width: number;
   /** The columns of a block's first and last key, with commas. */

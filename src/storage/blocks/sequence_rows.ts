@@ -12,24 +12,35 @@ import { BlockWriter } from "./block_writer.ts";
 /** The most changed rows that are sorted together, and the most bytes of their values. */
 const BATCH_ROWS = 2048;
 const BATCH_BYTES = 256 * 1024;
+/** The rows that one step of a trim deletes. */
+const TRIMMED_AT_ONCE = 64;
 
 /** Below and above all keys. */
 const [LOWEST, HIGHEST] = [Number.MIN_SAFE_INTEGER, "~"];
 
-/** A change of many elements. Its parameters are a block, or the two keys of a range. */
-type SequenceChange = "put" | "remove" | "removeRange";
+/** A change of many elements. Its parameters are a block, or the keys that limit a range. */
+type SequenceChange = "put" | "remove" | "removeRange" | "trim";
 
 /** The name by which a change is recorded for another thread. */
-const CALL = /^(put|remove|removeRange) (list|stream_entry)$/;
+const CALL = /^(put|remove|removeRange|trim) (list|stream_entry)$/;
 
-/** What runs a recorded change. Undefined if this is not the name of one. */
-export function sequenceWriteOf(elements: ElementTables, name: string): Write | undefined {
+/**
+ * What runs a recorded change, and calls `stepped` after each of its steps. Undefined if this is not
+ * the name of one.
+ */
+export function sequenceWriteOf(
+  elements: ElementTables,
+  name: string,
+  stepped: () => void,
+): Write | undefined {
   const [, change, table] = CALL.exec(name) ?? [];
   if (change === undefined) return undefined;
   const rows = elements.sequence(table as SequenceTableName);
   return {
-    run: (owner, ...params) =>
-      [...rows.run(change as SequenceChange, owner as number, params)].length,
+    run(owner, ...params) {
+      for (const _ of rows.run(change as SequenceChange, owner as number, params)) stepped();
+      return 1;
+    },
   };
 }
 
@@ -115,16 +126,21 @@ export class SequenceRows {
     yield* this.#writeBatch(owner, batch);
   }
 
-  /** Deletes all elements up to a key, inclusive. Delete most of them in steps before. */
-  removeUpTo(owner: number, key: ElementRow): Generator<void> {
-    return this.#change("removeRange", owner, [...this.#keyOf(LOWEST), ...key]);
+  /** Deletes all elements up to a key, inclusive. Yields in between. */
+  trim(owner: number, key: ElementRow): Generator<void> {
+    return this.#change("trim", owner, key);
   }
 
   /** Runs a change on a connection that does not record. Yields between its steps. */
   *run(change: SequenceChange, owner: number, params: ElementRow): Generator<void> {
     const { width } = this.#table;
     const hasRows = this.#elements.has(this.#name, owner);
-    if (change === "removeRange") {
+    if (change === "trim") {
+      const table = hasRows ? this.#name : this.#table.name;
+      while (this.#elements.trim(table, owner, params, TRIMMED_AT_ONCE)) yield;
+      // The last of them may share a block with elements that stay.
+      if (!hasRows) this.#writer.removeRange(owner, this.#keyOf(LOWEST), params);
+    } else if (change === "removeRange") {
       const [from, to] = [params.slice(0, width), params.slice(width)];
       if (hasRows) this.#elements.removeRange(this.#name, owner, from, to);
       else this.#writer.removeRange(owner, from, to);

@@ -343,7 +343,7 @@ export class ElementTables {
 
   /**
    * Deletes up to `limit` rows of a collection, from the first to the one with this key. Returns
-   * false if it is known that there were none.
+   * whether there were some.
    */
   trim(table: ElementTableName, owner: number, upTo: ElementRow, limit: number): boolean {
     return this.#of(table).trim.run(owner, ...this.#params(owner, upTo), limit) > 0;

@@ -65,14 +65,12 @@ function* trim(
   blocksOf: (table: ElementTableName) => SequenceRows | undefined,
 ): Generator<void> {
   const table = TABLES_OF[type][at];
-  for (const name of withBlocks(table)) {
-    for (let left = rows; left > 0; left -= PURGED_PER_LOOK) {
-      if (!elements.trim(name, owner, upTo, PURGED_PER_LOOK)) break;
-      yield;
-    }
+  const blocks = blocksOf(table);
+  if (blocks !== undefined) return yield* blocks.trim(owner, upTo);
+  for (let left = rows; left > 0; left -= PURGED_PER_LOOK) {
+    elements.trim(table, owner, upTo, PURGED_PER_LOOK);
+    yield;
   }
-  // The last of them may share a block with elements that stay.
-  yield* blocksOf(table)?.removeUpTo(owner, upTo) ?? [];
 }
 
 function bytesOf(row: ElementRow): number {

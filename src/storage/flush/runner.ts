@@ -65,7 +65,8 @@ export class FlushRunner {
 
   #prepare(text: string): void {
     this.#statements.push({
-      write: sequenceWriteOf(this.#tables, text) ?? prepareWrite(this.#sql, text),
+      write: sequenceWriteOf(this.#tables, text, () => this.#outcome.progress()) ??
+        prepareWrite(this.#sql, text),
       isKeyed: KEYED.test(text),
       isElement: isElementWrite(text),
     });

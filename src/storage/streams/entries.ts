@@ -11,6 +11,7 @@ import {
   idOf,
   idText,
   isMaxId,
+  isZeroId,
   lesser,
   type StreamId,
 } from "./id.ts";
@@ -145,6 +146,13 @@ export class StreamEntries {
     this.#stored -= stored;
     this.#trimmedTo = idOf(id);
     return taken.weight;
+  }
+
+  /** Those of some sorted entries that no trim has removed. */
+  untrimmed(entries: readonly StreamEntry[]): readonly StreamEntry[] {
+    if (isZeroId(this.#trimmedTo)) return entries;
+    const from = idAfter(this.#trimmedTo);
+    return from === undefined ? [] : entries.slice(firstFrom(entries, from));
   }
 
   /** The entries from `from` to `to`, inclusive, or (`reverse`) in descending order. */

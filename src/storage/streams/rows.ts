@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Uint64 } from "../../base/uint64.ts";
+import { ROW_OVERHEAD_BYTES } from "../collections/element_changes.ts";
 import { bytesOf, type ElementRow } from "../collections/element_tables.ts";
 import { assertStored } from "../errors.ts";
 import type { SqlRow, SqlValue } from "../sqlite/types.ts";
@@ -53,6 +54,13 @@ export function idOf(ms: SqlValue, seq: SqlValue): StreamId {
 
 export function entryRow(entry: StreamEntry): ElementRow {
   return [wide(entry.ms), wide(entry.seq), wordsToSql(entry.words)];
+}
+
+/** About what the row of an entry takes in a flush. */
+export function entryRowBytes({ words }: StreamEntry): number {
+  let bytes = ROW_OVERHEAD_BYTES;
+  for (const word of words) bytes += word.length + '"",'.length;
+  return bytes;
 }
 
 export function entryOf(row: ElementRow): StreamEntry {

@@ -6,7 +6,7 @@ import { CachedGroup, GROUP_OVERHEAD_BYTES, type GroupHost, type GroupTable } fr
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
-import { type IdOf, NO_SLOT } from "../collections/element_changes.ts";
+import type { IdOf } from "../collections/element_changes.ts";
 import { TABLES_OF } from "../collections/types.ts";
 import {
   bytesOf,
@@ -70,6 +70,8 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   /** Each new entry changes the last node and the counters: their rows are made when taken. */
   #grown: StreamNode | undefined;
   #areCountersNoted = false;
+  /** New entries without rows yet. Call `#putAdded` before another change of the entries' rows. */
+  #added: StreamEntry[] = [];
   /** Whether single entries were deleted since the last freeze, and in the frozen changes. */
   #hasDeleted = false;
   #hadDeleted = false;
@@ -131,6 +133,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
     const held = this.#entries.remove(id);
     if (held === undefined || node === undefined) return false;
     this.#hasDeleted = true;
+    this.#putAdded();
     this.note(ENTRIES, idText(id), rows.idRow(id), -held);
     this.#setNode({ ...node, live: node.live - 1, deleted: node.deleted + 1 }, node.live === 1);
     if (compareIds(id, this.maxDeletedId) > 0) this.maxDeletedId = idOf(id);
@@ -166,6 +169,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   /** Lowers the last id, so that new entries may have ids that were used before. */
   #lower(lastId: StreamId): void {
+    this.#putAdded();
     if (this.length === 0) this.noteCleared(ENTRIES, rows.idRow(ID_MAX));
     this.#entries.lower(lastId);
     this.#settledTo = lesser(this.#settledTo, lastId);
@@ -327,6 +331,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   }
 
   override takeChanges(): CollectionChanges {
+    this.#putAdded();
     this.#putGrown();
     if (this.#areCountersNoted) this.putCounted(COUNTERS, 0, rows.countersRow(this));
     this.#areCountersNoted = false;
@@ -338,6 +343,7 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
 
   override release(): void {
     super.release();
+    this.#added = [];
     this.#grown = undefined;
     this.#areCountersNoted = false;
   }
@@ -395,7 +401,17 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   }
 
   #noteEntry(entry: StreamEntry): void {
-    this.noteInSlot(ENTRIES, NO_SLOT, rows.entryRow(entry), heldBytes(entry));
+    this.#added.push(entry);
+    this.count(heldBytes(entry), rows.entryRowBytes(entry), 1);
+  }
+
+  /** Adds the new entries to the changed rows, except those that were trimmed meanwhile. */
+  #putAdded(): void {
+    if (this.#added.length === 0) return;
+    const added = this.#entries.untrimmed(this.#added);
+    this.#added = [];
+    const row = (at: number) => rows.entryRow(added[at]);
+    this.changesOf(ENTRIES).addNew({ length: added.length, row });
   }
 
   #noteNode(node: StreamNode, isGone = false): void {

@@ -94,7 +94,7 @@ for (const table of ["list", "stream_entry"] as const) {
           .sort((a, b) => compareKeys(a, b, width));
         if (round % 25 === 0) {
           while (plain.elements.trim(table, OWNER, from, 100));
-          void [...tested.sequence.removeUpTo(OWNER, from)];
+          void [...tested.sequence.trim(OWNER, from)];
         }
         const answers = [plain, tested].map(({ sequence, elements }) => {
           const same = new Prng(round);

@@ -136,3 +136,12 @@ for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 1)) {
     LONG,
   );
 }
+
+test("entries that are added and trimmed between two flushes are not written", () => {
+  const ops = open(new Prng(1), 1e9, 1e9);
+  fill(ops, "stream");
+  const stream: StreamOperations = ops.edit(0, "stream", "stream");
+  stream.trim({ isApproximate: false, limit: 0, lengthMax: 7 });
+  const [, entries] = (stream as unknown as Collection).takeChanges().changes;
+  expect([...entries.values()].map(([, seq]) => seq)).toEqual([294, 295, 296, 297, 298, 299, 300]);
+});
