@@ -6,7 +6,7 @@ import { GAP } from "../lists/list_chunk.ts";
 import type { SqlValue } from "../sqlite/types.ts";
 
 /** The most elements of a block, and the most bytes of their values unless it has only one. */
-export const BLOCK_LENGTH_MAX = 256;
+const BLOCK_LENGTH_MAX = 256;
 const BLOCK_BYTES_MAX = 8 * 1024;
 
 /** A column of a key. As in SQLite, texts come after all numbers. */
@@ -104,6 +104,11 @@ export class Block {
   /** Where each value ends in `data`. */
   get ends(): readonly number[] {
     return this.#ends ??= listOf(this.#columns[2 * this.#width + 3], this.length) as number[];
+  }
+
+  /** Whether the keys are positions that are GAP apart. */
+  get isEven(): boolean {
+    return this.#columns[2 * this.#width + 2] === null;
   }
 
   keyAt(at: number): ElementRow {

@@ -1,6 +1,6 @@
 import type { ElementRow } from "../collections/element_tables.ts";
 import type { SqlRow } from "../sqlite/types.ts";
-import { Block, BLOCK_LENGTH_MAX } from "./block.ts";
+import { Block } from "./block.ts";
 import type { BlockTable } from "./block_table.ts";
 
 /** The most blocks that one statement reads. */
@@ -21,8 +21,8 @@ export interface Walk {
   readonly reverse: boolean;
   /** Whether the rest of the last block comes too, beyond the limit. */
   readonly roundsUp?: boolean;
-  /** Without values, blocks have only keys and sizes. */
-  readonly hasValues: boolean;
+  /** What is read of the elements. Each includes those before it. */
+  readonly needs: "keys" | "sizes" | "values";
 }
 
 /**
@@ -32,9 +32,9 @@ export interface Walk {
 export function* walkBlocks(table: BlockTable, owner: number, walk: Walk): Generator<BlockPart> {
   const { reverse } = walk;
   let { from, to, limit: left } = walk;
-  for (let length = BLOCK_LENGTH_MAX, isPast = false; left > 0;) {
-    // The next blocks are expected to be as long as the last one.
-    const limit = Math.min(PAGE_MAX, Math.ceil(left / length));
+  for (let isPast = false; left > 0;) {
+    // The first of them may have only one of the elements.
+    const limit = Math.min(PAGE_MAX, 1 + Math.ceil((left - 1) / table.usualLength));
     const rows = readPage(table, owner, { ...walk, from, to, limit }, isPast);
     for (const row of rows) {
       const block = new Block(Object.values(row), table.width);
@@ -47,7 +47,8 @@ export function* walkBlocks(table: BlockTable, owner: number, walk: Walk): Gener
       if (left <= 0 || (reverse ? low > 0 : high < block.length)) return;
       if (reverse) to = block.keyAt(0);
       else from = block.keyAt(block.length - 1);
-      [length, isPast] = [block.length, true];
+      isPast = true;
+      table.usualLength = block.length;
     }
     if (rows.length < limit) return;
   }
@@ -58,13 +59,14 @@ export function* walkBlocks(table: BlockTable, owner: number, walk: Walk): Gener
  * other end come without values, which may be long.
  */
 function readPage(table: BlockTable, owner: number, walk: Walk, isPast: boolean): SqlRow[] {
-  const { from, to, limit, reverse, hasValues } = walk;
+  const { from, to, limit, reverse, needs } = walk;
   const select = ({ first, last, key }: BlockTable) => {
     const isWithin = reverse ? `(${last}) >= ${key}` : `(${first}) <= ${key}`;
-    const data = `CASE WHEN ${isWithin} THEN ${hasValues ? "data" : "NULL"} END AS data`;
-    return `SELECT ${last}, ${first}, length, bytes, keys, ends, ${data}`;
+    const ends = needs === "keys" ? "NULL" : "ends";
+    const data = `CASE WHEN ${isWithin} THEN ${needs === "values" ? "data" : "NULL"} END`;
+    return `SELECT ${last}, ${first}, length, bytes, keys, ${ends} AS ends, ${data} AS data`;
   };
-  const name = `${reverse} ${isPast} ${hasValues}`;
+  const name = `${reverse} ${isPast} ${needs}`;
   if (!reverse) {
     const up = () => `${select(table)} ${table.nearest(isPast ? ">" : ">=")} LIMIT +?`;
     return table.statement(name, up).all(...to, owner, ...from, limit);

@@ -37,6 +37,8 @@ export class BlockTable {
   readonly last: string;
   /** The parameters for a key, in parentheses. */
   readonly key: string;
+  /** The length of a block that was read lately. It tells how many blocks a read will need. */
+  usualLength = 1;
   readonly #sql: SqlDatabase;
   readonly #statements = new Map<string, SqlStatement>();
 

@@ -75,7 +75,7 @@ export class SequenceRows {
   /** All elements, sorted. Read one collection of a type at a time. */
   *each(owner: number): Generator<ElementRow> {
     const [from, to] = [this.#keyOf(LOWEST), this.#keyOf(HIGHEST)];
-    const walk = { from, to, limit: Infinity, reverse: false, hasValues: true };
+    const walk = { from, to, limit: Infinity, reverse: false, needs: "values" } as const;
     for (const { block, from, to } of this.blocks(owner, walk)) {
       for (let at = from; at < to; at++) yield block.rowAt(at);
     }
@@ -85,7 +85,7 @@ export class SequenceRows {
   /** Like `ElementTables.slice`, for elements in either form. */
   slice(owner: number, from: ElementRow, to: ElementRow, slice: RowSlice): ElementRow[] {
     const { skip, limit, reverse = false, roundsUp } = slice;
-    const walk = { from, to, limit, reverse, roundsUp, hasValues: true };
+    const walk = { from, to, limit, reverse, roundsUp, needs: "values" } as const;
     const rest = skip === 0 ? walk : this.#skipped(owner, walk, skip);
     const rows: ElementRow[] = [];
     for (const { block, from, to } of rest === undefined ? [] : this.blocks(owner, rest)) {
@@ -98,7 +98,7 @@ export class SequenceRows {
   /** The walk without its first `skip` elements. Undefined if the blocks have no more. */
   #skipped(owner: number, walk: Walk, skip: number): Walk | undefined {
     let left = skip + 1;
-    const passing = { ...walk, limit: left, roundsUp: false, hasValues: false };
+    const passing = { ...walk, limit: left, roundsUp: false, needs: "keys" } as const;
     for (const { block, from, to } of this.blocks(owner, passing)) {
       left -= to - from;
       if (left > 0) continue;

@@ -8,7 +8,7 @@ import { type ElementRow, type ElementTables, rangeRow } from "../collections/el
 import { STORED_UNITS } from "../keys/work_meter.ts";
 import { ROW_OVERHEAD_BYTES } from "../collections/element_changes.ts";
 import { EndChanges, RANGE_MAX } from "./end_changes.ts";
-import { GAP, type RunSlice, type SearchedRun, type UnreadRun } from "./list_chunk.ts";
+import { GAP, type SearchedRun } from "./list_chunk.ts";
 
 /** The approximate memory of an element without its value, in bytes. */
 const ELEMENT_OVERHEAD_BYTES = 48;
@@ -29,7 +29,7 @@ export class CachedList extends Collection implements ListOperations {
   readonly type = "list";
   protected readonly elementOverheadBytes = ELEMENT_OVERHEAD_BYTES;
   readonly #list = new ChunkedList({
-    read: (run, slice) => this.#read(run, slice),
+    read: (...run) => this.readRows((owner) => this.host.elements.lists.read(owner, ...run)),
     blocks: (...run) => this.readRows((owner) => this.host.elements.lists.blocks(owner, ...run)),
     search: (from, to, value) => this.#search(from, to, value),
     measure: (...run) => this.readRows((owner) => this.host.elements.lists.measure(owner, ...run)),
@@ -267,11 +267,6 @@ export class CachedList extends Collection implements ListOperations {
     super.settled();
     this.#cleanBelow = this.#list.epoch;
     this.#shedAbove = 0;
-  }
-
-  #read({ first, last }: UnreadRun, slice: RunSlice): [number, Bytes][] {
-    const list = this.host.elements.sequence("list");
-    return this.readRows((owner) => list.slice(owner, [first], [last], slice)) as [number, Bytes][];
   }
 
   #search(from: number, to: number, value: Bytes): SearchedRun {

@@ -25,8 +25,8 @@ export const ENTRY_BYTES_MIN = ENTRY_OVERHEAD_BYTES + 2 * WORD_OVERHEAD_BYTES;
 /** The number of entries in the first read of an iteration, and the most in later ones. */
 const PAGE_MIN = 16;
 const PAGE_MAX = 256;
-/** A page that takes more memory than this is not kept for the next reader. */
-const KEPT_BYTES_MAX = 64 * 1024;
+/** A page that takes more memory than this is not kept for the next reader. A block fits. */
+const KEPT_BYTES_MAX = 128 * 1024;
 
 /** The source of the entries that are not in memory. */
 export interface EntrySource {
@@ -191,7 +191,7 @@ export class StreamEntries {
     }
     const limitMin = reverse ? PAGE_MIN : this.#nextLimit(from);
     for (let limit = limitMin; compareIds(from, to) <= 0; limit = Math.min(PAGE_MAX, limit * 4)) {
-      const roundsUp = limit === PAGE_MAX;
+      const roundsUp = limit > PAGE_MIN;
       const page = this.#source.read(from, to, { skip: 0, limit, reverse, roundsUp });
       const changes = this.#source.changes();
       // An entry that is in SQL and has changed since was deleted.

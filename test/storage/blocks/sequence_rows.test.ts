@@ -125,6 +125,24 @@ test("elements that come one by one share blocks, at both ends", () => {
   expect(count("list_block")).toBeLessThan(20);
 });
 
+test.each([0, 1, 2])(
+  "each element of a run is found by its index, with %d uneven places",
+  (count) => {
+    const { write, elements } = open("list");
+    const rows = Array.from({ length: 700 }, (_, n): ElementRow => [n * GAP, `${n}`]);
+    // After both, the run is as long as an even one between its ends.
+    if (count > 0) rows.splice(256, 1);
+    if (count > 1) rows.splice(600, 0, [600 * GAP + 1, "inserted"]);
+    write(rows);
+    const run = { first: 5 * GAP - 1, last: 1e9, length: rows.length - 5 };
+    for (let skip = 0; skip < run.length; skip += 7) {
+      const read = (reverse: boolean) =>
+        elements.lists.read(OWNER, run, { skip, limit: 1, reverse });
+      expect<unknown>([read(false), read(true)]).toEqual([[rows[5 + skip]], [rows.at(-1 - skip)]]);
+    }
+  },
+);
+
 test("a reader goes on where it was, although the blocks are cut anew meanwhile", () => {
   const { write, sequence } = open("list");
   const rows = Array.from({ length: 2000 }, (_, n): ElementRow => [n * GAP, `${n}`]);
