@@ -1,38 +1,69 @@
 import { fsyncSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { type ClientSocket, createStreamServer } from "../../../src/listeners/stream_server.ts";
+import { openLogDatabase, prepareStatements } from "../../../src/storage/log/database.ts";
+import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 /*
  * The least that a durable server must do in this runtime: it reads requests, writes a turn's
  * to a file with one fsync, and answers. It keeps no data, and only counts the lines of a request.
  * So all requests of a connection must have as many words as its first one.
  *
- * bun bare_server.ts PORT DIRECTORY
+ * bun bare_server.ts PORT DIRECTORY file|sqlite
+ *
+ * With `sqlite`, a turn's requests are a row of a database with the settings of log.db.
  */
 
-const [port, directory] = process.argv.slice(2);
+const [port, directory, medium] = process.argv.slice(2);
 const LF = 10;
 /** The file is written again from its start, as the -wal file of the log is. */
 const FILE_BYTES = 16 * 1024 * 1024;
-const file = openSync(join(directory, "requests"), "w");
+/** What the -wal file takes between two checkpoints. */
+const WAL_BYTES = 4 * 1024 * 1024;
+const path = join(directory, "requests");
+const store = medium === "sqlite" ? await openRows() : openFile();
 const VALUE = `$64\r\n${"x".repeat(64)}\r\n`;
 
 const batch = new Uint8Array(FILE_BYTES);
 let batchBytes = 0;
-let fileAt = 0;
 let replies: (readonly [ClientSocket, string])[] = [];
 let isScheduled = false;
 
+function openFile(): (bytes: Uint8Array) => void {
+  const file = openSync(path, "w");
+  let at = 0;
+  return (bytes) => {
+    if (at + bytes.length > FILE_BYTES) at = 0;
+    at += writeSync(file, bytes, 0, bytes.length, at);
+    fsyncSync(file);
+  };
+}
+
+async function openRows(): Promise<(bytes: Uint8Array) => void> {
+  const database = openLogDatabase(await loadSqlite(), path);
+  database.exec("CREATE TABLE requests(end_bytes INTEGER PRIMARY KEY, data)");
+  const insert = database.prepare("INSERT INTO requests VALUES (?, ?)");
+  const purge = database.prepare("DELETE FROM requests WHERE end_bytes < ?");
+  const { checkpoint } = prepareStatements(database);
+  let [endBytes, walBytes] = [0, 0];
+  return (bytes) => {
+    insert.run(endBytes += bytes.length, bytes);
+    walBytes += bytes.length + 2 * 8192;
+    if (walBytes < WAL_BYTES) return;
+    walBytes = 0;
+    purge.run(endBytes - FILE_BYTES);
+    checkpoint.get();
+  };
+}
+
 function write(): void {
-  if (fileAt + batchBytes > FILE_BYTES) fileAt = 0;
-  fileAt += writeSync(file, batch, 0, batchBytes, fileAt);
+  if (batchBytes > 0) store(batch.subarray(0, batchBytes));
   batchBytes = 0;
 }
 
 function endTurn(): void {
   isScheduled = false;
   write();
-  fsyncSync(file);
   for (const [socket, text] of replies) socket.write(text, "latin1");
   replies = [];
 }

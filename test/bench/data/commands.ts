@@ -64,22 +64,19 @@ export async function benchCommands(
 export async function benchCeiling(
   { pipelines, rounds, ...sending }: CommandsOptions,
 ): Promise<string> {
-  const [port, data] = [await freePort(), scratchDirectory()];
-  const path = fileURLToPath(import.meta.resolve("./bare_server.ts"));
-  const bare = launch([process.execPath, path, String(port), data], data, undefined);
-  await bare.waitFor(/listening/);
   const servers = [
+    await startBare("file"),
+    await startBare("sqlite"),
     await startBalsa({ http: false }),
     await startRedis(REDIS_ARGS),
-    { ...bare.server, port },
   ];
   const rows: string[][] = [];
   for (const pipeline of pipelines) {
     for (const name of BARE_LOADS) {
       const samples = await inTurns(servers, name, { ...sending, pipeline }, rounds, true);
       const rates = samples.map((all) => median(all.map((one) => one.requestsPerSecond)));
-      const [balsa, redis, most] = rates;
-      const shares = [balsa / most, redis / most].map((share) => share.toFixed(2));
+      const [most, ...others] = rates;
+      const shares = others.map((rate) => (rate / most).toFixed(2));
       rows.push([
         `${name}, pipeline ${pipeline}`,
         Math.round(most).toLocaleString("en"),
@@ -89,7 +86,15 @@ export async function benchCeiling(
     }
   }
   for (const server of servers) await server.stop();
-  return table(["requests/s", "bare server", "Balsa's share", "Redis's share"], rows);
+  return table(["requests/s", "bare server", "share with SQLite", "Balsa's", "Redis's"], rows);
+}
+
+async function startBare(medium: "file" | "sqlite"): Promise<Driven & Pick<Server, "stop">> {
+  const [port, data] = [await freePort(), scratchDirectory()];
+  const path = fileURLToPath(import.meta.resolve("./bare_server.ts"));
+  const bare = launch([process.execPath, path, String(port), data, medium], data, undefined);
+  await bare.waitFor(/listening/);
+  return { ...bare.server, port };
 }
 
 type Driven = Pick<Server, "port" | "pid">;
