@@ -20,7 +20,10 @@ const RANGE = "FROM list WHERE owner = ? AND position BETWEEN ? AND ?";
 export class ListRows {
   readonly #sequence: SequenceRows;
   /** The elements of a run never change, so LINDEX need not count them again. */
-  readonly #evenStarts = new WeakMap<UnreadRun, number>();
+  readonly #evenStarts = new WeakMap<
+    UnreadRun,
+    { readonly owner: number; readonly start: number }
+  >();
   readonly #search: SqlStatement;
   readonly #measureUp: SqlStatement;
   readonly #measureDown: SqlStatement;
@@ -55,8 +58,9 @@ export class ListRows {
 
   /** The first position of a run in blocks, if each next one is GAP further. Otherwise NaN. */
   #evenStart(owner: number, run: UnreadRun): number {
-    let start = this.#evenStarts.get(run);
-    if (start !== undefined) return start;
+    const known = this.#evenStarts.get(run);
+    if (known?.owner === owner) return known.start;
+    let start: number | undefined;
     let passed = 0;
     const walk = walkOf(run, run.length, "keys");
     for (const { block, from, to } of this.#sequence.blocks(owner, walk)) {
@@ -66,7 +70,7 @@ export class ListRows {
       passed += to - from;
     }
     if (start === undefined || passed < run.length) start = NaN;
-    this.#evenStarts.set(run, start);
+    this.#evenStarts.set(run, { owner, start });
     return start;
   }
 

@@ -162,3 +162,13 @@ test.each(["ends = '[1'", "keys = '[0]'", "data = x'00'"])("%s is a damaged bloc
   sql.exec(`UPDATE list_block SET ${change}`);
   expect(() => [...sequence.each(OWNER)]).toThrow(DamagedStateError);
 });
+
+// A read of a copy may begin with the rows of its source just after a flush has changed them.
+test("what is known of a run holds for one owner", () => {
+  const { sequence, elements } = open("list");
+  void [...sequence.write(1, [[GAP, "x"], [2 * GAP, "y"]])];
+  void [...sequence.write(2, [[0, "a"], [GAP, "b"]])];
+  const run = { first: 0, last: 9 * GAP, length: 2 };
+  const second = (owner: number) => elements.lists.read(owner, run, { skip: 1, limit: 1 });
+  expect([second(1), second(2)]).toEqual([[[2 * GAP, "y"]], [[GAP, "b"]]]);
+});
