@@ -3,7 +3,7 @@ import type { SqlRow } from "../sqlite/types.ts";
 import { Block } from "./block.ts";
 import type { BlockTable } from "./block_table.ts";
 
-/** The most blocks that one statement reads. */
+/** The most blocks that one statement reads: 4,096 short elements, wherever they begin. */
 const PAGE_MAX = 17;
 
 /** The elements [from, to) of a block. */

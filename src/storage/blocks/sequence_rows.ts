@@ -15,9 +15,6 @@ const BATCH_BYTES = 256 * 1024;
 /** The rows that one step of a trim deletes. */
 const TRIMMED_AT_ONCE = 64;
 
-/** Below and above all keys. */
-const [LOWEST, HIGHEST] = [Number.MIN_SAFE_INTEGER, "~"];
-
 /** A change of many elements. Its parameters are a block, or the keys that limit a range. */
 type SequenceChange = "put" | "remove" | "removeRange" | "trim";
 
@@ -72,12 +69,11 @@ export class SequenceRows {
     return this.#hasTable ? walkBlocks(this.#table, owner, walk) : [];
   }
 
-  /** All elements, sorted. Read one collection of a type at a time. */
+  /** All elements, sorted, with one row in memory. Read one collection of a type at a time. */
   *each(owner: number): Generator<ElementRow> {
-    const [from, to] = [this.#keyOf(LOWEST), this.#keyOf(HIGHEST)];
-    const walk = { from, to, limit: Infinity, reverse: false, needs: "values" } as const;
-    for (const { block, from, to } of this.blocks(owner, walk)) {
-      for (let at = from; at < to; at++) yield block.rowAt(at);
+    const { name, width } = this.#table;
+    for (const row of this.#hasTable ? this.#elements.each(name, owner) : []) {
+      yield* new Block(Object.values(row), width).rows();
     }
     for (const row of this.#elements.each(this.#name, owner)) yield rowOf(row);
   }
@@ -139,7 +135,8 @@ export class SequenceRows {
       const table = hasRows ? this.#name : this.#table.name;
       while (this.#elements.trim(table, owner, params, TRIMMED_AT_ONCE)) yield;
       // The last of them may share a block with elements that stay.
-      if (!hasRows) this.#writer.removeRange(owner, this.#keyOf(LOWEST), params);
+      const lowest = params.map(() => Number.MIN_SAFE_INTEGER);
+      if (!hasRows) this.#writer.removeRange(owner, lowest, params);
     } else if (change === "removeRange") {
       const [from, to] = [params.slice(0, width), params.slice(width)];
       if (hasRows) this.#elements.removeRange(this.#name, owner, from, to);
@@ -177,10 +174,6 @@ export class SequenceRows {
       this.#sql.recordCall(`${change} ${this.#name}`, [owner, ...sent]);
     } else yield* this.run(change, owner, params);
     yield;
-  }
-
-  #keyOf(part: number | string): ElementRow {
-    return new Array(this.#table.width).fill(part);
   }
 }
 

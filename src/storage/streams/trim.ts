@@ -23,36 +23,32 @@ export function trimStream(
   changed: (node: StreamNode, isGone: boolean) => void,
 ): Trimmed {
   const { isApproximate, limit } = request;
-  let [count, heldBytes] = [0, 0];
+  let count = 0;
   let upTo: StreamId | undefined;
-  let [whole, last]: [number, StreamNode | undefined] = [0, undefined];
-  let node = nodes.first;
-  for (; node !== undefined; node = nodes.first) {
-    const size = entries.size - whole;
-    const isDone = ("lengthMax" in request && size <= request.lengthMax) ||
-      (limit > 0 && whole + node.live > limit);
-    if (isDone) node = undefined;
-    if (node === undefined || !isWhole(request, node, size)) break;
-    whole += node.live;
+  /** The last node that goes as a whole, and the one after it if some of its entries may go. */
+  let gone: StreamNode | undefined;
+  let cut: StreamNode | undefined;
+  for (let node = nodes.first; node !== undefined; node = nodes.first) {
+    const size = entries.size - count;
+    if ("lengthMax" in request && size <= request.lengthMax) break;
+    if (limit > 0 && count + node.live > limit) break;
+    if (!isWhole(request, node, size)) {
+      if (!isApproximate) cut = node;
+      break;
+    }
+    count += node.live;
     if (node.live > 0) upTo = idOf(node.lastId);
-    last = node;
-    changed(node, true);
+    changed(gone = node, true);
   }
-  if (last !== undefined) {
-    heldBytes = entries.takeUpTo(last.lastId, whole);
-    count = whole;
+  let heldBytes = gone === undefined ? 0 : entries.takeUpTo(gone.lastId, count);
+  if (cut === undefined) return { count, upTo, heldBytes };
+  let taken = 0;
+  for (; taken < cut.live && isTooOld(request, entries); taken++) {
+    upTo = idOf(entries.first as StreamId);
+    heldBytes += entries.takeUpTo(upTo, 1);
   }
-  if (node !== undefined && !isApproximate) {
-    for (let left = node.live; left > 0 && isTooOld(request, entries); left--, count++) {
-      upTo = idOf(entries.first as StreamId);
-      heldBytes += entries.takeUpTo(upTo, 1);
-    }
-    const taken = count - whole;
-    if (taken > 0) {
-      changed({ ...node, live: node.live - taken, deleted: node.deleted + taken }, false);
-    }
-  }
-  return { count, upTo, heldBytes };
+  if (taken > 0) changed({ ...cut, live: cut.live - taken, deleted: cut.deleted + taken }, false);
+  return { count: count + taken, upTo, heldBytes };
 }
 
 /** Whether all entries of the first node must be removed from a stream of this size. */

@@ -2,7 +2,11 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { compareKeys } from "../../../src/storage/blocks/block.ts";
 import type { SequenceTableName } from "../../../src/storage/blocks/block_table.ts";
-import { type ElementRow, rangeRow } from "../../../src/storage/collections/element_tables.ts";
+import {
+  type ElementRow,
+  ElementTables,
+  rangeRow,
+} from "../../../src/storage/collections/element_tables.ts";
 import { DamagedStateError } from "../../../src/storage/errors.ts";
 import { RecordedDatabase } from "../../../src/storage/flush/recorded_database.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
@@ -145,11 +149,12 @@ test.each([0, 1, 2])(
 
 test("a reader goes on where it was, although the blocks are cut anew meanwhile", () => {
   const { write, sequence } = open("list");
-  const rows = Array.from({ length: 2000 }, (_, n): ElementRow => [n * GAP, `${n}`]);
+  const rows = Array.from({ length: 9000 }, (_, n): ElementRow => [n * GAP, `${n}`]);
   write(rows);
   const read: ElementRow[] = [];
-  for (const row of sequence.each(OWNER)) {
-    if (read.push(row) !== 10) continue;
+  const walk = { from: [0], to: [1e9], limit: Infinity, reverse: false, needs: "values" } as const;
+  for (const { block, from, to } of sequence.blocks(OWNER, walk)) {
+    if (read.push(...block.rows().slice(from, to)) !== 256) continue;
     write([rangeRow(0, 1e9), ...rows.slice(0, 100)]);
     write(rows.slice(100));
   }
@@ -171,4 +176,13 @@ test("what is known of a run holds for one owner", () => {
   const run = { first: 0, last: 9 * GAP, length: 2 };
   const second = (owner: number) => elements.lists.read(owner, run, { skip: 1, limit: 1 });
   expect([second(1), second(2)]).toEqual([[[2 * GAP, "y"]], [[GAP, "b"]]]);
+});
+
+test("a file without tables of blocks is read as it is", () => {
+  const { sql, elements } = open("list");
+  elements.write("list", OWNER, [0, "a"]);
+  sql.exec("DROP TABLE list_block");
+  expect([...new ElementTables(sql).sequence("list").each(OWNER)]).toEqual([[0, "a"]]);
+  new StateTables(sql);
+  expect(sql.prepare("SELECT * FROM lists").all()).toEqual([{ db: 0, key: "k", value: "a" }]);
 });
