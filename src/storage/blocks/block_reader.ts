@@ -1,4 +1,5 @@
 import type { ElementRow } from "../collections/element_tables.ts";
+import { GAP } from "../lists/list_chunk.ts";
 import type { SqlRow } from "../sqlite/types.ts";
 import { Block } from "./block.ts";
 import type { BlockTable } from "./block_table.ts";
@@ -33,8 +34,9 @@ export function* walkBlocks(table: BlockTable, owner: number, walk: Walk): Gener
   const { reverse } = walk;
   let { from, to, limit: left } = walk;
   for (let isPast = false; left > 0;) {
-    // The first of them may have only one of the elements.
-    const limit = Math.min(PAGE_MAX, 1 + Math.ceil((left - 1) / table.usualLength));
+    // Positions tell about how many elements there are. The first block may have only one of them.
+    const span = table.width === 1 ? Math.max(0, Number(to[0]) - Number(from[0])) / GAP : Infinity;
+    const limit = Math.min(PAGE_MAX, 1 + Math.ceil(Math.min(left - 1, span) / table.usualLength));
     const rows = readPage(table, owner, { ...walk, from, to, limit }, isPast);
     for (const row of rows) {
       const block = new Block(Object.values(row), table.width);
