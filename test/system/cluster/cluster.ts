@@ -17,6 +17,9 @@ import {
 } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
+import { Block } from "../../../src/storage/blocks/block.ts";
+import { isSequenceTable, withBlocks } from "../../../src/storage/blocks/block_table.ts";
+import type { ElementRow } from "../../../src/storage/collections/element_tables.ts";
 import type { TestClock } from "../test_clock.ts";
 
 export interface ClusterOptions {
@@ -338,8 +341,7 @@ export function stateContents(data: string): StateContents {
   const hash = createHash("sha256");
   let rows = 0;
   for (const table of dataTables(database)) {
-    const columns = table === "applied" ? "version, configuration" : "*";
-    const lines = database.query(`SELECT ${columns} FROM "${table}"`).values().map((row) =>
+    const lines = rowsOf(database, table).map((row) =>
       JSON.stringify(
         row.map((cell) => cell instanceof Uint8Array ? Buffer.from(cell).toString("latin1") : cell),
       )
@@ -382,10 +384,23 @@ export function orThrow(reply: Decoded): Decoded {
   return reply;
 }
 
-/** Returns all tables, except those with data about the node itself. */
+/** Returns all tables, except those with data about the node itself, and those of blocks. */
 function dataTables(database: Database): string[] {
   const rows = database.query("SELECT name FROM sqlite_master WHERE type = 'table'").values();
-  return rows.map(([name]) => String(name)).filter((name) => !/^(meta|sqlite_)/.test(name)).sort();
+  const names = rows.map(([name]) => String(name));
+  return names.filter((name) => !/^(meta|sqlite_)|_block$/.test(name)).sort();
+}
+
+/** The rows of a table, with one for each element in a block: nodes cut blocks as they like. */
+function rowsOf(database: Database, table: string): (readonly unknown[])[] {
+  const select = (name: string, columns = "*") =>
+    database.query(`SELECT ${columns} FROM "${name}"`).values();
+  if (table === "applied") return select(table, "version, configuration");
+  if (!isSequenceTable(table)) return select(table);
+  const elements = select(withBlocks(table)[1]).flatMap(([owner, ...columns]) =>
+    new Block(columns as ElementRow, table === "list" ? 1 : 2).rows().map((row) => [owner, ...row])
+  );
+  return [...select(table), ...elements];
 }
 
 /** Returns a free port that is not in `used`. */
