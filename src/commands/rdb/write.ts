@@ -131,11 +131,12 @@ function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Byte
       bytes = 0;
     }
     bytes += length + 8;
+    work?.step();
   };
-  const addItems = (items: readonly Bytes[], from: number) => {
-    for (let at = from; at < Math.min(items.length, from + JOINED_AT_ONCE); at++) {
-      makeRoom(items[at].length);
-      out.string(items[at]);
+  const addItems = (items: readonly Bytes[]) => {
+    for (const item of items) {
+      makeRoom(item.length);
+      out.string(item);
     }
   };
   const addSlices = ({ block, from, to }: BlockPart) => {
@@ -148,12 +149,7 @@ function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Byte
   };
   for (const part of parts) {
     if ("block" in part) addSlices(part);
-    else {
-      for (let from = 0; from < part.length; from += JOINED_AT_ONCE) {
-        addItems(part, from);
-        work?.step(Math.min(JOINED_AT_ONCE, part.length - from));
-      }
-    }
+    else addItems(part);
   }
   if (bytes > 0) endNode();
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);

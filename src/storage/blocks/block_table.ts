@@ -53,9 +53,9 @@ export class BlockTable {
   }
 
   /** The owner's blocks whose last key compares so with a key, the nearest one first. */
-  nearest(comparison: "<" | "<=" | ">=" | ">"): string {
+  nearest(comparison: "<" | ">=" | ">"): string {
     const { name, last, key } = this;
-    const order = comparison.startsWith("<") ? `${last.replace(",", " DESC,")} DESC` : last;
+    const order = comparison === "<" ? `${last.replace(",", " DESC,")} DESC` : last;
     return `FROM ${name} WHERE owner = ? AND (${last}) ${comparison} ${key} ORDER BY ${order}`;
   }
 

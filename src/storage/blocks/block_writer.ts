@@ -113,9 +113,11 @@ export class BlockWriter {
 
   #store(owner: number, rows: readonly ElementRow[]): void {
     const { width } = this.#table;
-    const whole = [...encodeBlocks(rows, width)];
-    const blocks = whole.length > 1 ? encodeBlocks(rows, width, SPLIT_SHARE) : whole;
-    for (const columns of blocks) this.#insert(owner, columns);
+    const [first] = encodeBlocks(rows, width);
+    const fits = first !== undefined && new Block(first, width).length === rows.length;
+    for (const columns of fits ? [first] : encodeBlocks(rows, width, SPLIT_SHARE)) {
+      this.#insert(owner, columns);
+    }
   }
 
   #insert(owner: number, columns: ElementRow): void {

@@ -1,7 +1,7 @@
 import { BLOCKS_VERSION, isSequenceTable, withBlocks } from "../blocks/block_table.ts";
 import type { SequenceRows } from "../blocks/sequence_rows.ts";
+import { ROW_OVERHEAD_BYTES, rowBytes } from "../collections/element_changes.ts";
 import {
-  type ElementRow,
   type ElementTableName,
   type ElementTables,
   isRangeRow,
@@ -48,7 +48,7 @@ export function* writeElements(
       }
       for (const row of rows.values()) {
         elements.write(table, owner, row);
-        bytes += BYTES_PER_ROW + bytesOf(row);
+        bytes += BYTES_PER_ROW + rowBytes(row) - ROW_OVERHEAD_BYTES;
         if (bytes < rowsPerLook * BYTES_PER_ROW && !isRangeRow(table, row)) continue;
         bytes = 0;
         yield;
@@ -71,10 +71,4 @@ function* trim(
     elements.trim(table, owner, upTo, PURGED_PER_LOOK);
     yield;
   }
-}
-
-function bytesOf(row: ElementRow): number {
-  let bytes = 0;
-  for (const value of row) if (typeof value === "string") bytes += value.length;
-  return bytes;
 }
