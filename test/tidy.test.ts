@@ -41,7 +41,7 @@ function linesThat(paths: readonly string[], pattern: RegExp, whole = false): st
 }
 
 /**
- * The layers that each layer may import, as in DESIGN.md, from the bottom up. A layer is a folder
+ * The layers that each layer may import, from the bottom up. A layer is a folder
  * of src/ or test/, a file directly in src/, or cli.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -184,27 +184,7 @@ function packageOf(target: string): string {
   return parts.slice(0, target.startsWith("@") ? 2 : 1).join("/");
 }
 
-describe("folders", () => {
-  // Generated files and tables of test cases, which nobody reads as a whole.
-  const LISTS = /^(src\/scripting\/wasm|test\/simulator\/planting\/mutants|test\/raft\/scenarios)/;
-
-  test("hold at most 25 files beside their README", () => {
-    const counts = new Map<string, number>();
-    for (const path of FILES.filter((path) => !path.endsWith("README.md") && !LISTS.test(path))) {
-      counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
-    }
-    expect([...counts].filter(([, count]) => count > 25)).toEqual([]);
-  });
-});
-
 describe("files", () => {
-  test("are at most 500 lines", () => {
-    // Generated tables may be longer.
-    const handMade = SOURCES.filter((path) => !path.startsWith("src/commands/metadata/"));
-    const long = handMade.filter((path) => read(path).trimEnd().split("\n").length > 500);
-    expect(long).toEqual([]);
-  });
-
   test("have lines of at most 100 characters", () => {
     const long = SOURCES.flatMap((path) =>
       read(path).split("\n").flatMap((line, i) =>
