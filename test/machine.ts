@@ -53,22 +53,50 @@ function turnOf(runtime: Runtime): Turn {
   };
 }
 
-/**
- * `test` for tests that need a program. Without the program, the test is skipped and its title says
- * why.
- */
+/** Servers that Debian does not package, by the variable that has the path of the executable. */
+const SERVERS = { REDIS8: "Redis 8.8", VALKEY: "Valkey", WEED: "SeaweedFS" } as const;
+
+export type ServerVariable = keyof typeof SERVERS;
+
+/** Returns the path of a server's executable; "" if its variable is not set. */
+export function serverPath(variable: ServerVariable): string {
+  return process.env[variable] ?? "";
+}
+
+/** `test` for tests that run these servers. A wrong path is a failure, not a skip. */
+export function testWithServer(...variables: readonly ServerVariable[]): typeof test {
+  return testWhere(...serverRequirement(variables));
+}
+
+/** `describe` for tests that run these servers. */
+export function describeWithServer(...variables: readonly ServerVariable[]): typeof describe {
+  return describeWhere(...serverRequirement(variables));
+}
+
+function serverRequirement(variables: readonly ServerVariable[]): [boolean, string] {
+  const missing = variables.filter((variable) => serverPath(variable) === "");
+  const names = missing.map((variable) => `${SERVERS[variable]} in $${variable}`).join(" and ");
+  return [missing.length === 0, `${names}, which .ci/run installs if micromamba is present`];
+}
+
+/** `test` for tests that need a program on the PATH. */
 export function testWith(program: string): typeof test {
   return testWhere(hasProgram(program), program);
 }
 
-/** `test` for tests that need something. Where it is missing, the test is skipped and says so. */
-export function testWhere(isThere: boolean, what: string): typeof test {
-  return isThere ? test : skipWithout(what, test.skip) as typeof test;
+/** `describe` for tests that need a program on the PATH. */
+export function describeWith(program: string): typeof describe {
+  return describeWhere(hasProgram(program), program);
 }
 
-/** `describe` for tests that need a program. */
-export function describeWith(program: string): typeof describe {
-  return hasProgram(program) ? describe : skipWithout(program, describe.skip) as typeof describe;
+/** `test` if the requirement is met. Otherwise skips the test, with the reason in its title. */
+export function testWhere(isMet: boolean, requirement: string): typeof test {
+  return isMet ? test : skipWithout(requirement, test.skip) as typeof test;
+}
+
+/** `describe` if the requirement is met. Otherwise skips its tests, with the reason. */
+export function describeWhere(isMet: boolean, requirement: string): typeof describe {
+  return isMet ? describe : skipWithout(requirement, describe.skip) as typeof describe;
 }
 
 /** `test` for tests that mount a small file system. */
@@ -81,8 +109,16 @@ export function testWithMount(...[title, body, options]: Parameters<typeof test>
 
 let canMount: boolean | undefined;
 
-type Register = (title: string, ...rest: never[]) => unknown;
+interface Register {
+  (title: string, ...rest: never[]): unknown;
+  each(table: never): (title: string, ...rest: never[]) => unknown;
+}
 
-function skipWithout(what: string, skip: Register): Register {
-  return (title, ...rest) => skip(`${title} (skipped without ${what})`, ...rest);
+function skipWithout(requirement: string, skip: unknown): unknown {
+  const register = skip as Register;
+  const titled = (title: string) => `${title} (skipped without ${requirement})`;
+  return Object.assign((title: string, ...rest: never[]) => register(titled(title), ...rest), {
+    each: (table: never) => (title: string, ...rest: never[]) =>
+      register.each(table)(titled(title), ...rest),
+  });
 }

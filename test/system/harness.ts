@@ -203,13 +203,16 @@ function portOf(output: string): number {
   return Number(match[1]);
 }
 
-/** Starts redis-server. It stores nothing on disk unless `args` enable it. */
-export async function startRedis(args: readonly string[] = []): Promise<Server> {
+/** Starts redis-server, or a compatible `program`. It stores nothing unless `args` enable it. */
+export async function startRedis(
+  args: readonly string[] = [],
+  program = "redis-server",
+): Promise<Server> {
   const data = scratchDirectory();
   const attempts = 5;
   for (let attempt = 1;; attempt++) {
     const port = await freePort();
-    const words = ["redis-server", "--port", String(port), "--bind", "127.0.0.1", "--dir", data];
+    const words = [program, "--port", String(port), "--bind", "127.0.0.1", "--dir", data];
     const running = launch([...words, "--save", "", ...args], data, {});
     try {
       await running.waitFor(/Ready to accept connections/);
