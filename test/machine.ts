@@ -1,9 +1,6 @@
 // What this machine offers for tests: runtimes, programs and permissions.
 import { describe, test } from "bun:test";
-import { spawnSync } from "node:child_process";
 import { balsaCommand, DEFAULT_RUNTIME, hasProgram, type Runtime } from "./system/harness.ts";
-
-const DAY_MS = 24 * 3_600_000;
 
 /** Whether `npm run test:all` runs. It runs tests on each runtime. */
 export const RUNS_ALL = process.env.BALSA_TEST_ALL === "1";
@@ -30,13 +27,6 @@ export const TURNS = turnsOf(DEFAULT_RUNTIME);
 
 /** The runtimes that can run a script. */
 export const SCRIPT_TURNS = turnsOf("bun");
-
-/** The seeds of a long random test: a third of them, others each day, or with BALSA_SEEDS=all all. */
-export function seedsOfToday(seeds: readonly number[]): readonly number[] {
-  if (process.env.BALSA_SEEDS === "all") return seeds;
-  const today = Math.floor(Date.now() / DAY_MS);
-  return seeds.filter((_, i) => (i + today) % 3 === 0);
-}
 
 function turnsOf(first: Runtime): readonly Turn[] {
   const runtimes: readonly Runtime[] = RUNS_ALL ? [first, "deno", "node"] : ["bun"];
@@ -98,16 +88,6 @@ export function testWhere(isMet: boolean, requirement: string): typeof test {
 export function describeWhere(isMet: boolean, requirement: string): typeof describe {
   return isMet ? describe : skipWithout(requirement, describe.skip) as typeof describe;
 }
-
-/** `test` for tests that mount a small file system. */
-export function testWithMount(...[title, body, options]: Parameters<typeof test>): void {
-  const words = ["-m", "sh", "-c", "mount -t tmpfs -o size=1m none /mnt"];
-  canMount ??= spawnSync("unshare", words).status === 0;
-  const run = canMount ? test : skipWithout("the right to mount", test.skip) as typeof test;
-  run(title, body, options);
-}
-
-let canMount: boolean | undefined;
 
 interface Register {
   (title: string, ...rest: never[]): unknown;

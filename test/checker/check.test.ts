@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
-import { seedsOfToday } from "../machine.ts";
 import { isLinearizable } from "./brute_force.ts";
 import { checkHistory, checkKey, explain } from "./check.ts";
 import { MODELS, type State } from "./models.ts";
@@ -281,7 +280,7 @@ test("checkKey: long random runs of one store pass, and fail with one reply chan
 
 test("sixty operations at a time on one key are decided", () => {
   for (const model of ["register", "counter", "append", "list"] as const) {
-    for (const run of seedsOfToday([0, 1, 2, 3, 4])) {
+    for (const run of [0, 1, 2, 3, 4]) {
       const operations = observe(new Prng(run), model, 200, 300, true);
       expect(checkKey(operations)).toEqual({ kind: "linearizable" });
       // A late read gets the value that an early one saw.

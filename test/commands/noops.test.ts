@@ -7,8 +7,9 @@ import { encodeReply } from "../../src/resp/encoder.ts";
 import { show } from "./compare.ts";
 import { LocalRunner } from "./local_runner.ts";
 import { randomCommand } from "./random_commands.ts";
+import { testSeed } from "../seeds.ts";
 
-const SEED = Number(process.env.BALSA_TEST_SEED ?? Math.floor(Math.random() * 2 ** 31));
+const SEED = testSeed();
 const NOW_MS = 1_800_000_000_000;
 
 /** As in random_commands.ts: `N` is a number from 0 to 2, `K` any key, `D` any duration. */
@@ -35,7 +36,7 @@ function stateOf({ ops }: DataContext): string {
   return JSON.stringify(keys);
 }
 
-test(`a write that says so changes nothing, and answers the same (BALSA_TEST_SEED=${SEED})`, () => {
+test(`a write that says so changes nothing, and answers the same (BALSA_SEED=${SEED})`, () => {
   const random = new Prng(SEED);
   const { context } = new LocalRunner(NOW_MS);
   let events = 0;

@@ -6,11 +6,12 @@ import { sameReply, show } from "./compare.ts";
 import { LocalRunner } from "./local_runner.ts";
 import { randomCommand } from "./random_commands.ts";
 import { RedisReference, type ReferenceConnection } from "./redis_reference.ts";
+import { testSeed } from "../seeds.ts";
 
-const SEED = Number(process.env.BALSA_TEST_SEED ?? Math.floor(Math.random() * 2 ** 31));
+const SEED = testSeed();
 const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 10_000);
 
-describe(`random commands answer as redis-server does (BALSA_TEST_SEED=${SEED})`, () => {
+describe(`random commands answer as redis-server does (BALSA_SEED=${SEED})`, () => {
   let reference: RedisReference;
   beforeAll(async () => {
     reference = await RedisReference.start();

@@ -3,10 +3,11 @@ import { cleanupAll, startBalsa, startRedis } from "../system/harness.ts";
 import { sameReply } from "./compare.ts";
 import { type Ports, runGroup } from "./differential.ts";
 import { GROUPS } from "./generator.ts";
+import { testSeed } from "../seeds.ts";
 
 const COMMANDS = Number(process.env.BALSA_COMPAT_COMMANDS ?? "1500");
 /** Another seed than the usual one. `bun run compat differential` takes many. */
-const SEED = Number(process.env.BALSA_SEED ?? 1);
+const SEED = testSeed();
 
 let ports: Ports;
 beforeAll(async () => {

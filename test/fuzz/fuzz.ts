@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import fc from "fast-check";
+import { testSeed } from "../seeds.ts";
 
 /** BALSA_FUZZ_RUNS: the number of cases for each property. A failure prints its seed. */
 const RUNS = Number(process.env.BALSA_FUZZ_RUNS ?? 400);
@@ -10,7 +11,10 @@ export function holds<T>(
   check: (value: T) => void,
   runs = RUNS,
 ): void {
-  fc.assert(fc.property(arbitrary, (value) => void check(value)), { numRuns: runs });
+  fc.assert(fc.property(arbitrary, (value) => void check(value)), {
+    numRuns: runs,
+    seed: testSeed(),
+  });
 }
 
 export async function holdsAsync<T>(
@@ -18,7 +22,7 @@ export async function holdsAsync<T>(
   check: (value: T) => Promise<void>,
   runs = RUNS,
 ): Promise<void> {
-  await fc.assert(fc.asyncProperty(arbitrary, check), { numRuns: runs });
+  await fc.assert(fc.asyncProperty(arbitrary, check), { numRuns: runs, seed: testSeed() });
 }
 
 export const anyBytes = (maxLength = 300): fc.Arbitrary<Buffer> =>

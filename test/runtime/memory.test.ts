@@ -10,7 +10,7 @@ import { ROOT } from "../system/harness.ts";
 
 const LIMIT_KIB = 1_500_000;
 const isTold = existsSync("/proc/self/limits");
-const reason = isTold ? "" : " (skipped: only Linux tells limits)";
+const reason = isTold ? "" : " (skipped without /proc)";
 
 test("memoryBytes is at most what the machine has", () => {
   expect(memoryBytes()).toBeGreaterThan(0);

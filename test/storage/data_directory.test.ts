@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import {
   chmodSync,
+  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -17,6 +18,7 @@ import { openDataDirectory } from "../../src/storage/data_directory.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { StorageFormatError } from "../../src/storage/errors.ts";
 import { temporaryDirectory } from "./log/fixture.ts";
+import { testWhere } from "../machine.ts";
 
 const driver = await loadSqlite();
 const RUN = fileURLToPath(new URL("data_directory_run.ts", import.meta.url).href);
@@ -165,28 +167,28 @@ describe("what is not a data directory is refused and left as it is", () => {
 
 const isRoot = process.getuid?.() === 0;
 
+/** Root may write everywhere, so its child process runs as another user. */
+const UNPRIVILEGED = isRoot ? { uid: 65534, gid: 65534 } : {};
+
 describe("a directory that cannot be written is refused", () => {
   test("by its permissions", () => {
     mkdirSync(path);
-    if (!isRoot) {
-      chmodSync(path, 0o500);
-      expect(refusal()).toContain("permission denied");
-      chmodSync(path, 0o700);
-      return;
-    }
-    // Root may write everywhere, so run a child process as another user, if that user can read the
-    // runtime.
     chmodSync(temporary.path, 0o755);
     chmodSync(path, 0o555);
-    const run = spawnSync(process.execPath, [RUN, path], { uid: 65534, gid: 65534 });
-    const output = String(run.stdout);
-    if (output !== "") expect(output).toContain("permission denied");
+    // The other user may have no access to the checkout, so it runs copies.
+    const [runtime, script] = ["bun", "run.js"].map((name) => join(temporary.path, name));
+    copyFileSync(process.execPath, runtime);
+    execFileSync(runtime, ["build", "--target=bun", `--outfile=${script}`, RUN]);
+    chmodSync(runtime, 0o755);
+    chmodSync(script, 0o644);
+    const options = { ...UNPRIVILEGED, cwd: temporary.path, encoding: "utf8" } as const;
+    expect(spawnSync(runtime, [script, path], options).stdout).toContain("permission denied");
     expect(readdirSync(path)).toEqual([]);
   });
 
   const small = ["-m", "sh", "-c"];
   const possible = spawnSync("unshare", [...small, "mount -t tmpfs -o ro none /mnt"]).status === 0;
-  test.skipIf(!possible)(`by its mount${possible ? "" : ": no mount"}`, () => {
+  testWhere(possible, "the permission to mount a file system")("by its mount", () => {
     mkdirSync(path);
     const script = 'mount -t tmpfs -o ro none "$0" && exec "$@"';
     const command = [script, path, process.execPath, RUN, path];

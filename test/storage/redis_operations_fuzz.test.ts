@@ -6,7 +6,6 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { seedsOfToday } from "../machine.ts";
 import { fuzzRedisOperations } from "./redis_operations_fuzz.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
@@ -22,7 +21,7 @@ const seeds = FUZZ_SEED !== undefined
   ? [Number(FUZZ_SEED)]
   : FUZZ_SEEDS !== undefined
   ? Array.from({ length: Number(FUZZ_SEEDS) }, (_, i) => i + 1)
-  : seedsOfToday([1, 2, 10, 3, 4, 77, 5, 6, 80]);
+  : [1, 2, 10, 3, 4, 77, 5, 6, 80];
 
 for (const seed of seeds) {
   test(`model, SQL and working set agree on random calls, seed ${seed}`, () => {

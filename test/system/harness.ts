@@ -88,8 +88,27 @@ export function scratchDirectory(): string {
 }
 
 const [PORT_MIN, PORT_MAX] = (process.env.BALSA_TEST_PORTS ?? "10240-20239").split("-").map(Number);
-const PORT_COUNT = PORT_MAX - PORT_MIN + 1;
-const takenPorts = new Set<number>();
+const BLOCK_PORTS = 20;
+const BLOCK_COUNT = Math.floor((PORT_MAX - PORT_MIN + 1) / BLOCK_PORTS);
+const unusedPorts: number[] = [];
+
+/**
+ * Returns consecutive ports that no other test process uses while this one runs, even while their
+ * server is down. Listening on the first port of the block is the lock on it.
+ */
+export async function reservePorts(): Promise<number[]> {
+  const start = randomInt(BLOCK_COUNT);
+  for (let i = 0; i < BLOCK_COUNT; i++) {
+    const lock = PORT_MIN + (start + i) % BLOCK_COUNT * BLOCK_PORTS;
+    const isLocked = await new Promise<boolean>((resolveLocked) => {
+      const server = createServer((socket) => socket.destroy());
+      server.on("error", () => resolveLocked(false));
+      server.listen(lock, "127.0.0.1", () => resolveLocked(true)).unref();
+    });
+    if (isLocked) return Array.from({ length: BLOCK_PORTS - 1 }, (_, at) => lock + 1 + at);
+  }
+  throw new Error(`Cannot find a free port between ${PORT_MIN} and ${PORT_MAX}`);
+}
 
 /**
  * Returns a free port of 127.0.0.1, a different one at each call. It is below the range that
@@ -97,13 +116,11 @@ const takenPorts = new Set<number>();
  * listens.
  */
 export async function freePort(): Promise<number> {
-  for (let attempt = 0; attempt < PORT_COUNT; attempt++) {
-    const port = PORT_MIN + randomInt(PORT_COUNT);
-    if (takenPorts.has(port) || !await isFree(port)) continue;
-    takenPorts.add(port);
-    return port;
+  for (;;) {
+    const port = unusedPorts.shift();
+    if (port === undefined) unusedPorts.push(...await reservePorts());
+    else if (await isFree(port)) return port;
   }
-  throw new Error("Cannot find a free port");
 }
 
 /** Returns "0", so that the server gets any free port, or a free port from a given range. */
@@ -111,7 +128,8 @@ export async function anyPort(): Promise<string> {
   return process.env.BALSA_TEST_PORTS === undefined ? "0" : String(await freePort());
 }
 
-function isFree(port: number): Promise<boolean> {
+/** Whether nothing listens on this port of 127.0.0.1. */
+export function isFree(port: number): Promise<boolean> {
   return new Promise((resolveFree) => {
     const server = createServer();
     server.on("error", () => resolveFree(false));

@@ -1,5 +1,4 @@
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -7,6 +6,7 @@ import { RespClient } from "../../../cli/client/resp_client.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
 import type { Runtime } from "../../system/harness.ts";
 import { type BalsaProcess, startBalsa } from "../run_balsa.ts";
+import { isFree, reservePorts } from "../../system/harness.ts";
 
 const started: BalsaProcess[] = [];
 
@@ -43,18 +43,10 @@ export async function startDev(directory: string, runtime?: Runtime): Promise<De
  */
 export async function freeBase(): Promise<number> {
   for (;;) {
-    const base = 10_240 + Math.floor(Math.random() * 9990);
+    const [base] = await reservePorts();
     const ports = [0, 1, 2].flatMap((i) => [base + i, base + 10_000 + i]);
     if ((await Promise.all(ports.map(isFree))).every((free) => free)) return base;
   }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.on("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-  });
 }
 
 /** Returns the reply to one command, on a new connection. */

@@ -6,7 +6,6 @@ import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { addUint64 } from "../../../src/base/uint64.ts";
 import { compareIds, ID_MAX, ID_ZERO, idAfter, idOf } from "../../../src/storage/streams/id.ts";
 import type { StreamOperations } from "../../../src/storage/streams/types.ts";
-import { seedsOfToday } from "../../machine.ts";
 import {
   dumpCollection,
   type FuzzValues,
@@ -37,7 +36,7 @@ function fill(ops: CachedRedisOperations, type: "list" | "stream"): void {
   }
 }
 
-for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 1)) {
+for (const [seed, version] of inBothForms([1, 2, 3], 1)) {
   test(
     `lists and streams in SQL answer as those in memory, seed ${seed}, version ${version}`,
     () => {
@@ -90,7 +89,7 @@ for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 1)) {
   );
 }
 
-for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 1)) {
+for (const [seed, version] of inBothForms([1, 2, 3], 1)) {
   test(
     `a stream whose ids begin anew is the same in SQL and in memory, seed ${seed}, version ${version}`,
     () => {

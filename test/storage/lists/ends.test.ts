@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { ListEnd } from "../../../src/storage/collections/types.ts";
 import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
-import { seedsOfToday } from "../../machine.ts";
 import { inBothForms, makeOpen } from "../fuzz/sparse_ops.ts";
 
 const open = makeOpen();
@@ -16,7 +15,7 @@ function valuesOf(ops: CachedRedisOperations, key: string): string[] {
   return ops.collection(0, key, "list")?.all() ?? [];
 }
 
-for (const [seed, version] of inBothForms(seedsOfToday([1, 2, 3]), 3)) {
+for (const [seed, version] of inBothForms([1, 2, 3], 3)) {
   test(
     `long queues, their trims and their copies are as in an array, seed ${seed}, version ${version}`,
     () => {

@@ -9,6 +9,7 @@ import type { LogWriterMode } from "../../../src/storage/log/types.ts";
 import { openRaftLog } from "../../../src/storage/log/raft_log.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { entry, plain, temporaryDirectory } from "./fixture.ts";
+import { testWith } from "../../machine.ts";
 
 const driver = await loadSqlite();
 const WRITER = fileURLToPath(new URL("writing_process.ts", import.meta.url).href);
@@ -83,12 +84,8 @@ describe("each runtime reads what the others wrote", () => {
   });
 });
 
-const hasStrace = spawnSync("strace", ["--version"]).status === 0;
-
-const without = hasStrace ? "" : ": no strace";
-
-test.skipIf(!hasStrace).each(["inline", "worker"])(
-  `append (%s) fsyncs before it says so${without}`,
+testWith("strace").each(["inline", "worker"])(
+  "append (%s) fsyncs before it says so",
   (writer) => {
     const trace = join(directory.path, "trace");
     const run = spawnSync("strace", [

@@ -14,6 +14,7 @@ import {
   type SqlValue,
 } from "../../../src/storage/sqlite/types.ts";
 import { entriesOf, plain, snapshotAt, temporaryDirectory } from "./fixture.ts";
+import { testWhere } from "../../machine.ts";
 
 const driver = await loadSqlite();
 const RUN = fileURLToPath(new URL("full_disk_run.ts", import.meta.url).href);
@@ -133,8 +134,8 @@ describe("a disk that is really full", () => {
   const small = ["-m", "sh", "-c"];
   const possible = spawnSync("unshare", [...small, "mount -t tmpfs -o size=1m none /mnt"])
     .status === 0;
-  test.skipIf(!possible)(
-    `refuses appends until there is room${possible ? "" : ": no mount"}`,
+  testWhere(possible, "the permission to mount a file system")(
+    "refuses appends until there is free space",
     () => {
       const script = `mount -t tmpfs -o size=24m none "$0" && exec "$@"`;
       const command = [script, directory.path, process.execPath, RUN, directory.path];

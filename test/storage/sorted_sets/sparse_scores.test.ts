@@ -3,7 +3,6 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { Collection } from "../../../src/storage/collections/collection.ts";
 import type { SortedSetOperations } from "../../../src/storage/collections/types.ts";
 import type { ScoredMember } from "../../../src/storage/sorted_sets/compare_scored.ts";
-import { seedsOfToday } from "../../machine.ts";
 import { makeOpen } from "../fuzz/sparse_ops.ts";
 
 // Compares ranks and ranges of a large sorted set whose members are only in SQL with the same one
@@ -31,7 +30,7 @@ function plain(members: Iterable<ScoredMember>): string {
   return JSON.stringify(Array.from(members, ({ name, score }) => [name, String(score)]));
 }
 
-for (const seed of seedsOfToday([1, 2, 3])) {
+for (const seed of [1, 2, 3]) {
   test(`ranks in SQL are those in memory, seed ${seed}`, () => {
     const prng = new Prng(seed);
     const sparse = open(prng, 0, WHOLE_MAX);

@@ -49,7 +49,7 @@ describe("the driver suite", () => {
     // Only `npm run test:all` uses the package.
     for (const name of DRIVERS[runtime].filter((each) => RUNS_ALL || each !== "better-sqlite3")) {
       const lacks = name === "better-sqlite3" && !hasBetter;
-      const why = lacks ? " (skipped: node_modules has none, .ci/run copies it there)" : "";
+      const why = lacks ? " (skipped without better-sqlite3, which .ci/run installs)" : "";
       test.skipIf(isMissing || lacks)(`${title} + ${name}${why}`, () => {
         const run = spawnSync(program, [...args, RUN, name], { encoding: "utf8" });
         expect(run.stderr.replaceAll(/.*ExperimentalWarning.*\n|.*--trace-warnings.*\n/g, ""))

@@ -2,12 +2,12 @@ import { afterAll, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { cleanupAll, startBalsa, startRedis } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
+import { testSeed } from "../../seeds.ts";
 
 afterAll(cleanupAll);
 
-/** Seeds that have found a difference before. A new seed is added to them. */
+/** Seeds that have found a difference before. */
 const SEEDS = [351_202, 500_126, 500_211];
-const FRESH_SEED = Number(process.env.BALSA_SEED ?? Math.floor(Math.random() * 1e6));
 const USERS = 40;
 const SECRET = /(?<=[' ])(>secret|#[0-9a-f]{64})/g;
 
@@ -57,7 +57,7 @@ function randomRules(prng: Prng): string[] {
   return Array.from({ length: 1 + prng.nextUint32() % 7 }, () => pick(makers)());
 }
 
-test.each([...SEEDS, FRESH_SEED])(
+test.each([...SEEDS, testSeed()])(
   "random rules allow what Redis lets them, seed %d",
   async (seed) => {
     const [balsa, redis] = await Promise.all([startBalsa({ http: false }), startRedis()]);

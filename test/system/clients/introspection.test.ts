@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { networkInterfaces } from "node:os";
 import { cleanupAll, type Server, startBalsa, startRedis, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
+import { testWhere } from "../../machine.ts";
 
 const DEBUG = ["--enable-debug-command", "yes"];
 
@@ -284,11 +285,9 @@ test("MEMORY STATS has the fields of redis-server, in its order and of its types
   real.close();
 });
 
-test("addresses of IPv6 stand in brackets, as redis-server has them", async () => {
-  const six = Object.values(networkInterfaces()).some((all) =>
-    all?.some(({ address }) => address === "::1")
-  );
-  if (!six) return;
+const HAS_IPV6 = Object.values(networkInterfaces()).flat().some((each) => each?.address === "::1");
+
+testWhere(HAS_IPV6, "IPv6")("IPv6 addresses are in brackets, as in redis-server", async () => {
   const balsa6 = await startBalsa({
     http: false,
     args: ["--host", "::"],

@@ -1,9 +1,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { RUNS_ALL } from "../../machine.ts";
+import { RUNS_ALL, testWhere } from "../../machine.ts";
 import { cleanupAll, residentBytes, type Server, startBalsa, startRedis } from "../harness.ts";
 import { PROTOCOL_CASES, type ProtocolCase } from "./protocol_cases.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
+import { testSeed } from "../../seeds.ts";
 
 const MIB = 1024 * 1024;
 
@@ -64,7 +65,7 @@ test("a bulk of 512 MiB is refused", async () => {
 });
 
 test("random bytes are answered as redis-server does", async () => {
-  const seed = Number(process.env.BALSA_SEED ?? Date.now() % 1_000_000);
+  const seed = testSeed();
   console.log(`protocol: seed ${seed} (BALSA_SEED)`);
   const prng = new Prng(seed);
   const tokens = ["*1\r\n", "*2\r\n", "*", "$4\r\n", "$", "PING", "ECHO", "\r\n", "\n", "\r", " "];
@@ -153,8 +154,8 @@ test("clients that never finish their request and go leave nothing behind", asyn
   probe.close();
 }, 180_000);
 
-test.skipIf(!RUNS_ALL)(
-  "a request that grows without end is cut off (BALSA_TEST_ALL=1)",
+testWhere(RUNS_ALL, "BALSA_TEST_ALL=1")(
+  "a request that grows without end is cut off",
   async () => {
     const client = await RespClient.open(balsa.port);
     const bulk = `$${MIB}\r\n${"x".repeat(MIB)}\r\n`;

@@ -6,6 +6,7 @@ import { allConnected, compareConversations } from "../conversation.ts";
 import { until } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { Trio } from "../cluster/trio.ts";
+import { testSeed } from "../../seeds.ts";
 
 /** A timeout for busy machines. */
 const LONG = 180_000;
@@ -362,7 +363,7 @@ async function dumpAll(client: RespClient): Promise<Decoded[]> {
 }
 
 test("random scripts leave the same on every node", async () => {
-  const seed = Number(process.env.BALSA_SEED ?? Date.now() >>> 0);
+  const seed = testSeed();
   console.log(`seed ${seed}`);
   const prng = new Prng(seed);
   let clients = await connect();

@@ -1,37 +1,18 @@
 import { afterAll, expect } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
-import { testWithMount as test } from "../../machine.ts";
-import { cleanupAll, scratchDirectory, until } from "../harness.ts";
+import { cleanupAll, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
+import { smallDisk, testWithMount as test, unmountAll } from "./small_disk.ts";
 
-const DISK_MIB = 64;
-const mounts = new Map<string, string>();
-
-function unmountAll(): void {
-  for (const mount of mounts.values()) spawnSync("umount", ["-l", mount]);
-  mounts.clear();
-}
-
-process.on("exit", unmountAll);
 afterAll(() => {
   unmountAll();
   cleanupAll();
 });
 
-/** Returns a data directory on a small file system; undefined where mounting is not allowed. */
-function smallDisk(): string | undefined {
-  const path = scratchDirectory();
-  const words = ["-t", "tmpfs", "-o", `size=${DISK_MIB}m`, "tmpfs", path];
-  if (spawnSync("mount", words).status !== 0) return undefined;
-  const data = join(path, "data");
-  mounts.set(data, path);
-  return data;
-}
-
-const filler = (node: ClusterNode): string => join(mounts.get(node.data) ?? "", "filler");
+const filler = (node: ClusterNode): string => join(dirname(node.data), "filler");
 
 function fill(node: ClusterNode): void {
   const rest = ["bs=4k", "oflag=append", "conv=notrunc"];
@@ -39,13 +20,9 @@ function fill(node: ClusterNode): void {
 }
 
 test("full disks in a cluster: another node leads, nothing acknowledged is lost", async () => {
-  const data = [smallDisk(), smallDisk(), smallDisk()];
-  if (data.some((path) => path === undefined)) {
-    console.log("disk full: skipped, cannot mount a small file system here");
-    return;
-  }
+  const data = [smallDisk(), smallDisk(), smallDisk()].map((disk) => join(disk, "data"));
   const cluster = await TestCluster.start({
-    data: data as string[],
+    data,
     args: ["--request-timeout", "2s"],
   });
   const { nodes } = cluster;

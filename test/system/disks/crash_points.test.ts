@@ -105,12 +105,7 @@ const INLINE = CRASH_POINTS.map((point) => [point, "inline"] as const);
 const ON_WORKER = CRASH_POINTS.filter((point) => point.startsWith("append"))
   .map((point) => [point, "worker"] as const);
 
-/** A run takes a dozen, and the next one others; the simulator crashes at all of them. */
-const DOZEN = [...INLINE, ...ON_WORKER]
-  .map((each) => [Math.random(), each] as const)
-  .sort(([a], [b]) => a - b).slice(0, 12).map(([, each]) => each);
-
-for (const [point, writer] of DOZEN) {
+for (const [point, writer] of [...INLINE, ...ON_WORKER]) {
   test(`kill -9 at ${point} (${writer}): starts clean, catches up`, async () => {
     const node = await crash(point, writer);
     expect(node.lastExit?.signal).toBe("SIGKILL");

@@ -7,7 +7,7 @@ import { Database } from "bun:sqlite";
 import { afterAll, expect, test } from "bun:test";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { testWith } from "../../machine.ts";
+import { testWhere, testWith } from "../../machine.ts";
 import {
   balsaCommand,
   cleanupAll,
@@ -26,16 +26,13 @@ afterAll(cleanupAll);
 const RUNTIMES: readonly Runtime[] = ["bun", "deno", "binary", "node"];
 const VALUE = "\x00\xff\r\n'\"é" + "x".repeat(5000);
 
-test("one directory in turn by every runtime: each reads what the others wrote", async () => {
-  const present = RUNTIMES.filter((runtime) => balsaCommand(runtime) !== undefined);
-  console.log(
-    `runtimes: ${present.join(" ")}; not here: ${
-      RUNTIMES.filter((runtime) => !present.includes(runtime)).join(" ") || "none"
-    }`,
-  );
+const MISSING = RUNTIMES.filter((runtime) => balsaCommand(runtime) === undefined);
+const testOnAll = testWhere(MISSING.length === 0, `the runtimes ${MISSING.join(", ")}`);
+
+testOnAll("one directory in turn by every runtime: each reads what the others wrote", async () => {
   const data = join(scratchDirectory(), "data");
   const written: string[] = [];
-  for (const [turn, runtime] of [...present, ...present].entries()) {
+  for (const [turn, runtime] of [...RUNTIMES, ...RUNTIMES].entries()) {
     const server = await startBalsa({ runtime, data, http: false });
     const client = await RespClient.open(server.port);
     for (const key of written) expect(await client.command("GET", key)).toBe(VALUE + key);

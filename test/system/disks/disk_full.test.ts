@@ -6,10 +6,17 @@
 import { afterAll, expect } from "bun:test";
 import { rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { testWithMount as test } from "../../machine.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
-import { DISK_MIB, MIB, ROOM_MS, smallDisk, takeAll, unmountAll } from "./small_disk.ts";
+import {
+  DISK_MIB,
+  MIB,
+  ROOM_MS,
+  smallDisk,
+  takeAll,
+  testWithMount as test,
+  unmountAll,
+} from "./small_disk.ts";
 
 const FILLER_MIB = 44;
 
@@ -22,7 +29,6 @@ test(
   "a full disk: writes are refused, reads served, nothing lost, writes again with room",
   async () => {
     const disk = smallDisk();
-    if (disk === undefined) return;
     const filler = join(disk, "filler");
     writeFileSync(filler, Buffer.alloc(FILLER_MIB * MIB));
     const data = join(disk, "data");
@@ -90,7 +96,6 @@ async function fill(disk: string): Promise<void> {
 
 test("a node killed on a full disk starts there, serves reads, and can be emptied", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   const data = join(disk, "data");
   const server = await startBalsa({ data, http: false });
   const client = await RespClient.open(server.port);
@@ -123,7 +128,6 @@ test("a node killed on a full disk starts there, serves reads, and can be emptie
 
 test("who has filled a disk makes room by deleting, also within MULTI", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
   const client = await RespClient.open(server.port);
@@ -147,7 +151,6 @@ test("who has filled a disk makes room by deleting, also within MULTI", async ()
 
 test("many clients at once fill a disk no further than their deletions need", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
   const clients = await Promise.all(Array.from({ length: 20 }, () => RespClient.open(server.port)));
@@ -170,7 +173,6 @@ test("many clients at once fill a disk no further than their deletions need", as
 
 test("a value that the disk has no room for is refused, and nothing else is", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
   const client = await RespClient.open(server.port);
@@ -187,7 +189,6 @@ test("a value that the disk has no room for is refused, and nothing else is", as
 
 test("copies that state.db has no room for can be deleted, and then there is room", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
   const client = await RespClient.open(server.port);

@@ -7,6 +7,7 @@ import { afterAll, expect, test } from "bun:test";
 import { cleanupAll } from "../harness.ts";
 import { runKill9 } from "./kill9.ts";
 import { matchPrefix, type WriteOp } from "./kill9_model.ts";
+import { testSeed } from "../../seeds.ts";
 
 afterAll(cleanupAll);
 
@@ -15,7 +16,7 @@ const rounds = Number(process.env.BALSA_KILL9_ROUNDS ?? "3");
 test(
   "kill -9 under pipelined writes loses nothing acknowledged, applies nothing by half",
   async () => {
-    const seed = Number(process.env.BALSA_SEED ?? Date.now() % 1_000_000);
+    const seed = testSeed();
     console.log(`kill9: seed ${seed} (BALSA_SEED)`);
     const result = await runKill9({ rounds, seed });
     expect(result.rounds).toBe(rounds);

@@ -1,32 +1,41 @@
 import { afterAll, expect } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
-import { testWith } from "../../machine.ts";
-import { cleanupAll, startBalsa, until } from "../harness.ts";
+import { testWhere } from "../../machine.ts";
+import { cleanupAll, hasProgram, launch, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { ROOM_MS } from "./small_disk.ts";
 
 afterAll(cleanupAll);
 
 /** Makes all file writes of a process fail with a quota error, until the tracer ends. */
-async function useUpQuota(pid: number): Promise<ChildProcess | undefined> {
+async function useUpQuota(pid: number): Promise<ChildProcess> {
   const words = ["-f", "-p", String(pid), "-e", "trace=pwrite64", "-e"];
   const tracer = spawn("strace", [...words, "inject=pwrite64:error=EDQUOT", "-o", "/dev/null"]);
   let said = "";
   tracer.stderr.on("data", (text) => said += text);
   await until(() => said !== "" || tracer.exitCode !== null, "strace to begin");
-  if (/attached/.test(said)) return tracer;
-  console.log(`quota: skipped, strace cannot attach here (${said.trim()})`);
-  return undefined;
+  expect(said).toMatch(/attached/);
+  return tracer;
 }
 
-testWith("strace")(
+/** Whether strace may attach to a process that it did not start. */
+async function canAttach(): Promise<boolean> {
+  if (!hasProgram("strace")) return false;
+  const target = launch(["sleep", "600"], "", {});
+  const tracer = launch(["strace", "-e", "trace=none", "-p", String(target.server.pid)], "", {});
+  const isAttached = await tracer.waitFor(/attached/).then(() => true, () => false);
+  await target.server.kill9();
+  await tracer.server.exited;
+  return isAttached;
+}
+
+testWhere(await canAttach(), "strace, with the permission to attach")(
   "a quota that is used up is a full disk: reads are served, and writes with room",
   async () => {
     const server = await startBalsa({ args: ["--request-timeout", "1s"] });
     const client = await RespClient.open(server.port);
     expect(await client.command("SET", "before", "1")).toBe("OK");
     const tracer = await useUpQuota(server.pid);
-    if (tracer === undefined) return;
     const refused = await client.command("SET", "without", "1");
     expect(refused instanceof RespError && refused.text).toMatch(/^(UNKNOWN|MISCONF)/);
     const again = await client.command("SET", "without", "2");

@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { scratchDirectory } from "../harness.ts";
+import { testWhere } from "../../machine.ts";
 
 export const MIB = 1024 * 1024;
 export const DISK_MIB = 64;
@@ -16,21 +17,30 @@ export function unmountAll(): void {
 }
 
 process.on("exit", unmountAll);
-/**
- * Mounts a small file system. Returns undefined and prints the reason where that is not allowed.
- */
-export function smallDisk(): string | undefined {
+
+/** Mounts a small file system and returns its path. Throws if that is not allowed. */
+export function smallDisk(): string {
   const path = scratchDirectory();
   const words = ["-t", "tmpfs", "-o", `size=${DISK_MIB}m`, "tmpfs", path];
   const result = spawnSync("mount", words, { encoding: "utf8" });
-  if (result.status !== 0) {
-    const reason = result.error?.message ?? result.stderr.trim();
-    console.log(`disk full: skipped, cannot mount a small file system here (${reason})`);
-    return undefined;
-  }
+  if (result.status !== 0) throw new Error(result.error?.message ?? result.stderr.trim());
   mounts.add(path);
   return path;
 }
+
+function canMount(): boolean {
+  try {
+    smallDisk();
+    return true;
+  } catch {
+    return false;
+  } finally {
+    unmountAll();
+  }
+}
+
+/** `test` for tests that call `smallDisk`. */
+export const testWithMount = testWhere(canMount(), "the permission to mount a file system");
 
 let fillers = 0;
 

@@ -2,10 +2,17 @@ import { afterAll, expect } from "bun:test";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
-import { testWithMount as test } from "../../machine.ts";
 import { cleanupAll, sleep, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
-import { DISK_MIB, MIB, ROOM_MS, smallDisk, takeAll, unmountAll } from "./small_disk.ts";
+import {
+  DISK_MIB,
+  MIB,
+  ROOM_MS,
+  smallDisk,
+  takeAll,
+  testWithMount as test,
+  unmountAll,
+} from "./small_disk.ts";
 
 afterAll(() => {
   unmountAll();
@@ -27,17 +34,16 @@ interface Volumes {
   term(): Promise<number>;
 }
 
-async function startOnVolumes(): Promise<Volumes | undefined> {
+async function startOnVolumes(): Promise<Volumes> {
   const disks = [smallDisk(), smallDisk(), smallDisk()];
-  if (disks.some((disk) => disk === undefined)) return undefined;
-  for (const disk of disks) writeFileSync(join(disk!, "taken"), Buffer.alloc(TAKEN_MIB * MIB));
-  const data = disks.map((disk) => join(disk!, "data"));
+  for (const disk of disks) writeFileSync(join(disk, "taken"), Buffer.alloc(TAKEN_MIB * MIB));
+  const data = disks.map((disk) => join(disk, "data"));
   const cluster = await TestCluster.start({ data, args: ["--request-timeout", "3s"] });
   const { nodes } = cluster;
   return {
     cluster,
     clients: await Promise.all(nodes.map(({ port }) => RespClient.open(port))),
-    diskOf: (node) => disks[nodes.indexOf(node)]!,
+    diskOf: (node) => disks[nodes.indexOf(node)],
     async term() {
       const infos = await Promise.all(nodes.map((node) => node.info()));
       return Math.max(...infos.map((info) => Number(info?.raft_term ?? 0)));
@@ -55,7 +61,6 @@ async function allTakeData(clients: readonly RespClient[]): Promise<void> {
 
 test("a full disk stays one node's trouble, and that ends with it", async () => {
   const volumes = await startOnVolumes();
-  if (volumes === undefined) return;
   const { cluster, clients, diskOf, term } = volumes;
   const full = await cluster.leader();
   const filler = takeAll(diskOf(full));
@@ -93,7 +98,6 @@ test("a full disk stays one node's trouble, and that ends with it", async () => 
 
 test("with all disks full the leader stays, and clients can make room", async () => {
   const volumes = await startOnVolumes();
-  if (volumes === undefined) return;
   const { cluster, clients, diskOf, term } = volumes;
   for (let i = 0; i < 30; i++) await clients[i % 3].command("SET", `key:${i % 10}`, VALUE);
   const fillers: string[] = [];
@@ -123,7 +127,6 @@ test(
   "what clients of all nodes write at once fills no disk beyond what deletions need",
   async () => {
     const volumes = await startOnVolumes();
-    if (volumes === undefined) return;
     const { cluster } = volumes;
     const writers = await Promise.all(
       [...cluster.nodes, ...cluster.nodes, ...cluster.nodes].map(({ port }) =>

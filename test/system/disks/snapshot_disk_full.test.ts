@@ -2,10 +2,9 @@ import { afterAll, expect } from "bun:test";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
-import { testWithMount as test } from "../../machine.ts";
 import { cleanupAll, until } from "../harness.ts";
 import { RespError } from "../resp_client.ts";
-import { MIB, smallDisk, takeAll, unmountAll } from "./small_disk.ts";
+import { MIB, smallDisk, takeAll, testWithMount as test, unmountAll } from "./small_disk.ts";
 
 afterAll(() => {
   cleanupAll();
@@ -25,7 +24,6 @@ async function fill(node: ClusterNode): Promise<void> {
 
 test("a node without room for the snapshot joins once there is some", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   const filler = join(disk, "filler");
   writeFileSync(filler, Buffer.alloc(44 * MIB));
   const env = { BALSA_TEST_LOG_BYTES: String(MIB) };
@@ -44,7 +42,6 @@ test("a node without room for the snapshot joins once there is some", async () =
 
 test("RAFT.SNAPSHOT without room for it fails, and succeeds once there is some", async () => {
   const disk = smallDisk();
-  if (disk === undefined) return;
   const cluster = await TestCluster.start({ nodes: 1, data: [join(disk, "data")] });
   const [node] = cluster.nodes;
   for (let i = 0; i < 20; i++) await node.command("SET", `key:${i}`, "x".repeat(MIB / 2));

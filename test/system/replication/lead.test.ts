@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { randomInt } from "node:crypto";
 import { makeCommands } from "../../compat/differential.ts";
 import type { Group } from "../../compat/generator.ts";
 import {
@@ -15,6 +14,7 @@ import {
 } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { caughtUp, contentsOf, infoOf } from "./contents.ts";
+import { testSeed } from "../../seeds.ts";
 
 const LIBRARY = "#!lua name=lib\nredis.register_function{function_name = 'f', " +
   "callback = function() return 7 end, flags = {'no-writes'}}";
@@ -146,7 +146,7 @@ describe("random commands", () => {
   const groups: Group[] = ["string", "keyspace", "expire", "hash", "list", "set", "zset", "stream"];
   for (const group of [...groups, "script", "geo", "sort"] as Group[]) {
     test(group, async () => {
-      const seed = Number(process.env.BALSA_SEED ?? randomInt(1e6));
+      const seed = testSeed();
       const commands = makeCommands({ seed, commands: 600, group, protocol: 2 });
       const writer = await RespClient.open(balsa.port);
       await writer.command("FLUSHALL");

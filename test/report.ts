@@ -1,0 +1,29 @@
+// Reads the output of `bun test`.
+
+export interface Counts {
+  pass: number;
+  skip: number;
+  fail: number;
+}
+
+/** Returns the counts of a run. A run that crashed or has no summary counts as a failure. */
+export function countsOf(output: string, exitCode: number): Counts {
+  const last = (word: string): number | undefined => {
+    const match = [...output.matchAll(new RegExp(`^ *(\\d+) ${word}$`, "gm"))].at(-1);
+    return match === undefined ? undefined : Number(match[1]);
+  };
+  const fail = last("fail") ?? 1;
+  return {
+    pass: last("pass") ?? 0,
+    skip: (last("skip") ?? 0) + (last("todo") ?? 0),
+    fail: exitCode === 0 ? fail : Math.max(1, fail),
+  };
+}
+
+/** Returns the skipped tests and drawn seeds of a good run, and all but the passes of a bad one. */
+export function linesToShow(output: string, counts: Counts): string[] {
+  // Bun repeats the skipped tests before its summary.
+  const lines = output.replace(/^\d+ tests? skipped:\n(\(skip\).*\n)*/m, "").split("\n");
+  const shown = counts.fail === 0 ? /^(\(skip\)|\(todo\)|BALSA_SEED=)/ : /^(?!\(pass\))./;
+  return lines.filter((line) => shown.test(line));
+}
