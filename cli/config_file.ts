@@ -84,7 +84,7 @@ function decodeFile(path: string, readFile: (path: string) => Uint8Array): strin
   try {
     return decodeText(content);
   } catch (error) {
-    throw new UsageError(`${path}: not JSON: ${messageOf(error)}`);
+    throw new UsageError(`${path}: ${messageOf(error)}`);
   }
 }
 

@@ -1,17 +1,11 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { UsageError } from "../usage_error.ts";
 import { type Authority, certify, importKey, makeAuthority, makeKeys } from "./x509.ts";
+import { readPemFile } from "../../src/runtime/text_file.ts";
 
 const AUTHORITY = "ca";
 const DAY_MS = 86_400_000;
@@ -53,7 +47,7 @@ export class CertificateFolder {
     return names.filter((name) => name.endsWith(".pem") && name !== `${AUTHORITY}.pem`).sort()
       .filter((name) => existsSync(this.pathOf(name.slice(0, -4), "key")))
       .map((name) => {
-        const { subjectAltName = "" } = new X509Certificate(readFileSync(join(this.#path, name)));
+        const { subjectAltName = "" } = new X509Certificate(readPemFile(join(this.#path, name)));
         const hosts = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)];
         return { name: name.slice(0, -4), hosts: hosts.map(([, host]) => shortest(host)) };
       });
@@ -74,8 +68,8 @@ export class CertificateFolder {
   /** Throws UsageError if the folder's authority cannot sign. */
   async readAuthority(): Promise<Authority> {
     try {
-      const certificate = new X509Certificate(readFileSync(this.pathOf(AUTHORITY))).raw;
-      const text = readFileSync(this.pathOf(AUTHORITY, "key"), "latin1");
+      const certificate = new X509Certificate(readPemFile(this.pathOf(AUTHORITY))).raw;
+      const text = readPemFile(this.pathOf(AUTHORITY, "key")).toString("latin1");
       const base64 = /-----BEGIN PRIVATE KEY-----([^-]+)-----END/.exec(text)?.[1];
       if (base64 === undefined) throw new Error("it holds no private key in PKCS #8");
       return { certificate, key: await importKey(new Uint8Array(Buffer.from(base64, "base64"))) };

@@ -1,9 +1,10 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { type Bytes, toBuffer } from "../../src/base/bytes.ts";
+import { type Bytes, fromUint8Array, toBuffer } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { UsageError } from "../usage_error.ts";
 import type { CliSession } from "./session.ts";
+import { asUtf8 } from "../../src/base/decode_text.ts";
 
 /** Writes all keys that match a pattern, one per line, in the order of SCAN. */
 export async function scanKeys(session: CliSession, pattern: Bytes): Promise<boolean> {
@@ -24,7 +25,7 @@ export async function scanKeys(session: CliSession, pattern: Bytes): Promise<boo
 export function evalCommand(path: string, words: readonly Bytes[]): Bytes[] {
   let script: Bytes;
   try {
-    script = readFileSync(path).toString("latin1");
+    script = fromUint8Array(asUtf8(readFileSync(path)));
   } catch (error) {
     throw new UsageError(`--eval: cannot read ${path}: ${(error as Error).message}`);
   }
@@ -54,7 +55,8 @@ export async function pipeRequests(
     session.write(`${reply.text}\n`);
   };
   for await (const chunk of input) await client.send(chunk);
-  await client.send(toBuffer(`*2\r\n$4\r\nECHO\r\n$${last.length}\r\n${last}\r\n`));
+  // The input's last line may have no line ending. The server ignores an empty line.
+  await client.send(toBuffer(`\r\n*2\r\n$4\r\nECHO\r\n$${last.length}\r\n${last}\r\n`));
   await Promise.race([finished.promise, client.closed.then(() => client.call("PING"))]);
   session.write(`errors: ${errors}, replies: ${replies}\n`);
   return errors === 0;

@@ -14,6 +14,7 @@ import { serverAddress } from "./server_address.ts";
 import { splitArguments } from "./split_arguments.ts";
 import { UsageError } from "../usage_error.ts";
 import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts";
+import { streamAsUtf8 } from "../../src/base/decode_text.ts";
 
 /** `balsa cli [FLAGS] [COMMAND…]`. Returns the exit code: 1 after an error reply. */
 export async function cli(args: readonly string[]): Promise<number> {
@@ -47,7 +48,7 @@ async function runAsked(
   words: readonly string[],
 ): Promise<boolean> {
   if (settings.scan) return await scanKeys(session, rawValue("pattern", settings.pattern));
-  if (settings.pipe) return await pipeRequests(session, process.stdin);
+  if (settings.pipe) return await pipeRequests(session, streamAsUtf8(process.stdin));
   const raw = rawArguments(words);
   const args = settings["quoted-input"] ? raw.map(unquoted) : raw;
   if (settings.stdin && words.length > 0) args.push(readFileSync(0).toString("latin1"));
@@ -55,7 +56,9 @@ async function runAsked(
   if (command.length > 0) {
     return await session.repeat(command, settings.repeat < 0 ? Infinity : settings.repeat);
   }
-  if (!process.stdin.isTTY || !process.stdout.isTTY) return await runLines(session, process.stdin);
+  if (!process.stdin.isTTY || !process.stdout.isTTY) {
+    return await runLines(session, streamAsUtf8(process.stdin));
+  }
   const { prompt } = await import("./prompt.ts");
   await prompt(session, settings.history ?? join(homedir(), ".balsa_history"));
   return true;

@@ -1,10 +1,10 @@
 import type { Buffer } from "node:buffer";
-import { readFileSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
 import type { FlagTable } from "../flag.ts";
 import type { Settings } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { UsageError } from "../usage_error.ts";
+import { readPemFile } from "../../src/runtime/text_file.ts";
 
 /** How a client speaks TLS, in redis-cli's words. */
 export const TLS_FLAGS = {
@@ -55,7 +55,7 @@ function fileAt(
   const path = settings[flag];
   if (path === undefined) return undefined;
   try {
-    return readFileSync(path);
+    return readPemFile(path);
   } catch (error) {
     throw new UsageError(`--${flag}: ${error instanceof Error ? error.message : String(error)}`);
   }

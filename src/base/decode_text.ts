@@ -2,6 +2,7 @@ import { placeIn } from "./json_text.ts";
 
 /** Bytes searched for the first wrong character, to report its place: a body may be long. */
 const LOCATED_BYTES_MAX = 1024 * 1024;
+const UTF8_MARK = [0xef, 0xbb, 0xbf];
 
 /**
  * Decodes a file or request body as editors and systems save text: UTF-8, or UTF-16. UTF-16 has a
@@ -20,6 +21,44 @@ export function decodeText(bytes: Uint8Array): string {
     const place = at < 0 ? "" : `${placeIn(start, at)}: `;
     throw new Error(`${place}this is not in ${encoding.toUpperCase()}: save the text as UTF-8`);
   }
+}
+
+/**
+ * Converts text that may also contain raw bytes, such as a script. UTF-16 becomes UTF-8 and a byte
+ * order mark is removed; all other bytes are unchanged. Throws an Error for invalid UTF-16.
+ */
+export function asUtf8(bytes: Uint8Array): Uint8Array {
+  if (encodingOf(bytes) !== "utf-8") return new TextEncoder().encode(decodeText(bytes));
+  return UTF8_MARK.every((byte, i) => bytes[i] === byte) ? bytes.subarray(UTF8_MARK.length) : bytes;
+}
+
+/** `asUtf8` for a stream. It passes each chunk on as soon as the encoding is known. */
+export async function* streamAsUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let start: Uint8Array | undefined = new Uint8Array();
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  const transcode = (chunk?: Uint8Array): Uint8Array => {
+    try {
+      return new TextEncoder().encode(decoder?.decode(chunk, { stream: chunk !== undefined }));
+    } catch {
+      throw new Error("the input starts as UTF-16 but is not valid UTF-16: save it as UTF-8");
+    }
+  };
+  for await (const chunk of chunks) {
+    if (start === undefined) {
+      yield decoder === undefined ? chunk : transcode(chunk);
+      continue;
+    }
+    const head: Uint8Array = new Uint8Array(start.length + chunk.length);
+    head.set(start);
+    head.set(chunk, start.length);
+    start = head.length < UTF8_MARK.length ? head : undefined;
+    if (start !== undefined) continue;
+    const encoding = encodingOf(head);
+    if (encoding !== "utf-8") decoder = new TextDecoder(encoding, { fatal: true });
+    yield decoder === undefined ? asUtf8(head) : transcode(head);
+  }
+  if (start !== undefined) yield asUtf8(start);
+  else if (decoder !== undefined) yield transcode();
 }
 
 function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {

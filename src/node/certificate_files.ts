@@ -1,12 +1,11 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
-import { decodeText } from "../base/decode_text.ts";
 import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
+import { readPemFile } from "../runtime/text_file.ts";
 
 const LOOK_MS = 2000;
 const DAY_MS = 86_400_000;
@@ -116,10 +115,9 @@ function read({ certFile, keyFile, caFile, authClients }: TlsConfig): TlsMateria
   };
 }
 
-/** Reads a file in PEM. OpenSSL overlooks what stands behind an editor's byte order mark. */
+/** Reads a PEM file that must have a block of this kind. */
 function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
-  const content = readFileSync(path);
-  const text = content[0] >= 0xef ? Buffer.from(decodeText(content)) : content;
+  const text = readPemFile(path);
   if (text.toString("latin1").includes(`${kind}-----`)) return text;
   throw new Error(`${path} has no line like -----BEGIN ${kind}-----: it must be in PEM`);
 }

@@ -173,7 +173,7 @@ describe("parseCommandLine", () => {
     }
     test("is refused in Latin-1, with the place", () => {
       expect(problem({ file: Buffer.from(text.slice(1), "latin1") })).toBe(
-        "balsa.json: not JSON: line 2, column 13: this is not in UTF-8: save the text as UTF-8",
+        "balsa.json: line 2, column 13: this is not in UTF-8: save the text as UTF-8",
       );
     });
   });

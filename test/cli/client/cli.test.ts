@@ -6,6 +6,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runBalsa, startNode } from "../run_balsa.ts";
 import { testWhere } from "../../machine.ts";
+import { asEditorsSave } from "../../encodings.ts";
 
 const MAIN = fileURLToPath(new URL("../../../cli/main.ts", import.meta.url).href);
 
@@ -117,6 +118,26 @@ describe("balsa cli, used as redis-cli is", () => {
       stderr: "",
     });
     expect(await out(["GET", "in"])).toBe("5000\n");
+  });
+
+  test.each(asEditorsSave("").map(([name], at) => [name, at] as const))(
+    "reads scripts and commands in %s",
+    async (name, at) => {
+      const saved = (text: string) => asEditorsSave(text)[at][1];
+      const script = join(server.directory, "encoded.lua");
+      writeFileSync(script, saved("#!lua flags=no-writes\nreturn 'é😀'\n"));
+      expect(await out(["--eval", script])).toBe("é😀\n");
+      const commands = saved(`RPUSH "${name}" é\nRPUSH "${name}" 😀\n`);
+      expect(await runBalsa(flags, {}, commands)).toMatchObject({ code: 0, stdout: "1\n2\n" });
+      expect(await runBalsa([...flags, "--pipe"], {}, commands))
+        .toMatchObject({ code: 0, stdout: "errors: 0, replies: 2\n" });
+      expect(await out(["LRANGE", name, "0", "-1"])).toBe("é\n😀\né\n😀\n");
+    },
+  );
+
+  test("-x sends its input unchanged, whatever it starts with", async () => {
+    await runBalsa([...flags, "-x", "SET", "marked"], {}, Buffer.from("\ufeffa\r\n", "utf16le"));
+    expect(await out(["STRLEN", "marked"])).toBe("8\n");
   });
 
   test("takes the words of redis-cli that change nothing here", async () => {
