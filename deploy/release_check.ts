@@ -46,7 +46,8 @@ try {
     }
   }
   const released = join(ROOT, "test/released");
-  for (const name of readdirSync(released).filter((each) => each.endsWith(".tar.gz"))) {
+  const archives = readdirSync(released).filter((name) => name.includes(".tar."));
+  for (const name of archives.filter((each) => !each.includes("backup"))) {
     for (const way of ways) {
       await check(`${way.name}: opens ${name}`, () => serves(way, join(released, name)));
     }
@@ -111,7 +112,7 @@ function executableWay(): Way {
 /** Runs a server, on the data of an archive if one is given, and writes and reads. */
 async function serves(way: Way, archive?: string): Promise<void> {
   const data = mkdtempSync(join(SCRATCH, "data-"));
-  if (archive !== undefined) execFileSync("tar", ["-xzf", archive, "-C", data]);
+  if (archive !== undefined) execFileSync("tar", ["-xf", archive, "-C", data]);
   const flags = ["--data", join(data, "node"), "--port", "0", "--http-port", "auto"];
   const [program, ...args] = [...way.command, "serve", ...flags];
   const child = spawn(program, args, { cwd: way.cwd, env: environment(), stdio: "pipe" });

@@ -1,0 +1,60 @@
+import { afterAll, expect } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { testWith } from "../machine.ts";
+import {
+  balsaCommand,
+  cleanupAll,
+  DEFAULT_RUNTIME,
+  ROOT,
+  runToEnd,
+  scratchDirectory,
+  startBalsa,
+} from "../system/harness.ts";
+import { RespClient } from "../system/resp_client.ts";
+import { viewOf } from "./view.ts";
+
+const FOLDER = join(ROOT, "test/released");
+/** The archives that are named after a release's commit. */
+const ARCHIVES = readdirSync(FOLDER).filter((name) => /^[0-9a-f]{7}-.*\.tar\./.test(name)).sort();
+
+afterAll(cleanupAll);
+
+/** Returns what the release itself showed: the archive's own view, or else that of its commit. */
+function expectedView(archive: string): Record<string, string> {
+  const own = join(FOLDER, archive.replace(/\.tar\..*/, ".json"));
+  const path = existsSync(own) ? own : join(FOLDER, `${archive.split("-")[0]}.json`);
+  return JSON.parse(readFileSync(path, "utf8"));
+}
+
+/** Unpacks an archive, restores it if it is a backup, and returns the data directory. */
+async function dataOf(archive: string): Promise<string> {
+  const folder = scratchDirectory();
+  execFileSync("tar", ["-xf", join(FOLDER, archive), "-C", folder]);
+  const [backup, data] = [join(folder, "backup"), join(folder, "node")];
+  if (archive.includes("backup")) {
+    const restore = [...balsaCommand(DEFAULT_RUNTIME)!, "restore", backup, "--data", data];
+    const { code, output } = await runToEnd(restore);
+    expect(code, output).toBe(0);
+  }
+  return data;
+}
+
+testWith("xz").each(ARCHIVES)(
+  "%s has the same data, also after a write and a crash",
+  async (name) => {
+    const data = await dataOf(name);
+    const first = await startBalsa({ data, http: false });
+    expect(await viewOf(first.port)).toEqual(expectedView(name));
+    const client = await RespClient.open(first.port);
+    expect(await client.command("SET", "added", "1")).toBe("OK");
+    client.close();
+    await first.kill9();
+
+    const second = await startBalsa({ data, http: false });
+    expect(await viewOf(second.port))
+      .toEqual({ ...expectedView(name), "db 0: added": 'string -1 ["1"]' });
+    expect((await second.stop()).code).toBe(0);
+  },
+);
