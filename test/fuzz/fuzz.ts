@@ -11,10 +11,7 @@ export function holds<T>(
   check: (value: T) => void,
   runs = RUNS,
 ): void {
-  fc.assert(fc.property(arbitrary, (value) => void check(value)), {
-    numRuns: runs,
-    seed: testSeed(),
-  });
+  fc.assert(fc.property(arbitrary, (value) => void check(value)), parameters(runs));
 }
 
 export async function holdsAsync<T>(
@@ -22,7 +19,12 @@ export async function holdsAsync<T>(
   check: (value: T) => Promise<void>,
   runs = RUNS,
 ): Promise<void> {
-  await fc.assert(fc.asyncProperty(arbitrary, check), { numRuns: runs, seed: testSeed() });
+  await fc.assert(fc.asyncProperty(arbitrary, check), parameters(runs));
+}
+
+/** Bun does not print the cause of fast-check's error, so the message must include it. */
+function parameters(numRuns: number) {
+  return { numRuns, seed: testSeed(), includeErrorInReport: true };
 }
 
 export const anyBytes = (maxLength = 300): fc.Arbitrary<Buffer> =>

@@ -2,28 +2,17 @@ import { spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import process from "node:process";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
+import { inconclusive, type Run, simulatorVerdict, type Verdict, Verdicts } from "./verdicts.ts";
 
 // Applies each patch of mutants/ to a scratch copy of the program and shows the seed that finds it,
 // as many at a time as there are processors. First the same seeds run without a bug, as a seed that
-// fails then would find each of them. Usage: bun run mutants [NAME…]. Exit code 1 if a mutant
-// lives, or does not apply.
+// fails then would find each of them. Usage: bun run mutants [NAME…]. Exit code 1 unless a
+// named invariant fails for each of them.
 
 const SEEDS_MAX = 200;
 const TICKS = 8000;
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
-
-interface Verdict {
-  /** The number of seeds that it took; 0: the mutant lives. */
-  readonly seeds: number;
-  readonly invariant: string;
-}
-
-interface Run {
-  readonly stdout: string;
-  readonly stderr: string;
-  readonly status: number | null;
-}
 
 async function simulate(path: string, jobs: number): Promise<Run> {
   const args = ["--seed", "1", "--seeds", String(SEEDS_MAX), "--ticks", String(TICKS)];
@@ -42,19 +31,12 @@ async function simulate(path: string, jobs: number): Promise<Run> {
 
 async function judge(patch: string, copy: ScratchCopy): Promise<Verdict> {
   const problem = copy.plant(patch);
-  if (problem !== undefined) return { seeds: 0, invariant: `no patch: ${problem}` };
-  const { stdout, stderr, status } = await simulate(copy.path, 1);
-  const found = /^seed (\d+): (.*)$/m.exec(stdout);
-  if (found !== null) return { seeds: Number(found[1]), invariant: found[2] };
-  if (status === null) return { seeds: 1, invariant: "it does not end" };
-  if (status === 0 || stdout.includes("no violation")) return { seeds: 0, invariant: "LIVES" };
-  const why = stderr.split("\n").find((line) => line !== "") ?? "";
-  return { seeds: 1, invariant: `it dies: ${why}` };
+  if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
+  return simulatorVerdict(await simulate(copy.path, 1));
 }
 
-const wanted = process.argv.slice(2);
-const left = patchesIn("test/simulator/planting/mutants", wanted);
-let living = 0;
+const left = patchesIn("test/simulator/planting/mutants", process.argv.slice(2));
+const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */
 async function work(): Promise<void> {
@@ -62,19 +44,18 @@ async function work(): Promise<void> {
   try {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [name, patch] = next;
-      const { seeds, invariant } = await judge(patch, copy);
-      if (seeds === 0) living++;
-      console.log(`| ${name.replaceAll("_", " ")} | ${seeds || "-"} | ${invariant} |`);
+      verdicts.add(name, await judge(patch, copy));
     }
   } finally {
     copy.remove();
   }
 }
 
-if (left.length < wanted.length) throw new Error("There is no patch of such a name");
 const sound = await simulate(ROOT, availableParallelism());
-if (sound.status !== 0) throw new Error(`It fails without a bug:\n${sound.stdout.slice(-2000)}`);
-console.log("| mutant | seeds | found by |\n| --- | --- | --- |");
+if (sound.status !== 0) {
+  throw new Error(
+    `The simulator fails without a bug:\n${sound.stdout.slice(-2000)}${sound.stderr}`,
+  );
+}
 await Promise.all(Array.from({ length: availableParallelism() }, work));
-console.log(living === 0 ? "\nall are found" : `\n${living} live`);
-process.exitCode = living === 0 ? 0 : 1;
+process.exitCode = verdicts.finish();

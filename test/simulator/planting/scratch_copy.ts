@@ -13,7 +13,7 @@ export class ScratchCopy {
 
   /** `folders`: the folders needed besides src/. */
   constructor(folders: readonly string[]) {
-    for (const folder of folders) {
+    for (const folder of ["src", ...folders]) {
       cpSync(join(ROOT, folder), join(this.path, folder), { recursive: true });
     }
     cpSync(join(ROOT, "package.json"), join(this.path, "package.json"));
@@ -50,8 +50,11 @@ export function patchesIn(
   folder: string,
   wanted: readonly string[],
 ): (readonly [name: string, path: string])[] {
-  return readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
+  const patches = readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".patch")).sort()
     .map((file) => [basename(file, ".patch"), join(ROOT, folder, file)] as const)
     .filter(([name]) => wanted.length === 0 || wanted.includes(name));
+  const unknown = wanted.filter((each) => !patches.some(([name]) => name === each));
+  if (unknown.length > 0) throw new Error(`There is no patch ${unknown.join(", ")} in ${folder}`);
+  return patches;
 }
