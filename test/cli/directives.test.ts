@@ -105,6 +105,11 @@ test("a redis.conf may have comments only, each on its own line", () => {
   }
 });
 
+test.each(["\n", "\r\n", "\r"])("a comment ends at %j", (end) => {
+  const text = ["# notes", "requirepass secret", ""].join(end);
+  expect(settingsOf({ "redis.conf": text })).toMatchObject({ password: "secret" });
+});
+
 test("lines as people write them", () => {
   const text = '\ufeff# notes\r\nPORT 7000\r\n\trequirepass "a b\\x21"\r\nMaxMemory 1gb\r\n' +
     "save 900 1\r\nsave 300 10\r\ninclude more.conf\r\njoin a:1 b:2\r\nhttp-port 0";
