@@ -67,7 +67,7 @@ export function App() {
             too.
           </p>
         )}
-        {problem === undefined && path !== "/cluster" && <LeaderWatch />}
+        {problem === undefined && path !== "/cluster" && <HealthWatch />}
         {problem === "token" ? <SignIn onDone={() => setProblem(undefined)} /> : <Page />}
       </main>
       <Undo />
@@ -76,13 +76,14 @@ export function App() {
   );
 }
 
-/** Tells why nothing happens while no node leads. */
-function LeaderWatch() {
-  const { value } = useCluster(30_000);
-  if (value?.leader !== 0) return null;
+/** Shows the worst problem on the other pages, if it is critical. */
+function HealthWatch() {
+  const worst = useCluster(30_000).value?.problems[0];
+  if (worst?.severity !== "critical") return null;
   return (
     <p class="banner bad" role="alert">
-      No node leads, so reads and writes wait. <a href="#/cluster">See the cluster</a>
+      {`Critical: ${worst.message}. `}
+      <a href="#/cluster">See the cluster</a>
     </p>
   );
 }

@@ -1,6 +1,7 @@
 import process from "node:process";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
+import { TWO_VOTERS } from "../../src/node/health/problems.ts";
 import { ADMIN_FLAGS } from "./flags.ts";
 import { AnswerError, ClusterClient } from "./cluster_client.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
@@ -135,7 +136,7 @@ async function remove(client: ClusterClient, [operand]: readonly string[]): Prom
   const lines = [`node ${member.id} at ${member.address} is removed`];
   const { members } = await client.status();
   if (members.filter(({ id, role }) => id !== member.id && role === "voter").length === 2) {
-    lines.push("warning: two voters: losing either one stops writes");
+    lines.push(`warning: ${TWO_VOTERS}`);
   }
   return { fields: { id: member.id }, lines };
 }

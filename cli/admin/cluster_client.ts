@@ -3,6 +3,7 @@ import type {
   BackupStatus,
   ClusterStatus,
   MemberView,
+  Problem,
 } from "../../src/commands/server/cluster_view.ts";
 import { ErrorReply, MapReply, type Reply } from "../../src/resp/reply.ts";
 import type { ADMIN_FLAGS } from "./flags.ts";
@@ -65,6 +66,7 @@ export class ClusterClient {
 export function statusOf(reply: Reply): ClusterStatus {
   const map = fieldsOf(reply);
   const members = map.get("members");
+  const problems = map.get("problems");
   return {
     clusterId: text(map, "cluster_id"),
     nodeId: number(map, "node_id"),
@@ -80,13 +82,25 @@ export function statusOf(reply: Reply): ClusterStatus {
     version: Math.max(1, number(map, "version")),
     members: Array.isArray(members) ? members.map(memberOf) : [],
     ...(map.get("backup") === undefined ? {} : { backup: backupOf(map.get("backup")!) }),
+    ...(Array.isArray(problems) ? { problems: problems.map(problemOf) } : {}),
+  };
+}
+
+function problemOf(reply: Reply): Problem {
+  const map = fieldsOf(reply);
+  return {
+    code: text(map, "code"),
+    severity: text(map, "severity") === "critical" ? "critical" : "warning",
+    ...(number(map, "node") === 0 ? {} : { node: number(map, "node") }),
+    message: text(map, "message"),
+    remedy: text(map, "remedy"),
   };
 }
 
 function backupOf(reply: Reply): BackupStatus {
   const map = fieldsOf(reply);
   const place = text(map, "place");
-  // Only the leader knows more.
+  // The node has no report from the leader.
   if (map.get("index") === null) return { place };
   return {
     place,

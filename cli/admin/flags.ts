@@ -17,3 +17,14 @@ export const ADMIN_FLAGS = {
     notInEnvironment: true,
   },
 } as const satisfies FlagTable;
+
+/** The flags of `balsa status`. */
+export const STATUS_FLAGS = {
+  ...ADMIN_FLAGS,
+  check: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "exit with code 1 if the cluster has a problem",
+    notInEnvironment: true,
+  },
+} as const satisfies FlagTable;

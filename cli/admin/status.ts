@@ -1,7 +1,7 @@
 import process from "node:process";
 import type { ClusterStatus } from "../../src/commands/server/cluster_view.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
-import { ADMIN_FLAGS } from "./flags.ts";
+import { STATUS_FLAGS } from "./flags.ts";
 import { AnswerError, ClusterClient, type NodeAddress } from "./cluster_client.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
@@ -13,9 +13,12 @@ import { UsageError } from "../usage_error.ts";
 const PEER_PORT_OFFSET = 10_000;
 const GUESS_MS = 1000;
 
-/** `balsa status`. Returns the exit code: 1 without a leader, or without an answer. */
+/**
+ * `balsa status`. Returns the exit code: 1 without a leader or without an answer, and with --check
+ * for any problem.
+ */
 export async function status(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(ADMIN_FLAGS, {
+  const { settings, positionals, help } = parseCommandLine(STATUS_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
@@ -38,7 +41,7 @@ export async function status(args: readonly string[]): Promise<number> {
         ? JSON.stringify(report, null, 2)
         : reportText(report, hostPort(settings.host, settings.port)),
     );
-    return report.leader === 0 ? 1 : 0;
+    return report.leader === 0 || (settings.check && report.problems.length > 0) ? 1 : 0;
   } catch (error) {
     if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
     console.error(error.message);
@@ -54,8 +57,9 @@ export function statusHelp(): string {
     "Shows a cluster as a node sees it: members, who leads, how far each one is. More nodes may be",
     "named, by their RESP addresses, to be asked too: what each has applied, with a digest of its",
     "data (equal where the applied index is). Without a password, members need not be named.",
+    "The last lines are the cluster's problems, each with its code and a remedy.",
     "",
-    flagHelp(ADMIN_FLAGS),
+    flagHelp(STATUS_FLAGS),
     "",
     "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
   ].join("\n");

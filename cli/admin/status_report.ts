@@ -2,7 +2,9 @@ import type {
   BackupStatus,
   ClusterStatus,
   MemberView,
+  Problem,
 } from "../../src/commands/server/cluster_view.ts";
+import { problemsOf } from "../../src/node/health/problems.ts";
 import { formatTable } from "../format_table.ts";
 
 /** A member with the facts that the asked nodes gave. */
@@ -14,6 +16,8 @@ export interface MemberReport extends MemberView {
 /** The state of the cluster, merged from the answers of several nodes. */
 export interface StatusReport extends ClusterStatus {
   readonly members: readonly MemberReport[];
+  readonly problems: readonly Problem[];
+  /** The messages of the problems. */
   readonly warnings: readonly string[];
 }
 
@@ -33,8 +37,9 @@ export function reportOf(statuses: readonly ClusterStatus[]): StatusReport {
     return own === undefined ? linked : { ...linked, applied: own.applied, digest: own.digest };
   });
   const backup = leader?.backup ?? asked.backup;
-  const warnings = [...warningsOf(asked, merged, statuses), ...backupWarnings(backup)];
-  return { ...asked, members: merged, ...(backup === undefined ? {} : { backup }), warnings };
+  const status = { ...asked, members: merged, ...(backup === undefined ? {} : { backup }) };
+  const problems = asked.problems ?? leader?.problems ?? problemsFrom(status, statuses);
+  return { ...status, problems, warnings: problems.map(({ message }) => message) };
 }
 
 /** Whether all other asked nodes that are connected to this one speak TLS with it. */
@@ -44,64 +49,27 @@ function isSecure(id: number, statuses: readonly ClusterStatus[]): boolean {
   return links.length > 0 && links.every((member) => member.isSecure);
 }
 
-/** The backup may lack writes this old before it counts as behind. */
-const BACKUP_AGE_MS_MAX = 60_000;
-
-function backupWarnings(backup: BackupStatus | undefined): string[] {
-  if (backup?.index === undefined) return [];
-  const { ageMs = 0, failures = 0, error = "" } = backup;
-  if (ageMs <= BACKUP_AGE_MS_MAX && failures === 0) return [];
-  const why = failures === 0 ? "" : `: ${error}`;
-  return [`the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s${why}`];
-}
-
 function backupLine({ place, index, snapshotIndex, snapshotTimeMs = 0 }: BackupStatus): string {
-  if (index === undefined) return `backup to ${place}: ask the leader for its state`;
-  if (snapshotIndex === 0) return `backup to ${place}: the first snapshot is being written`;
+  if (index === undefined) return `backup to ${place}: its state is unknown`;
+  if (snapshotIndex === 0) return `backup to ${place}: no snapshot yet`;
   const time = new Date(snapshotTimeMs).toISOString();
   return `backup to ${place}: up to index ${index}, last snapshot at ${snapshotIndex} (${time})`;
 }
 
-/** Returns warnings for the operator. */
-function warningsOf(
-  asked: ClusterStatus,
-  members: readonly MemberReport[],
+/** The problems that the answers of an earlier release show. It does not compute them itself. */
+function problemsFrom(
+  merged: ClusterStatus,
   statuses: readonly ClusterStatus[],
-): string[] {
-  const warnings: string[] = [];
-  if (asked.leader === 0) warnings.push("no leader: writes and linearizable reads wait");
+): readonly Problem[] {
+  const { applied, digest, members } = merged;
+  const diverged = statuses.filter((other) => other.applied === applied && other.digest !== digest);
   const voters = members.filter(({ role }) => role === "voter");
-  if (voters.length === 2) warnings.push("two voters: losing either one stops writes");
-  for (const { id, address, isConnected, isDiskFull } of members) {
-    if (!isConnected) warnings.push(`node ${id} (${address}) is not connected`);
-    if (isDiskFull) warnings.push(`node ${id} (${address}) has a disk that is nearly full`);
-  }
-  if (voters.filter(({ isDiskFull }) => isDiskFull).length * 2 >= Math.max(2, voters.length)) {
-    warnings.push("too few voters have room on their disks: what adds data is refused");
-  }
-  const held = heldBack(asked, members);
-  if (held !== undefined) warnings.push(held);
-  for (const [i, one] of statuses.entries()) {
-    for (const other of statuses.slice(i + 1)) {
-      if (one.applied !== other.applied || one.digest === other.digest) continue;
-      warnings.push(
-        `nodes ${one.nodeId} and ${other.nodeId} differ in their data at index ${one.applied}`,
-      );
-    }
-  }
-  return warnings;
-}
-
-/**
- * Names the nodes whose old release keeps the data at an old version; undefined when there are
- * none.
- */
-function heldBack({ version }: ClusterStatus, members: readonly MemberReport[]) {
-  const newest = Math.max(...members.map(({ knows = 0 }) => knows));
-  const holding = members.filter(({ knows = 0 }) => knows <= version).map(({ id }) => id);
-  if (newest <= version || holding.length === 0) return undefined;
-  return `the data stay at version ${version} until a newer release runs on node ` +
-    holding.join(", ");
+  return problemsOf({
+    nowMs: Date.now(),
+    status: merged,
+    members: new Map(diverged.map(({ nodeId }) => [nodeId, { divergedAt: applied }])),
+    isDiskFull: voters.filter(({ isDiskFull }) => isDiskFull).length * 2 >= voters.length,
+  });
 }
 
 function linkOf({ isConnected, isSecure }: MemberReport): string {
@@ -138,6 +106,10 @@ export function reportText(report: StatusReport, askedAt: string): string {
   if (role !== "leader" && !report.members.some(({ match }) => match !== undefined)) {
     lines.push("", "Only the leader knows the columns log, match and lag: ask it (-h, -p).");
   }
-  if (report.warnings.length > 0) lines.push("", ...report.warnings.map((w) => `warning: ${w}`));
+  lines.push("");
+  if (report.problems.length === 0) lines.push("no problems");
+  for (const { code, severity, message, remedy } of report.problems) {
+    lines.push(`${severity}: ${message}`, `  [${code}] ${remedy}`);
+  }
   return lines.join("\n");
 }

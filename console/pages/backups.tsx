@@ -2,10 +2,12 @@ import { useState } from "preact/hooks";
 import {
   type BackupStatus as Backup,
   type ClusterStatus as Status,
+  type Problem,
   useCluster,
 } from "../cluster_status.ts";
 import { duration, size } from "../format.ts";
 import { attempt, messageOf } from "../hooks.ts";
+import { Problems } from "../problems.tsx";
 import { ask } from "../server.ts";
 import { Restore } from "./restore.tsx";
 
@@ -52,7 +54,8 @@ export function Backups() {
   );
 }
 
-function Continuous({ status: { leader, backup } }: { readonly status: Status }) {
+function Continuous({ status: { problems, backup } }: { readonly status: Status }) {
+  const own = problems.filter(({ code }) => code.startsWith("backup_"));
   return (
     <section class="card">
       <h2>Continuous backup</h2>
@@ -67,35 +70,32 @@ function Continuous({ status: { leader, backup } }: { readonly status: Status })
             <pre class="value"><code>balsa serve … --backup-to file:///mnt/backups/balsa</code></pre>
           </>
         )
-        : <Facts backup={backup} leader={leader} />}
+        : <Facts backup={backup} problems={own} />}
+      <Problems problems={own} />
     </section>
   );
 }
 
-function Facts({ backup, leader }: { readonly backup: Backup; readonly leader: number }) {
-  const { place, index, ageMs = 0, snapshotTimeMs = 0, failures = 0, error = "" } = backup;
+function Facts(
+  { backup, problems }: { readonly backup: Backup; readonly problems: readonly Problem[] },
+) {
+  const { place, index, snapshotTimeMs = 0 } = backup;
   if (index === undefined) {
     return (
       <p>
-        {place}{" "}
-        <span class="dim">
-          {leader === 0 ? "No node leads, so nothing is written." : `Node ${leader} writes it.`}
-        </span>
+        <span class="pill warn">unknown</span> No leader reports on the backup at {place}.
       </p>
     );
   }
-  const isBehind = ageMs > 60_000;
+  const isFailing = problems.some(({ severity }) => severity === "critical");
   return (
     <>
       <p>
-        <span class={`pill ${isBehind || failures > 0 ? "bad" : "good"}`}>
-          {isBehind ? `${duration(ageMs)} behind` : failures > 0 ? "failing" : "up to date"}
+        <span class={`pill ${isFailing ? "bad" : "good"}`}>
+          {isFailing ? "not up to date" : "up to date"}
         </span>{" "}
-        {isBehind || failures > 0
-          ? `The backup has the writes up to index ${index}.`
-          : "The backup has all writes but those of the last second or two."}
+        {`The backup has the writes up to index ${index}.`}
       </p>
-      {error !== "" && <p class="error">{error}</p>}
       <p class="dim">
         {place}
         {" · "}

@@ -4,6 +4,7 @@ import { type ClusterStatus as Status, type Member, useCluster } from "../cluste
 import { askUser } from "../dialogs.tsx";
 import { count, size } from "../format.ts";
 import { attempt, messageOf } from "../hooks.ts";
+import { HealthPill, Problems } from "../problems.tsx";
 import { run } from "../server.ts";
 import { type History, latest, useHistory } from "../history.ts";
 
@@ -39,12 +40,14 @@ export function Cluster() {
     <>
       <header>
         <h1>Cluster</h1>
-        <Health status={status} />
+        {error === ""
+          ? <HealthPill problems={status.problems} />
+          : <span class="pill warn">Health unknown</span>}
       </header>
       {outcome.text !== "" && (
         <p class={`banner ${outcome.isBad ? "bad" : ""}`} role="status">{outcome.text}</p>
       )}
-      {leader === 0 && <WithoutLeader members={members} />}
+      <Problems problems={status.problems} />
       <div class="split">
         <section class="card" aria-label="Picture of the cluster">
           <Picture status={status} />
@@ -105,22 +108,6 @@ function Alone({ address }: { readonly address: string }) {
   );
 }
 
-/** Tells what a cluster without a leader needs. */
-function WithoutLeader({ members }: { readonly members: readonly Member[] }) {
-  const voters = members.filter(({ role }) => role === "voter");
-  const away = voters.filter(({ isConnected }) => !isConnected).map(({ id }) => id);
-  const hasMajority = 2 * (voters.length - away.length) > voters.length;
-  return (
-    <p class="banner bad" role="alert">
-      {hasMajority
-        ? "The nodes elect a leader. Until then, reads and writes wait."
-        : `Reads and writes wait until more than half of the voters are there. Start ${
-          away.length === 1 ? "node" : "nodes"
-        } ${away.join(" and ")}, or repair the connection.`}
-    </p>
-  );
-}
-
 export function Loading({ title, error }: { readonly title: string; readonly error: string }) {
   return (
     <>
@@ -139,15 +126,6 @@ function Fact({ name, children }: { readonly name: string; readonly children: st
       <dd>{children}</dd>
     </div>
   );
-}
-
-function Health({ status: { leader, members } }: { readonly status: Status }) {
-  const down = members.filter(({ isConnected }) => !isConnected).length;
-  const full = members.some(({ isDiskFull }) => isDiskFull);
-  if (leader === 0) return <span class="pill bad">No leader: writes wait</span>;
-  if (down > 0) return <span class="pill warn">{`${down} of ${members.length} nodes away`}</span>;
-  if (full) return <span class="pill warn">A disk is nearly full</span>;
-  return <span class="pill good">All is well</span>;
 }
 
 /** The nodes in a circle. The leader has a ring, and lines tell who is connected. */

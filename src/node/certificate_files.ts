@@ -6,11 +6,10 @@ import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemFile } from "../runtime/text_file.ts";
+import { CERTIFICATE_NOTICE_MS } from "./health/problems.ts";
 
 const LOOK_MS = 2000;
 const DAY_MS = 86_400_000;
-/** From so long before its end on, a certificate is spoken of each day. */
-const NOTICE_MS = 21 * DAY_MS;
 
 /** The certificate at the start cannot be used; the message says why. */
 export class CertificateError extends Error {
@@ -22,6 +21,8 @@ export class CertificateError extends Error {
  * pair that does not load, which may be half written, is logged, and the former one stays.
  */
 export class CertificateFiles {
+  /** The end of the validity of the certificate in use, as Unix time. */
+  expiresMs = Infinity;
   #material: TlsMaterial;
   /** The last content that did not load: it is logged once. */
   #refused = "";
@@ -59,8 +60,9 @@ export class CertificateFiles {
     if (nowMs < this.#endLookMs) return;
     this.#endLookMs = nowMs + DAY_MS;
     const { validTo: until } = new X509Certificate(this.#material.cert);
-    const leftMs = Date.parse(until) - nowMs;
-    if (leftMs > NOTICE_MS) return;
+    this.expiresMs = Date.parse(until);
+    const leftMs = this.expiresMs - nowMs;
+    if (leftMs > CERTIFICATE_NOTICE_MS) return;
     this.#logger.warn(`the TLS certificate ${leftMs > 0 ? "expires soon" : "has expired"}`, {
       until,
     });
@@ -79,6 +81,7 @@ export class CertificateFiles {
       this.#refused = "";
       this.#endLookMs = -Infinity;
       this.#logger.info("new TLS certificate loaded");
+      this.#tellOfEnd();
     } catch (error) {
       const reason = reasonOf(error);
       if (this.#refused === (content || reason)) return;

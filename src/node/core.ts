@@ -1,6 +1,8 @@
 import { assert } from "../base/assert.ts";
 import { randomFraction, randomUint32 } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
+import { OptionalServices } from "../base/optional_services.ts";
+import type { ClusterStatus } from "../commands/server/cluster_view.ts";
 import { RAFT_DEFAULTS } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
@@ -8,6 +10,7 @@ import type { ServeConfig } from "../server/config.ts";
 import { DiskGuard, isShort, type Room } from "../server/writes/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
+import { DivergenceError } from "../server/cluster/digest_check.ts";
 import { LogClock } from "../server/cluster/log_clock.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import { SignsOfLife } from "../server/cluster/signs_of_life.ts";
@@ -15,6 +18,7 @@ import type { ServerOptions } from "../server/options.ts";
 import { Server } from "../server/server.ts";
 import type { BackupObjects } from "./backups/objects.ts";
 import { BackupWriter } from "./backups/writer.ts";
+import { HealthMonitor } from "./health/monitor.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
@@ -41,12 +45,16 @@ export interface NodeCoreOptions {
   readonly backups?: BackupObjects;
   /** Size of the pieces into which the log splits large commands; has a default. */
   readonly pieceBytes?: number;
+  /** The end of the TLS certificate's validity, as Unix time; undefined without TLS. */
+  readonly certificateExpiresMs?: () => number | undefined;
 }
 
 /** A node without its listeners: storage, Raft core, server, and its part in the cluster. */
 export class NodeCore {
   readonly cluster: ClusterNode;
+  readonly services: OptionalServices;
   server: Server | undefined;
+  #health: HealthMonitor | undefined;
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
   readonly #guard: DiskGuard;
@@ -76,8 +84,9 @@ export class NodeCore {
     });
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     const purger = new LogPurger(storage, logger, logBytesMax);
-    const backup = () => this.#backup?.status;
-    this.cluster = new ClusterNode({ ...options, purger, beginAnew, backup });
+    this.services = new OptionalServices(logger);
+    const withHealth = (status: ClusterStatus) => this.#health?.complete(status) ?? status;
+    this.cluster = new ClusterNode({ ...options, purger, beginAnew, withHealth });
     this.#backup = this.#makeBackup();
     this.#housekeeper = new Housekeeper({
       storage,
@@ -100,6 +109,7 @@ export class NodeCore {
     this.#guard.tick(this.#options.outside.clock.monotonicMs());
     const server = this.#makeServer(view);
     this.server = server;
+    this.#health = this.#makeHealth(server);
     this.cluster.attach(server);
   }
 
@@ -129,6 +139,7 @@ export class NodeCore {
     this.cluster.tick(nowMs);
     this.#housekeeper.tick(nowMs);
     this.#backup?.tick(nowMs, server.leadership);
+    this.#health?.tick(nowMs);
     this.#handOverWhenFull(server, nowMs);
     this.#tellWhenFull(server);
     this.#preferred?.tick(nowMs, server, this.cluster.view(server));
@@ -146,6 +157,23 @@ export class NodeCore {
     if (backup === undefined || backups === undefined) return undefined;
     const fresh = () => this.cluster.snapshots.fresh();
     return new BackupWriter({ ...backup, objects: backups, storage, clock, logger, fresh });
+  }
+
+  #makeHealth(server: Server): HealthMonitor {
+    const { storage, certificateExpiresMs = () => undefined } = this.#options;
+    return new HealthMonitor({
+      server,
+      services: this.services,
+      status: () => this.cluster.view(server).status(),
+      backup: () => this.#backup?.status,
+      disk: () => ({
+        freeBytes: this.freeBytes,
+        totalBytes: storage.disk.totalBytes(storage.directory.path),
+        stateBytes: storage.stateBytes(),
+      }),
+      certificateExpiresMs,
+      apart: () => this.cluster.apart,
+    });
   }
 
   #makeServer(view: ServerOptions["view"]): Server {
@@ -186,7 +214,11 @@ export class NodeCore {
       requestTimeoutMs: config.requestTimeoutMs,
       pieceBytes: this.#options.pieceBytes,
       stateVersion: this.#options.stateVersion,
-      fatal,
+      fatal: (error) => {
+        // The other nodes then report why this one has stopped.
+        if (error instanceof DivergenceError) this.#health?.sendNow();
+        fatal(error);
+      },
       unwritten: () => ops.unwritten,
       room: () => {
         // Fast writes fill a disk within a few ticks. Each request asks, so the clock is not read.

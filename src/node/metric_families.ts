@@ -200,24 +200,24 @@ const OF_RAFT: readonly MetricFamily[] = [
   ),
   gauge(
     "backup_age_seconds",
-    "For how long the backup has lacked writes; only on the leader.",
+    "For how long the backup has lacked writes.",
     ({ cluster: { backup } }) =>
       backup?.ageMs === undefined ? [] : [{ value: backup.ageMs / 1000 }],
   ),
   gauge(
     "backup_index",
-    "Last entry in the backup; only on the leader.",
+    "Last entry in the backup.",
     ({ cluster: { backup } }) => backup?.index === undefined ? [] : [{ value: backup.index }],
   ),
   gauge(
     "backup_snapshot_time_seconds",
-    "Time of day of the newest snapshot in the backup; only on the leader.",
+    "Time of day of the newest snapshot in the backup.",
     ({ cluster: { backup } }) =>
       backup?.snapshotTimeMs === undefined ? [] : [{ value: backup.snapshotTimeMs / 1000 }],
   ),
   gauge(
     "backup_failures",
-    "How often the last attempts to write the backup have failed; only on the leader.",
+    "How often the last attempts to write the backup have failed.",
     ({ cluster: { backup } }) => backup?.failures === undefined ? [] : [{ value: backup.failures }],
   ),
   counter("snapshots_made_total", "Snapshots made.", ({ snapshots }) => snapshots.made),
@@ -306,6 +306,27 @@ const OF_STORAGE: readonly MetricFamily[] = [
   ),
 ];
 
+const OF_HEALTH: readonly MetricFamily[] = [
+  gauge(
+    "health_problems",
+    "Number of problems of the cluster, by severity.",
+    ({ cluster: { problems = [] } }) =>
+      ["warning", "critical"].map((severity) => ({
+        labels: { severity },
+        value: problems.filter((problem) => problem.severity === severity).length,
+      })),
+  ),
+  gauge(
+    "health_problem",
+    "Current problems, by code and by the node that has them; node 0: the cluster.",
+    ({ cluster: { problems = [] } }) =>
+      [...Map.groupBy(problems, ({ code, node }) => `${code} ${node}`).values()].map((same) => {
+        const [{ code, severity, node = 0 }] = same;
+        return { labels: { code, severity, node }, value: same.length };
+      }),
+  ),
+];
+
 const OF_PROCESS: readonly MetricFamily[] = [
   gauge("info", "1; what runs, in labels.", ({ sqliteVersion, cluster }) => [{
     labels: {
@@ -336,6 +357,7 @@ const OF_PROCESS: readonly MetricFamily[] = [
 
 /** All metrics of GET /metrics. */
 export const FAMILIES: readonly MetricFamily[] = [
+  ...OF_HEALTH,
   ...OF_CLIENTS,
   ...OF_RAFT,
   ...OF_STORAGE,

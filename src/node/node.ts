@@ -47,6 +47,7 @@ import { SYSTEM } from "./outside.ts";
 const STOP_GRACE_MS = 5000;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
+const HISTORY = "metrics history";
 
 const { clock } = SYSTEM;
 
@@ -138,7 +139,8 @@ export class Node implements RunningServer {
     const names = config.dnsServers ? namesOf(config.dnsServers) : SYSTEM.names;
     const outside = { ...SYSTEM, net: this.#net(), names };
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
-    const around = { outside, fatal, beginAnew, backups };
+    const certificateExpiresMs = () => this.#certificates?.expiresMs;
+    const around = { outside, fatal, beginAnew, backups, certificateExpiresMs };
     this.#core = new NodeCore({ config, logger, storage, ...around });
   }
 
@@ -317,8 +319,9 @@ export class Node implements RunningServer {
     this.#lateMs = Math.max(this.#lateMs, lateMs);
     this.#tickedMs = nowMs;
     this.#core.tick();
-    this.#remember(server, nowMs);
-    this.#sentinel?.follow(server.leadership.leader);
+    const { services } = this.#core;
+    services.run(HISTORY, () => this.#remember(server, nowMs));
+    services.run("Sentinel events", () => this.#sentinel?.follow(server.leadership.leader));
     if (hasStarted(server.readiness())) this.#settleReady.resolve();
   }
 
@@ -343,7 +346,9 @@ export class Node implements RunningServer {
   /** Connects the server with this node's settings. Returns what local commands see of both. */
   #view(server: Server): NodeView {
     const { access, events, tracking } = server.features;
-    server.features.pubsubPeers.onFigures = (from, row) => this.#history.received(from, row);
+    const { services } = this.#core;
+    server.features.pubsubPeers.onFigures = (from, row) =>
+      services.run(HISTORY, () => this.#history.received(from, row));
     access.nodePassword = () => this.#limits.password;
     access.onChange = (name) => this.#http?.userChanged(name);
     access.logMax = () => this.#parameters.number("acllog-max-len");
@@ -375,13 +380,19 @@ export class Node implements RunningServer {
       if (name === "tracking-table-max-keys") tracking.keysMax = Number(value);
     });
     server.answers.onCommand = (session, command, argv, durationMs, reply) => {
-      this.#hotKeys.ran(session.protocol, command, argv, durationMs, reply);
-      const { slowLogUs, latencyEventMs } = this.#limits;
-      if (durationMs >= latencyEventMs) this.#tookLong(latencyEventOf(command), durationMs);
-      if (slowLogUs < 0 || durationMs * 1000 < slowLogUs) return;
-      // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
-      if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
-      this.#slowLog.add(session, argv, durationMs, clock.wallMs(), this.#limits);
+      // Every command passes here, so there is no closure for `services.run`.
+      try {
+        this.#hotKeys.ran(session.protocol, command, argv, durationMs, reply);
+        const { slowLogUs, latencyEventMs } = this.#limits;
+        if (durationMs >= latencyEventMs) this.#tookLong(latencyEventOf(command), durationMs);
+        if (slowLogUs < 0 || durationMs * 1000 < slowLogUs) return;
+        // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
+        if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
+        this.#slowLog.add(session, argv, durationMs, clock.wallMs(), this.#limits);
+      } catch (error) {
+        server.answers.onCommand = undefined;
+        services.stop("slow log, latency monitor and hot keys", error);
+      }
     };
     server.answers.onExpiry = (durationMs) => {
       if (durationMs >= this.#limits.latencyEventMs) this.#tookLong("expire-cycle", durationMs);

@@ -476,6 +476,11 @@ export class Server {
     this.#options.fatal(new DivergenceError(index));
   }
 
+  /** Whether this node had another digest at that index; false if it no longer knows. */
+  digestDiffers(index: number, digest: number): boolean {
+    return this.#digests.differs(index, digest);
+  }
+
   /** Changes the members, on the leader. */
   changeMembership(change: MembershipChange): Proposed {
     const proposed = this.driver.raft.changeMembership(change);

@@ -51,7 +51,7 @@ describeWith("chromium")("the console", () => {
     const [page, errors] = await open(port, "/cluster");
     await page.getByText("All is well").waitFor();
     await leader.kill9();
-    await page.getByText("1 of 3 nodes away").waitFor();
+    await page.getByRole("list", { name: "Problems" }).getByText("is not connected").waitFor();
     await page.getByRole("img", { name: /Node \d leads/ }).waitFor();
 
     await page.getByRole("link", { name: "Data" }).click();

@@ -33,6 +33,7 @@ export function clusterWith(
     ask,
     snapshot: notAsked,
     copies: { open: notAsked, read: () => undefined, close: () => {} },
+    withHealth: (status) => status,
     isUnused: () => true,
     join: () => Promise.resolve({ ok: true }),
   });

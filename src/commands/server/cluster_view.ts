@@ -33,19 +33,33 @@ export interface MemberView {
   readonly isDiskFull?: boolean;
 }
 
-/** The continuous backup of a cluster. Only the leader knows more than the place. */
+/** The continuous backup of a cluster. Without a report from the leader, only `place` is known. */
 export interface BackupStatus {
   readonly place: string;
   /** The last log index in the backup. */
   readonly index?: number;
   /** For how long the backup has lacked writes, in milliseconds; below 2000, it has all. */
   readonly ageMs?: number;
+  /** The configured time between two uploads of the log. */
+  readonly intervalMs?: number;
   /** The newest snapshot; 0 before the first. */
   readonly snapshotIndex?: number;
   readonly snapshotTimeMs?: number;
   /** How often the last attempts have failed, and why; 0 and "" if they have not. */
   readonly failures?: number;
   readonly error?: string;
+}
+
+/** Something that an operator should act on. */
+export interface Problem {
+  /** Stable, in snake_case. */
+  readonly code: string;
+  /** Critical: requests are refused, or data are at risk now. */
+  readonly severity: "warning" | "critical";
+  /** The node that has the problem; absent if it concerns the whole cluster. */
+  readonly node?: number;
+  readonly message: string;
+  readonly remedy: string;
 }
 
 /** The state of the cluster, as this node knows it. */
@@ -67,6 +81,8 @@ export interface ClusterStatus {
   readonly members: readonly MemberView[];
   /** Absent without --backup-to. */
   readonly backup?: BackupStatus;
+  /** Empty if the cluster is healthy. Absent only in the answers of earlier releases. */
+  readonly problems?: readonly Problem[];
 }
 
 /** A request to the leader: a change of the members, or another task. */

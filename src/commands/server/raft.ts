@@ -2,7 +2,13 @@ import type { Bytes } from "../../base/bytes.ts";
 import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, Status, wrongArity } from "../../resp/reply.ts";
-import type { BackupStatus, ClusterRequest, ClusterStatus, MemberView } from "./cluster_view.ts";
+import type {
+  BackupStatus,
+  ClusterRequest,
+  ClusterStatus,
+  MemberView,
+  Problem,
+} from "./cluster_view.ts";
 import type { Command } from "../command.ts";
 import { localCommand, localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
@@ -53,6 +59,19 @@ function statusReply(status: ClusterStatus): Reply {
     ["version", status.version],
     ["members", status.members.map(memberReply)],
     ...(status.backup === undefined ? [] : [["backup", backupReply(status.backup)] as const]),
+    ...(status.problems === undefined
+      ? []
+      : [["problems", status.problems.map(problemReply)] as const]),
+  ]);
+}
+
+function problemReply({ code, severity, node, message, remedy }: Problem): Reply {
+  return new MapReply([
+    ["code", code],
+    ["severity", severity],
+    ["node", node ?? null],
+    ["message", utf8Encode(message)],
+    ["remedy", utf8Encode(remedy)],
   ]);
 }
 

@@ -59,8 +59,8 @@ export class ClusterPage {
   }
 }
 
-/** Differs when another node leads, members come or go, or connections to them do. */
-function stateOf({ term, leader, role, version, members }: ClusterStatus): string {
+/** Differs when another node leads, or members, connections to them or problems come or go. */
+function stateOf({ term, leader, role, version, members, problems = [] }: ClusterStatus): string {
   const known = members.map((member) => [
     member.id,
     member.address,
@@ -69,5 +69,6 @@ function stateOf({ term, leader, role, version, members }: ClusterStatus): strin
     member.isDiskFull,
     member.state,
   ]);
-  return crc32(JSON.stringify([term, leader, role, version, known])).toString(16);
+  const codes = problems.map(({ code, node }) => [code, node]);
+  return crc32(JSON.stringify([term, leader, role, version, known, codes])).toString(16);
 }

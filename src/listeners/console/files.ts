@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { gunzipSync } from "node:zlib";
 import type { Bytes } from "../../base/bytes.ts";
+import type { OptionalServices } from "../../base/optional_services.ts";
 import type { HttpRequest } from "../../http/request_body.ts";
 import { HttpResponse } from "../../http/response.ts";
 
@@ -24,6 +25,7 @@ const SECURITY: Readonly<Record<string, Bytes>> = {
   "Cross-Origin-Opener-Policy": "same-origin",
 };
 const NOT_BUILT = "The console is not built: run npm run build, and start again.\n";
+const STOPPED = "The console has stopped after an error: see balsa status, and restart the node.\n";
 
 /** Whether a path belongs to the console. */
 export function isOfConsole(path: Bytes): boolean {
@@ -32,9 +34,19 @@ export function isOfConsole(path: Bytes): boolean {
 
 /** Serves the files of the console. They hold no data, so they ask for no token. */
 export class ConsoleFiles {
+  readonly #services: OptionalServices;
   #files: Promise<FilesByPath | undefined> | undefined;
 
-  async answer({ method, headers }: HttpRequest, path: Bytes): Promise<HttpResponse> {
+  constructor(services: OptionalServices) {
+    this.#services = services;
+  }
+
+  async answer(request: HttpRequest, path: Bytes): Promise<HttpResponse> {
+    const response = await this.#services.runAsync("console", () => this.#answer(request, path));
+    return response ?? plain(503, STOPPED);
+  }
+
+  async #answer({ method, headers }: HttpRequest, path: Bytes): Promise<HttpResponse> {
     if (method !== "GET" && method !== "HEAD") {
       return plain(405, "Method Not Allowed\n", { "Allow": "GET, HEAD" });
     }

@@ -22,7 +22,7 @@ import { BodyReader } from "./body.ts";
 import { changesSource, NOT_STARTED } from "./changes.ts";
 import { HttpCommands } from "./commands.ts";
 import { noPermission } from "./permissions.ts";
-import { ConsoleFiles, isOfConsole } from "../console/files.ts";
+import { type ConsoleFiles, isOfConsole } from "../console/files.ts";
 import { CorsPolicy } from "./cors.ts";
 import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
 import { HttpCounts } from "./counts.ts";
@@ -116,7 +116,7 @@ class HttpListener {
       streamsMax: options.streamsMax ?? HTTP_STREAMS_MAX,
       heartbeatMs: options.heartbeatMs ?? HTTP_HEARTBEAT_MS,
     }, this.counts);
-    this.#console = options.hasConsole ? new ConsoleFiles() : undefined;
+    this.#console = options.console;
     this.#authorizer = new Authorizer(options, executor.users);
     this.#cors = new CorsPolicy(options.corsOrigin);
     this.#hostNames = new HostNames(this.#cors.allowsAll ? ["*"] : options.hostNames ?? []);

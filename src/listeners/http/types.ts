@@ -1,3 +1,4 @@
+import type { ConsoleFiles } from "../console/files.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
@@ -111,8 +112,8 @@ export interface HttpOptions {
   readonly turns?: OutputTurns;
   /** Restores of single keys; absent where they cannot run. */
   readonly restores?: KeyRestores;
-  /** Whether the console is served at /console. */
-  readonly hasConsole?: boolean;
+  /** Serves /console; absent without a console. */
+  readonly console?: ConsoleFiles;
 }
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 500 | 503;

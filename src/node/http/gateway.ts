@@ -5,6 +5,7 @@ import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
+import { ConsoleFiles } from "../../listeners/console/files.ts";
 import { type HttpApp, makeHttpApp } from "../../listeners/http/listener.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpServer } from "../../listeners/http/server.ts";
@@ -85,7 +86,7 @@ export class HttpGateway {
       bodyBytesMax: HTTP_BODY_BYTES_MAX,
       turns: options.turns,
       restores,
-      hasConsole: config.hasConsole,
+      console: config.hasConsole ? new ConsoleFiles(core.services) : undefined,
     });
     const { turns } = options;
     const servers: HttpServer[] = [];
@@ -128,7 +129,7 @@ function backupsOf({ config, core }: HttpGatewayOptions): BackupOverview | undef
 }
 
 function restoresOf(
-  { config, storage, logger }: HttpGatewayOptions,
+  { config, storage, logger, core }: HttpGatewayOptions,
   { execute, users }: HttpExecutor,
 ): KeyRestorer | undefined {
   const { backup, program, sqliteDriver: driver } = config;
@@ -140,6 +141,7 @@ function restoresOf(
     data,
     driver,
     logger,
+    services: core.services,
     execute,
     users,
   });

@@ -55,7 +55,8 @@ export interface ClusterNodeOptions {
   readonly snapshotIdleMs?: number;
   /** The newest version of the state machine that this node knows; by default, its release's. */
   readonly stateVersion?: number;
-  readonly backup?: () => ClusterStatus["backup"];
+  /** Adds the backup and the problems to a status. */
+  readonly withHealth: (status: ClusterStatus) => ClusterStatus;
   /** Stops the node, so that it joins the cluster of these members as a new node. */
   readonly beginAnew: (addresses: readonly string[]) => void;
 }
@@ -71,7 +72,7 @@ export class ClusterNode {
   readonly #requests: PeerRequests;
   readonly snapshots: Snapshots;
   readonly #copies: Copies;
-  readonly #backup: ClusterNodeOptions["backup"];
+  readonly #withHealth: ClusterNodeOptions["withHealth"];
   readonly #memory: PeerMemory;
   readonly #search: MemberSearch;
   readonly #targets: JoinTargets;
@@ -102,7 +103,7 @@ export class ClusterNode {
     this.#outside = outside;
     this.#fatal = options.fatal;
     this.#beginAnew = options.beginAnew;
-    this.#backup = options.backup;
+    this.#withHealth = options.withHealth;
     this.#stateVersion = options.stateVersion ?? STATE_VERSION_NEWEST;
     this.#memory = new PeerMemory(storage.log);
     this.#times = new PeerTimes(outside.clock);
@@ -322,7 +323,7 @@ export class ClusterNode {
         this.#askLeader(this.#peers.addressOf(leader) ?? target, request),
       snapshot: () => this.snapshots.take(),
       copies: this.#copies,
-      backup: this.#backup,
+      withHealth: this.#withHealth,
       isUnused: () => isUnused(this.#storage),
       isPreferred: this.#config.preferLeader === true,
       join: (addresses) => this.#join(addresses),

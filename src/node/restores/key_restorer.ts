@@ -5,6 +5,7 @@ import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
 import type { Logger } from "../../base/log.ts";
+import type { OptionalServices } from "../../base/optional_services.ts";
 import type { RestoreState } from "../../listeners/console/restore_state.ts";
 import type { KeyChoice, KeyRestores } from "../../listeners/console/restore_types.ts";
 import type { Access } from "../../listeners/http/auth.ts";
@@ -16,6 +17,7 @@ import { KeyWriter, type KeyWriterOptions } from "./key_writer.ts";
 import { ReaderProcess } from "./reader_process.ts";
 import type { RestoreTask } from "./task.ts";
 
+const SERVICE = "key restores";
 /** The beginning of the names of directories for the data that are read. */
 const DIRECTORY = "restored-keys-";
 /** Is there while keys are written. */
@@ -31,6 +33,7 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
   readonly data: string;
   readonly driver: ServeConfig["sqliteDriver"];
   readonly logger: Logger;
+  readonly services: OptionalServices;
 }
 
 /**
@@ -47,7 +50,7 @@ export class KeyRestorer implements KeyRestores {
   constructor(options: KeyRestorerOptions) {
     this.#options = options;
     this.#writer = new KeyWriter(options);
-    this.#state = this.#left();
+    this.#state = options.services.run(SERVICE, () => this.#left()) ?? { id: "", phase: "none" };
   }
 
   get state(): RestoreState {
@@ -55,6 +58,8 @@ export class KeyRestorer implements KeyRestores {
   }
 
   find({ key, db, at, cluster }: KeyChoice, access: Access): HttpProblem | undefined {
+    const { services } = this.#options;
+    if (services.isStopped(SERVICE)) return STOPPED;
     if (this.#isActive) return new HttpProblem(409, "ERR another restore is under way");
     const until = at === undefined ? "latest" : parseMoment(at, SYSTEM_CLOCK.wallMs());
     if (until === undefined) return new HttpProblem(400, `ERR at ${MOMENT_RULE}`);
@@ -63,16 +68,17 @@ export class KeyRestorer implements KeyRestores {
     this.#state = { id, phase: "reading", begun, key: utf8Decode(key), db, at, cluster, share: 0 };
     this.#access = access;
     const { place: { key: secret, ...place }, data, driver } = this.#options;
-    void this.#run({
-      place,
-      secret: secret && Buffer.from(secret).toString("hex"),
-      until,
-      cluster: cluster ?? "",
-      pattern: key,
-      db,
-      path: join(data, DIRECTORY + id),
-      driver,
-    });
+    void services.runAsync(SERVICE, () =>
+      this.#run({
+        place,
+        secret: secret && Buffer.from(secret).toString("hex"),
+        until,
+        cluster: cluster ?? "",
+        pattern: key,
+        db,
+        path: join(data, DIRECTORY + id),
+        driver,
+      }));
     return undefined;
   }
 
@@ -215,4 +221,8 @@ export class KeyRestorer implements KeyRestores {
 const PROBLEMS_MAX = 10;
 const NOTHING = { keys: 0, existing: 0, forbidden: 0, expired: 0, first: [] };
 const NOT_FOUND = new HttpProblem(409, "ERR there are no keys of this restore to write");
+const STOPPED = new HttpProblem(
+  503,
+  "ERR restores of keys have stopped after an error: restart the node, or use balsa restore",
+);
 const NOT_ACTIVE = new HttpProblem(409, "ERR this restore is not under way");

@@ -31,7 +31,8 @@ interface Announcement {
  * message goes only to nodes with subscribers. Words between nodes: `reset` (a new connection: only
  * the subscriptions that follow count), `counts ID space name count …` (answered by `known ID`),
  * `publish space channel payload`. Each node also tells the others its figures for GET /history:
- * `figures value …`. Earlier releases pass over words that they do not know.
+ * `figures value …`, and its health report: `health JSON`. Earlier releases ignore words that
+ * they do not know.
  */
 export class PubSubPeers implements PubSubRelay {
   readonly #hub: PubSub;
@@ -42,6 +43,8 @@ export class PubSubPeers implements PubSubRelay {
   #lastId = 0;
   /** Called with the figures of another node. */
   onFigures: (from: NodeId, row: readonly number[]) => void = () => {};
+  /** Called with the health report of another node. */
+  onHealth: (from: NodeId, json: Bytes) => void = () => {};
 
   constructor(hub: PubSub, link: PeerLink, clock: Clock) {
     this.#hub = hub;
@@ -67,8 +70,16 @@ export class PubSubPeers implements PubSubRelay {
   }
 
   tellFigures(row: readonly number[]): void {
+    this.#broadcast(["figures", ...row.map(String)]);
+  }
+
+  sendHealth(json: Bytes): void {
+    this.#broadcast(["health", json]);
+  }
+
+  #broadcast(argv: readonly Bytes[]): void {
     if (this.#nodes.size === 0) return;
-    const words = encodeArguments(["figures", ...row.map(String)]);
+    const words = encodeArguments(argv);
     for (const node of this.#nodes.keys()) this.#link.sendPubSub(node, words);
   }
 
@@ -94,6 +105,8 @@ export class PubSubPeers implements PubSubRelay {
       this.#known(second, from);
     } else if (verb === "figures") {
       this.onFigures(from, words.slice(1).map(Number));
+    } else if (verb === "health") {
+      this.onHealth(from, second ?? "");
     }
   }
 

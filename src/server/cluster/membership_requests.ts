@@ -39,8 +39,8 @@ export interface ClusterOptions {
   ) => Promise<ClusterAnswer>;
   readonly snapshot: ClusterView["snapshot"];
   readonly copies: ClusterView["copies"];
-  /** The state of the continuous backup. */
-  readonly backup?: () => ClusterStatus["backup"];
+  /** Adds the backup and the problems to a status. */
+  readonly withHealth: (status: ClusterStatus) => ClusterStatus;
   /** Whether this node is a cluster of one that has nothing to lose. */
   readonly isUnused: () => boolean;
   /** Whether this node is to lead when it can. */
@@ -104,7 +104,7 @@ export class Cluster implements ClusterView {
           : server.features.clusterRoom.isShort(id),
       };
     });
-    return {
+    return this.#options.withHealth({
       clusterId: identity.clusterId,
       nodeId: identity.nodeId,
       role: learners.includes(identity.nodeId) ? roleOf(identity.nodeId) : status.role,
@@ -117,8 +117,7 @@ export class Cluster implements ClusterView {
       digest: server.ops.applied.digest.toString(16).padStart(8, "0"),
       version: server.features.versions.current,
       members,
-      backup: this.#options.backup?.(),
-    };
+    });
   }
 
   leaderFound(): Promise<void> | undefined {

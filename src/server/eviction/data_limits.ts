@@ -95,6 +95,12 @@ export class DataLimits {
     return this.#peakBytes = Math.max(this.#peakBytes, this.usedBytes());
   }
 
+  /** Whether a limit is exceeded and no key can be evicted for it. */
+  refusesWrites(limit: DataLimit): boolean {
+    return this.usedBytes(limit) > limit.maxBytes &&
+      !limit.databases.some((db) => this.evictable(db) > 0);
+  }
+
   /** The number of keys of a database that its policy may choose. */
   evictable(db: number): number {
     const policy = this.#policies[db];

@@ -117,7 +117,7 @@ export class MemoryLimit {
       if (!limit.databases.includes(db)) continue;
       const usedBytes = limits.usedBytes(limit);
       if (usedBytes > limit.maxBytes) {
-        if (!limit.databases.some((each) => limits.evictable(each) > 0)) return "full";
+        if (limits.refusesWrites(limit)) return "full";
         room = "evicting";
       } else if (room === "free" && writes.waitingBytes > 0) {
         const bytes = limits.usedBytes(limit, writes.waitingBytes);

@@ -180,7 +180,7 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
   ];
 }
 
-/** The continuous backup: the leader knows its state, the others only that there is one. */
+/** The continuous backup: its state is absent on a node without a report from the leader. */
 function backupLines(backup: BackupStatus | undefined): Lines {
   if (backup === undefined) return [["backup_enabled", 0]];
   const { index, ageMs = 0, snapshotIndex = 0, snapshotTimeMs = 0, failures = 0 } = backup;

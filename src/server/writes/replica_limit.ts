@@ -31,6 +31,10 @@ export class ReplicaLimit {
     return this.#connected.size;
   }
 
+  get isUnmet(): boolean {
+    return this.#connected.size < this.min;
+  }
+
   connected(node: NodeId): void {
     this.#connected.add(node);
   }
@@ -45,7 +49,7 @@ export class ReplicaLimit {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): ErrorReply | undefined {
-    if (this.#connected.size >= this.min || this.#isSilent(command, argv)) return undefined;
+    if (!this.isUnmet || this.#isSilent(command, argv)) return undefined;
     return mayWrite(this.#scripting, session, command, argv) ? TOO_FEW : undefined;
   }
 
@@ -57,7 +61,7 @@ export class ReplicaLimit {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    if (this.#connected.size >= this.min || !this.#isSilent(command, argv)) return undefined;
+    if (!this.isUnmet || !this.#isSilent(command, argv)) return undefined;
     const words = [`${command.name}_ro`, ...argv.slice(1)];
     const read = resolve(words);
     assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same words");

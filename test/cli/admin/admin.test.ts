@@ -17,12 +17,13 @@ describe("commands that manage a cluster", () => {
   });
 
   test("balsa status --json", async () => {
-    const { code, stdout } = await run("status", "--json", `127.0.0.1:${node.respPort}`);
+    const { code, stdout } = await run("status", "--check", "--json", `127.0.0.1:${node.respPort}`);
     expect(code).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({
       nodeId: 1,
       leader: 1,
       members: [{ id: 1, role: "voter", isLeader: true, digest: expect.any(String) }],
+      problems: [],
       warnings: [],
     });
   });

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { MemberReport, StatusReport } from "../../../cli/admin/status_report.ts";
+import { until } from "../../system/harness.ts";
 import { runBalsa, startBalsa } from "../run_balsa.ts";
 import { freeBase, killStarted, startDev, withDirectory } from "../dev/run_dev.ts";
 
@@ -31,10 +32,11 @@ test(
         if (code === 0 && (await leaderOf(ports[2])).id === target.id) break;
       }
       for (const port of ports) {
+        // The new leader's health report may still be on its way.
+        await until(async () => (await statusOf(port)).warnings.length === 0, "no warnings");
         const report = await statusOf(port);
         expect(report.members.map(({ role }) => role)).toEqual(["voter", "voter", "voter"]);
         expect(report.members.map(({ digest }) => typeof digest)).toEqual(Array(3).fill("string"));
-        expect(report.warnings).toEqual([]);
       }
       const { code, stdout } = await runBalsa(["remove", `${before.id}`, "-p", `${ports[2]}`]);
       expect(code).toBe(0);
@@ -62,7 +64,7 @@ test(
       try {
         await second.output("ready to accept connections");
         for (;;) {
-          const { members, warnings } = await statusOf(port + 1);
+          const { members } = await statusOf(port + 1);
           // The ID from `add` is dropped when the node joins, as IDs are never reused.
           if (members.length !== 2 || members[1].role === "learner") continue;
           expect(members.map((member) => member.address)).toEqual([
@@ -70,9 +72,10 @@ test(
             address,
           ]);
           expect(members[1].id).toBeGreaterThan(id);
-          expect(warnings).toEqual(["two voters: losing either one stops writes"]);
           break;
         }
+        const expected = "two voters: losing either one stops writes";
+        await until(async () => `${(await statusOf(port + 1)).warnings}` === expected, expected);
       } finally {
         for (const node of [second, first]) {
           node.kill("SIGKILL");

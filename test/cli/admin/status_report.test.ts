@@ -2,7 +2,11 @@ import { describe, expect, test } from "bun:test";
 import { statusOf } from "../../../cli/admin/cluster_client.ts";
 import { formatTable } from "../../../cli/format_table.ts";
 import { reportOf, reportText } from "../../../cli/admin/status_report.ts";
-import type { ClusterStatus, MemberView } from "../../../src/commands/server/cluster_view.ts";
+import type {
+  ClusterStatus,
+  MemberView,
+  Problem,
+} from "../../../src/commands/server/cluster_view.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import { ReplyDecoder } from "../../../src/resp/reply_decoder.ts";
 import { FakeNode } from "../../commands/fake_views.ts";
@@ -10,6 +14,8 @@ import { FakeNode } from "../../commands/fake_views.ts";
 for (const protocol of [2, 3] as const) {
   test(`statusOf reads RAFT.CLUSTER STATUS, RESP${protocol}`, async () => {
     const node = new FakeNode();
+    const problems = [TWO_VOTERS, { ...TWO_VOTERS, node: 7, message: "größer" }];
+    node.cluster.current = { ...node.cluster.current, problems };
     const reply = await node.run(node.connect(), ["RAFT.CLUSTER", "STATUS"]);
     const [decoded] = new ReplyDecoder().decode(encodeReply(reply, protocol));
     expect(statusOf(decoded)).toEqual(node.cluster.current);
@@ -26,6 +32,13 @@ const MEMBERS: readonly MemberView[] = [1, 2, 3].map((id) => ({
 const LEADING = MEMBERS.map((member) =>
   member.isLeader ? { ...member, match: 12 } : { ...member, match: 11, lag: 1, state: "replicate" }
 );
+
+const TWO_VOTERS: Problem = {
+  code: "two_voters",
+  severity: "warning",
+  message: "two voters: losing either one stops writes",
+  remedy: "Add a third voter.",
+};
 
 function withFull(...ids: number[]): MemberView[] {
   return MEMBERS.map((member) => ({ ...member, isDiskFull: ids.includes(member.id) }));
@@ -45,6 +58,7 @@ function statusFrom(nodeId: number, more: Partial<ClusterStatus> = {}): ClusterS
     digest: "00c0ffee",
     version: 2,
     members: nodeId === 1 ? LEADING : MEMBERS,
+    problems: [],
     ...more,
   };
 }
@@ -79,44 +93,39 @@ describe("reportOf", () => {
     expect(reportOf([deposed, statusFrom(1)]).members[1].match).toBe(11);
   });
 
-  const WARNINGS: [string, ClusterStatus[], string[]][] = [
-    ["nothing to warn of", [statusFrom(1)], []],
-    ["no leader", [statusFrom(2, { leader: 0 })], [
-      "no leader: writes and linearizable reads wait",
+  test("has the problems that the asked node reports, and their messages as warnings", () => {
+    const report = reportOf([statusFrom(2, { problems: [TWO_VOTERS] }), statusFrom(1)]);
+    expect(report).toMatchObject({ problems: [TWO_VOTERS], warnings: [TWO_VOTERS.message] });
+  });
+
+  const EARLIER: [string, ClusterStatus[], string[]][] = [
+    ["nothing", [statusFrom(2)], []],
+    ["no leader", [statusFrom(2, { leader: 0 })], ["no_leader"]],
+    ["a full disk", [statusFrom(2, { members: withFull(3) })], ["disk_full"]],
+    ["full disks of most voters", [statusFrom(2, { members: withFull(2, 3) })], [
+      "cluster_disk_full",
+      "disk_full",
+      "disk_full",
     ]],
-    ["two voters", [statusFrom(1, { members: MEMBERS.slice(0, 2) })], [
-      "two voters: losing either one stops writes",
-    ]],
+    ["other digests", [statusFrom(2), statusFrom(1, { digest: "0" })], ["digest_mismatch"]],
     [
-      "two voters and a learner",
-      [statusFrom(1, { members: [...MEMBERS.slice(0, 2), { ...MEMBERS[2], role: "learner" }] })],
-      ["two voters: losing either one stops writes"],
+      "other digests at another index",
+      [statusFrom(2), statusFrom(1, { digest: "0", applied: 11 })],
+      [],
     ],
-    [
-      "one not connected",
-      [statusFrom(1, { members: [...MEMBERS.slice(0, 2), { ...MEMBERS[2], isConnected: false }] })],
-      ["node 3 (10.0.0.3:16379) is not connected"],
-    ],
-    ["a full disk", [statusFrom(1, { members: withFull(3) })], [
-      "node 3 (10.0.0.3:16379) has a disk that is nearly full",
-    ]],
-    ["full disks of most voters", [statusFrom(1, { members: withFull(2, 3) })], [
-      "node 2 (10.0.0.2:16379) has a disk that is nearly full",
-      "node 3 (10.0.0.3:16379) has a disk that is nearly full",
-      "too few voters have room on their disks: what adds data is refused",
-    ]],
-    ["digests differ at one index", [statusFrom(1), statusFrom(2, { digest: "0" })], [
-      "nodes 1 and 2 differ in their data at index 12",
-    ]],
-    ["digests differ at two", [statusFrom(1), statusFrom(2, { digest: "0", applied: 11 })], []],
   ];
-  for (const [name, statuses, warnings] of WARNINGS) {
-    test(name, () => expect(reportOf(statuses).warnings).toEqual(warnings));
+  for (const [name, statuses, codes] of EARLIER) {
+    test(`of an earlier release, never healthy: ${name}`, () => {
+      const { problems } = reportOf(statuses.map((each) => ({ ...each, problems: undefined })));
+      expect(problems.map(({ code }) => code)).toEqual([...codes, "health_unknown"]);
+    });
   }
 });
 
 test("reportText", () => {
-  const report = reportOf([statusFrom(2, { members: MEMBERS.slice(0, 2) })]);
+  const report = reportOf([
+    statusFrom(2, { members: MEMBERS.slice(0, 2), problems: [TWO_VOTERS] }),
+  ]);
   expect(reportText(report, "127.0.0.1:6379")).toBe(
     `cluster c1: node 1 leads, term 3
 asked node 2 (follower) at 127.0.0.1:6379: commit 12, applied 12, last 12, snapshot 0, version 2
@@ -127,7 +136,8 @@ node  address         role    link   log  match  lag  applied  digest
 
 Only the leader knows the columns log, match and lag: ask it (-h, -p).
 
-warning: two voters: losing either one stops writes`,
+warning: two voters: losing either one stops writes
+  [two_voters] Add a third voter.`,
   );
 });
 

@@ -2,6 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { OptionalServices } from "../../../src/base/optional_services.ts";
 import { KeyRestorer } from "../../../src/node/restores/key_restorer.ts";
 import { OK } from "../../../src/resp/reply.ts";
 
@@ -34,6 +35,7 @@ function restorerWith(script: string) {
       data,
       driver: "auto",
       logger: QUIET,
+      services: new OptionalServices(QUIET),
       execute: (commands) =>
         Promise.resolve({
           replies: commands.map(([name]) => name === "EXISTS" ? 0 : OK),

@@ -1,0 +1,179 @@
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import type { OptionalServices } from "../../base/optional_services.ts";
+import type { BackupStatus, ClusterStatus } from "../../commands/server/cluster_view.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { hostPort } from "../../runtime/listen_error.ts";
+import type { Server } from "../../server/server.ts";
+import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
+import {
+  type HealthReport,
+  type NodeFacts,
+  parseReport,
+  REPORT_AGE_MS_MAX,
+  REPORT_REPEAT_MS,
+} from "./report.ts";
+
+const SERVICE = "health reports";
+/** How often a node checks whether it has something new to report. */
+const CHECK_MS = 100;
+/** A member lags if it has not applied what was committed between one and two such periods ago. */
+const LAG_PERIOD_MS = 5000;
+/** Free space is low below this share of the volume or this size, whichever is less. */
+const FREE_SHARE_MIN = 0.1;
+const FREE_BYTES_MIN = 1024 ** 3;
+
+export interface HealthMonitorOptions {
+  readonly server: Server;
+  readonly services: OptionalServices;
+  /** The status of the cluster, which `complete` has completed. */
+  readonly status: () => ClusterStatus;
+  /** The state of this node's backup writer; undefined without --backup-to. */
+  readonly backup: () => BackupStatus | undefined;
+  readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "stateBytes", number>>;
+  readonly certificateExpiresMs: () => number | undefined;
+  readonly apart: () => string | undefined;
+}
+
+/** Exchanges health reports with the other nodes, and gathers the facts for `problemsOf`. */
+export class HealthMonitor {
+  readonly #options: HealthMonitorOptions;
+  readonly #reports = new Map<NodeId, HealthReport & { readonly receivedMs: number }>();
+  /** Outlives the connection, as a node with wrong data stops. */
+  readonly #divergedAt = new Map<NodeId, number>();
+  #lowSpace: NodeFacts["lowSpace"];
+  /** The commit index at the start of the current lag period, and of the one before. */
+  #commits = { current: 0, previous: 0, sinceMs: -Infinity };
+  #checkedMs = -Infinity;
+  #sent = { summary: "", atMs: -Infinity };
+
+  constructor(options: HealthMonitorOptions) {
+    this.#options = options;
+    options.server.features.pubsubPeers.onHealth = (from, json) =>
+      options.services.run(SERVICE, () => this.#receive(from, json));
+  }
+
+  /**
+   * Adds the backup and the problems to a status. A node shows the leader's verdict while it has a
+   * recent one, so that all nodes show the same. Otherwise it evaluates its own facts.
+   */
+  complete(status: ClusterStatus): ClusterStatus {
+    const leader = status.members.find(({ isLeader }) => isLeader);
+    const verdict = leader?.isConnected ? this.#recent(leader.id)?.verdict : undefined;
+    const backup = this.#options.backup();
+    if (verdict?.term === status.term) {
+      return { ...status, backup: verdict.backup ?? backup, problems: verdict.problems };
+    }
+    const own = { ...status, backup };
+    return { ...own, problems: problemsOf(this.#facts(own)) };
+  }
+
+  /** Sends a report when one is due. `nowMs` is monotonic time. */
+  tick(nowMs: number): void {
+    if (nowMs - this.#checkedMs < CHECK_MS) return;
+    this.#checkedMs = nowMs;
+    this.#options.services.run(SERVICE, () => this.#check(nowMs));
+  }
+
+  /** Sends a report at once, before the node stops with an error. */
+  sendNow(): void {
+    this.#checkedMs = this.#sent.atMs = -Infinity;
+    this.tick(this.#options.server.monotonicMs());
+  }
+
+  #check(nowMs: number): void {
+    const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
+    if (isDue) this.#checkDisk();
+    const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
+    if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
+      this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
+    }
+    const connected = members.filter(({ isConnected }) => isConnected).map(({ id }) => id);
+    for (const id of this.#reports.keys()) if (!connected.includes(id)) this.#reports.delete(id);
+    const facts = this.#ownFacts();
+    const verdict = leader === nodeId
+      ? { term, problems: [...problems], backup: backup && { ...backup } }
+      : undefined;
+    // Leaves out what changes with every write.
+    const summary = JSON.stringify([
+      { ...facts, applied: 0, digest: 0 },
+      connected,
+      verdict && [term, problems.map(({ code, node }) => [code, node])],
+    ]);
+    if (!isDue && summary === this.#sent.summary) return;
+    this.#sent = { summary, atMs: nowMs };
+    const report: HealthReport = { facts, verdict };
+    this.#options.server.features.pubsubPeers.sendHealth(utf8Encode(JSON.stringify(report)));
+  }
+
+  #checkDisk(): void {
+    const { freeBytes, totalBytes, stateBytes } = this.#options.disk();
+    // A snapshot is a copy of the data.
+    const neededBytes = Math.max(stateBytes, Math.min(totalBytes * FREE_SHARE_MIN, FREE_BYTES_MIN));
+    this.#lowSpace = freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
+  }
+
+  #receive(from: NodeId, json: Bytes): void {
+    const { server } = this.#options;
+    const report = parseReport(utf8Decode(json));
+    if (report === undefined) return;
+    this.#reports.set(from, { ...report, receivedMs: server.monotonicMs() });
+    const { applied, digest } = report.facts;
+    if (server.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
+    else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
+  }
+
+  #recent(node: NodeId): HealthReport | undefined {
+    const report = this.#reports.get(node);
+    const ageMs = this.#options.server.monotonicMs() - (report?.receivedMs ?? -Infinity);
+    return ageMs <= REPORT_AGE_MS_MAX ? report : undefined;
+  }
+
+  #ownFacts(): NodeFacts {
+    const { server: { ops, features }, services, backup, certificateExpiresMs } = this.#options;
+    const { dataLimits, replicaLimit } = features;
+    return {
+      applied: ops.applied.index,
+      digest: ops.applied.digest,
+      lowSpace: this.#lowSpace,
+      exceededLimits: dataLimits.all.filter((limit) => dataLimits.refusesWrites(limit))
+        .map(({ databases: [db, ...more], maxBytes }) =>
+          more.length === 0 ? { db, maxBytes } : { maxBytes }
+        ),
+      unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
+      certificateExpiresMs: certificateExpiresMs(),
+      backupPlace: backup()?.place,
+      stoppedServices: [...services.stopped],
+    };
+  }
+
+  #facts(status: ClusterStatus): HealthFacts {
+    const { server, apart } = this.#options;
+    const { clusterRoom, source: { table: { isFollowing, state } } } = server.features;
+    const { peers } = server.driver.raft.status();
+    const nowMs = server.monotonicMs();
+    const factsOf = (id: NodeId): MemberFacts => {
+      if (id === status.nodeId) return { own: this.#ownFacts() };
+      const own = this.#recent(id)?.facts;
+      // Only the leader has peers. They also tell it about nodes of earlier releases.
+      const peer = peers.find((each) => each.id === id);
+      const heardMs = peer?.heardMs ?? this.#reports.get(id)?.receivedMs ?? nowMs;
+      return {
+        own,
+        isSilent: nowMs - heardMs > REPORT_AGE_MS_MAX,
+        isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commits.previous,
+        divergedAt: this.#divergedAt.get(id),
+      };
+    };
+    const address = hostPort(utf8Decode(state.host), state.port);
+    return {
+      nowMs: server.wallMs(),
+      status,
+      members: new Map(status.members.map(({ id }) => [id, factsOf(id)])),
+      isDiskFull: !clusterRoom.takesData,
+      source: isFollowing
+        ? { address, link: state.link, problem: utf8Decode(state.problem) }
+        : undefined,
+      apart: apart(),
+    };
+  }
+}

@@ -1,0 +1,357 @@
+import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
+import type { NodeFacts } from "./report.ts";
+
+/** The severity of each problem. The codes are stable: alerts and scripts depend on them. */
+export const SEVERITIES = {
+  no_leader: "critical",
+  no_majority: "critical",
+  not_a_member: "critical",
+  not_joined: "critical",
+  digest_mismatch: "critical",
+  maxmemory_reached: "critical",
+  database_limit_reached: "critical",
+  too_few_replicas: "critical",
+  cluster_disk_full: "critical",
+  backup_not_running: "critical",
+  backup_no_snapshot: "critical",
+  backup_failing: "critical",
+  backup_old: "critical",
+  replicaof_stopped: "critical",
+  replicaof_disconnected: "critical",
+  certificate_expired: "critical",
+  member_down: "warning",
+  member_lagging: "warning",
+  two_voters: "warning",
+  upgrade_incomplete: "warning",
+  disk_full: "warning",
+  disk_space_low: "warning",
+  backup_flags_differ: "warning",
+  replicaof_syncing: "warning",
+  certificate_expiring: "warning",
+  service_stopped: "warning",
+  health_unknown: "warning",
+} as const satisfies Readonly<Record<string, Problem["severity"]>>;
+
+/** A certificate that expires within this time is a problem. */
+export const CERTIFICATE_NOTICE_MS = 21 * 86_400_000;
+/** A backup is old when it lacks a write for this much longer than its interval. */
+const BACKUP_DELAY_MS_MAX = 60_000;
+export const TWO_VOTERS = "two voters: losing either one stops writes";
+
+/** What is known about a member beyond its `MemberView`. */
+export interface MemberFacts {
+  /** Its own report; absent without a recent one. */
+  readonly own?: NodeFacts;
+  /** It is connected, but has sent nothing for some seconds. */
+  readonly isSilent?: boolean;
+  /** It has not applied what was committed some seconds ago. */
+  readonly isLagging?: boolean;
+  /** An index at which its digest differs from that of the observing node. */
+  readonly divergedAt?: number;
+}
+
+/** The cluster as one node observes it. */
+export interface HealthFacts {
+  /** Unix time. */
+  readonly nowMs: number;
+  readonly status: ClusterStatus;
+  readonly members: ReadonlyMap<number, MemberFacts>;
+  /** Too few voters have free space, so commands that add data are refused. */
+  readonly isDiskFull: boolean;
+  /** The server that REPLICAOF names; absent if the cluster follows none. */
+  readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
+  /** Why the node is alone although it was started with --join. */
+  readonly apart?: string;
+}
+
+/** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
+export function problemsOf(facts: HealthFacts): readonly Problem[] {
+  const checks = [quorum, members, versions, limits, disks, backups, source, nodes, unknowns];
+  const all = checks.flatMap((check) => [...check(facts)]);
+  const having = (wanted: string) => all.filter(({ severity }) => severity === wanted);
+  return [...having("critical"), ...having("warning")];
+}
+
+type Problems = Iterable<Problem>;
+
+function problem(
+  code: keyof typeof SEVERITIES,
+  message: string,
+  remedy: string,
+  node?: number,
+): Problem {
+  const severity = SEVERITIES[code];
+  return { code, severity, ...(node === undefined ? {} : { node }), message, remedy };
+}
+
+function* quorum(facts: HealthFacts): Problems {
+  const { leader, nodeId, members } = facts.status;
+  const voters = members.filter(({ role }) => role === "voter");
+  const down = voters.filter((member) => isDown(member, facts));
+  if (!members.some(({ id }) => id === nodeId)) {
+    yield problem(
+      "not_a_member",
+      `node ${nodeId} is not a member of the cluster`,
+      "If it was removed, stop it. To add it again, start it with an empty --data and --join.",
+      nodeId,
+    );
+  } else if (down.length * 2 >= voters.length) {
+    yield problem(
+      "no_majority",
+      `no majority: ${voters.length - down.length} of ${voters.length} voters are reachable`,
+      `Start ${listOf(down)}, or repair the network. If they are lost for good, see balsa recover.`,
+    );
+  }
+  if (leader === 0) {
+    yield problem(
+      "no_leader",
+      "no leader: writes and linearizable reads wait",
+      "A majority of the voters elects one within seconds. If it does not, read their logs.",
+    );
+  }
+  if (facts.apart !== undefined) {
+    yield problem(
+      "not_joined",
+      `node ${nodeId} is ${facts.apart}`,
+      "To join, start it with an empty --data. To keep its data, remove --join.",
+      nodeId,
+    );
+  }
+  if (voters.length === 2) yield problem("two_voters", TWO_VOTERS, "Add a third voter.");
+}
+
+function* members(facts: HealthFacts): Problems {
+  for (const member of facts.status.members) {
+    const { id, isConnected } = member;
+    const { isLagging, divergedAt } = facts.members.get(id) ?? {};
+    if (divergedAt !== undefined) {
+      yield problem(
+        "digest_mismatch",
+        `nodes ${facts.status.nodeId} and ${id} differ in their data at index ${divergedAt}`,
+        "Remove the node that differs from the majority, and join it again with an empty --data.",
+        id,
+      );
+    }
+    if (isDown(member, facts)) {
+      yield problem(
+        "member_down",
+        `${nameOf(member)} ${isConnected ? "does not respond" : "is not connected"}`,
+        `Start it, or repair the network. If it is lost for good, run balsa remove ${id}.`,
+        id,
+      );
+    } else if (isLagging) {
+      yield problem(
+        "member_lagging",
+        `${nameOf(member)} lags behind the leader`,
+        "Wait while it catches up. If it does not, check its disk, its network and its log.",
+        id,
+      );
+    }
+  }
+}
+
+function* versions({ status: { members, version } }: HealthFacts): Problems {
+  const newest = Math.max(...members.map(({ knows = 0 }) => knows));
+  const holding = members.filter(({ knows = 0 }) => knows <= version);
+  if (newest <= version || holding.length === 0) return;
+  yield problem(
+    "upgrade_incomplete",
+    `the data stay at version ${version} until a newer release runs on ${listOf(holding)}`,
+    "Upgrade the remaining nodes, one at a time.",
+  );
+}
+
+/** Limits that were given as flags can differ between nodes. Each is reported once. */
+function* limits(facts: HealthFacts): Problems {
+  const reporting = reports(facts);
+  const found = new Map<string, { problem: Problem; at: MemberView[] }>();
+  for (const [member, own] of reporting) {
+    for (const each of refusals(own)) {
+      const at = [...found.get(each.message)?.at ?? [], member];
+      found.set(each.message, { problem: each, at });
+    }
+  }
+  for (const { problem, at } of found.values()) {
+    const where = at.length === reporting.length ? "" : ` on ${listOf(at)}`;
+    yield { ...problem, message: problem.message + where };
+  }
+}
+
+function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
+  for (const { db, maxBytes } of exceededLimits) {
+    const effect = `(${sizeOf(maxBytes)}) is reached: writes that add data are refused`;
+    yield db === undefined
+      ? problem(
+        "maxmemory_reached",
+        `maxmemory ${effect}`,
+        "Delete keys, raise maxmemory, or set a maxmemory-policy that can evict keys.",
+      )
+      : problem(
+        "database_limit_reached",
+        `the limit of database ${db} ${effect}`,
+        `Delete keys, or change the limit or policy: CONFIG SET db ${db}:maxmemory=SIZE.`,
+      );
+  }
+  if (unmetReplicasMin === undefined) return;
+  yield problem(
+    "too_few_replicas",
+    `min-replicas-to-write (${unmetReplicasMin}) is not met: writes are refused`,
+    "Start more nodes, or lower min-replicas-to-write.",
+  );
+}
+
+function* disks(facts: HealthFacts): Problems {
+  const remedy = "Delete keys or other files, or enlarge the volume.";
+  if (facts.isDiskFull) {
+    const message = "too few voters have free disk space: writes that add data are refused";
+    yield problem("cluster_disk_full", message, remedy);
+  }
+  for (const member of facts.status.members) {
+    const low = facts.members.get(member.id)?.own?.lowSpace;
+    if (member.isDiskFull) {
+      const message = `${nameOf(member)} has a disk that is nearly full`;
+      yield problem("disk_full", message, remedy, member.id);
+    } else if (low !== undefined) {
+      const message = `${nameOf(member)} has ${sizeOf(low.freeBytes)} of free disk space, ` +
+        `and should have ${sizeOf(low.neededBytes)}`;
+      yield problem("disk_space_low", message, remedy, member.id);
+    }
+  }
+}
+
+function* backups(facts: HealthFacts): Problems {
+  const { leader, backup } = facts.status;
+  // A read replica never leads, so it never writes the backup.
+  const candidates = reports(facts).filter(([{ role }]) => role !== "replica");
+  const expected = facts.members.get(leader)?.own?.backupPlace ??
+    reports(facts).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
+  for (const [member, { backupPlace }] of candidates) {
+    if (backupPlace === expected) continue;
+    const name = nameOf(member);
+    const remedy = "Restart it with the same backup flags as the other nodes.";
+    if (member.id === leader) {
+      const message = `no backup is written: the leader, ${name}, has no --backup-to`;
+      yield problem("backup_not_running", message, remedy, member.id);
+    } else {
+      const message = backupPlace === undefined
+        ? `${name} has no --backup-to: backups stop when it becomes the leader`
+        : `${name} backs up to ${backupPlace} when it becomes the leader, not to ${expected}`;
+      yield problem("backup_flags_differ", message, remedy, member.id);
+    }
+  }
+  if (backup?.index === undefined) return;
+  const { place, snapshotIndex = 0, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
+  const reason = error === "" ? "" : `: ${error}`;
+  const check = "that the leader can write to the backup location, and read its log.";
+  if (snapshotIndex === 0) {
+    const message = `the backup at ${place} has no restorable snapshot yet${reason}`;
+    yield problem("backup_no_snapshot", message, `Wait for the first upload, or check ${check}`);
+  } else if (failures > 0) {
+    yield problem("backup_failing", `the backup to ${place} is failing${reason}`, `Check ${check}`);
+  }
+  if (ageMs > intervalMs + BACKUP_DELAY_MS_MAX) {
+    const message = `the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s`;
+    yield problem("backup_old", message, `Check the bandwidth and ${check}`);
+  }
+}
+
+function* source({ source }: HealthFacts): Problems {
+  if (source === undefined || source.link === "connected") return;
+  const { address, link } = source;
+  const reason = source.problem === "" ? "" : `: ${source.problem}`;
+  if (link === "stopped") {
+    yield problem(
+      "replicaof_stopped",
+      `replication from ${address} has stopped${reason}`,
+      "Remove the cause and repeat REPLICAOF, or end replication with REPLICAOF NO ONE.",
+    );
+  } else if (link === "sync") {
+    yield problem(
+      "replicaof_syncing",
+      `a full sync from ${address} is in progress: the data are incomplete`,
+      "Wait until INFO replication shows master_link_status:up.",
+    );
+  } else {
+    yield problem(
+      "replicaof_disconnected",
+      `replication from ${address} is disconnected${reason}`,
+      "Check the source, the network and masterauth, or end replication with REPLICAOF NO ONE.",
+    );
+  }
+}
+
+function* nodes(facts: HealthFacts): Problems {
+  for (const [member, { certificateExpiresMs = Infinity, stoppedServices }] of reports(facts)) {
+    const leftMs = certificateExpiresMs - facts.nowMs;
+    if (leftMs <= CERTIFICATE_NOTICE_MS) {
+      yield problem(
+        leftMs > 0 ? "certificate_expiring" : "certificate_expired",
+        `the TLS certificate of ${nameOf(member)} ${leftMs > 0 ? "expires" : "expired"} at ` +
+          new Date(certificateExpiresMs).toISOString(),
+        "Replace its certificate and key files. The node loads them without a restart.",
+        member.id,
+      );
+    }
+    for (const { name, error } of stoppedServices) {
+      yield problem(
+        "service_stopped",
+        `the service "${name}" of ${nameOf(member)} stopped after an error: ${error}`,
+        "Restart the node. Its log has the details.",
+        member.id,
+      );
+    }
+  }
+}
+
+/** Missing facts are a problem too, so that an empty list is a checked claim. */
+function* unknowns(facts: HealthFacts): Problems {
+  const { nodeId, leader, members, backup } = facts.status;
+  if (leader !== nodeId) {
+    yield problem(
+      "health_unknown",
+      `node ${nodeId} has no recent health report from a leader: there may be more problems`,
+      "Ask another node. If the leader runs an earlier release, upgrade it.",
+      nodeId,
+    );
+    return;
+  }
+  for (const member of members) {
+    if (isDown(member, facts) || facts.members.get(member.id)?.own !== undefined) continue;
+    yield problem(
+      "health_unknown",
+      `${nameOf(member)} sends no health report: it may have problems`,
+      "If it runs an earlier release, upgrade it. Otherwise read its log.",
+      member.id,
+    );
+  }
+  if (backup !== undefined && backup.index === undefined) {
+    const message = "the new leader has not checked the backup yet";
+    yield problem("health_unknown", message, "Ask again in a few seconds.");
+  }
+}
+
+/** The members with a recent report. */
+function reports({ status, members }: HealthFacts): (readonly [MemberView, NodeFacts])[] {
+  return status.members.flatMap((member) => {
+    const own = members.get(member.id)?.own;
+    return own === undefined ? [] : [[member, own] as const];
+  });
+}
+
+function isDown({ id, isConnected }: MemberView, { members }: HealthFacts): boolean {
+  return !isConnected || members.get(id)?.isSilent === true;
+}
+
+function nameOf({ id, address }: MemberView): string {
+  return `node ${id} (${address})`;
+}
+
+function listOf(members: readonly MemberView[]): string {
+  return `${members.length === 1 ? "node" : "nodes"} ${members.map(({ id }) => id).join(", ")}`;
+}
+
+function sizeOf(bytes: number): string {
+  const units = ["bytes", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1024 ** power).toPrecision(4))} ${units[power]}`;
+}

@@ -1,0 +1,63 @@
+import * as v from "valibot";
+
+/** A node repeats an unchanged report after this time. */
+export const REPORT_REPEAT_MS = 1000;
+/** An older report is not used, and a member that is silent for longer counts as down. */
+export const REPORT_AGE_MS_MAX = 3000;
+
+const number = v.pipe(v.number(), v.finite());
+const optionalNumber = v.optional(number);
+
+/** What only the node itself knows. */
+const NodeFactsSchema = v.object({
+  applied: number,
+  digest: number,
+  /** Absent unless free space is low. */
+  lowSpace: v.optional(v.object({ freeBytes: number, neededBytes: number })),
+  /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */
+  exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
+  /** `min-replicas-to-write`; absent unless it refuses writes. */
+  unmetReplicasMin: optionalNumber,
+  /** The end of the TLS certificate's validity, as Unix time; absent without TLS. */
+  certificateExpiresMs: v.optional(v.pipe(number, v.minValue(0), v.maxValue(8.64e15))),
+  /** The location of `--backup-to`; absent without the flag. */
+  backupPlace: v.optional(v.string()),
+  stoppedServices: v.array(v.object({ name: v.string(), error: v.string() })),
+});
+
+/** The leader's result. Codes and backup fields of later releases pass through. */
+const VerdictSchema = v.object({
+  term: number,
+  problems: v.array(v.object({
+    code: v.string(),
+    severity: v.fallback(v.picklist(["warning", "critical"]), "warning"),
+    node: optionalNumber,
+    message: v.string(),
+    remedy: v.string(),
+  })),
+  backup: v.optional(v.looseObject({
+    place: v.string(),
+    index: optionalNumber,
+    ageMs: optionalNumber,
+    intervalMs: optionalNumber,
+    snapshotIndex: optionalNumber,
+    snapshotTimeMs: optionalNumber,
+    failures: optionalNumber,
+    error: v.optional(v.string()),
+  })),
+});
+
+const ReportSchema = v.object({ facts: NodeFactsSchema, verdict: v.optional(VerdictSchema) });
+
+export type NodeFacts = v.InferOutput<typeof NodeFactsSchema>;
+/** What a node sends to all others, as JSON. Only the leader adds a verdict. */
+export type HealthReport = v.InferOutput<typeof ReportSchema>;
+
+/** Parses a report; undefined if the text is none. */
+export function parseReport(json: string): HealthReport | undefined {
+  try {
+    return v.parse(ReportSchema, JSON.parse(json));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,145 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type {
+  BackupStatus,
+  ClusterStatus,
+  MemberView,
+} from "../../../src/commands/server/cluster_view.ts";
+import {
+  type HealthFacts,
+  type MemberFacts,
+  problemsOf,
+  SEVERITIES,
+} from "../../../src/node/health/problems.ts";
+import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
+import { ROOT } from "../../system/harness.ts";
+
+const NOW_MS = Date.UTC(2030, 0, 1);
+const DAY_MS = 86_400_000;
+const OWN: NodeFacts = { applied: 9, digest: 1, exceededLimits: [], stoppedServices: [] };
+const BACKUP = { place: "s3://b", index: 9, ageMs: 0, snapshotIndex: 3, failures: 0, error: "" };
+
+type Member = Partial<MemberView> & Omit<MemberFacts, "own"> & { own?: Partial<NodeFacts> | null };
+type More = Partial<Omit<HealthFacts, "status">> & { status?: Partial<ClusterStatus> };
+
+/** The facts on node 1, which leads. `own: null` stands for a member without a report. */
+function factsOf(members: readonly Member[], more: More = {}): HealthFacts {
+  const views = members.map((member, i): MemberView => ({
+    id: i + 1,
+    address: `n${i + 1}:1`,
+    role: "voter",
+    isLeader: i === 0,
+    isConnected: true,
+    knows: 4,
+    ...member,
+  }));
+  const known = members.map(({ own, ...rest }, i) =>
+    [i + 1, { ...rest, own: own === null ? undefined : { ...OWN, ...own } }] as const
+  );
+  const status = { nodeId: 1, leader: 1, version: 4, members: views, ...more.status };
+  const facts = { nowMs: NOW_MS, isDiskFull: false, members: new Map(known) };
+  return { ...facts, ...more, status: status as ClusterStatus };
+}
+
+const THREE = [{}, {}, {}];
+const DOWN: Member = { isConnected: false, own: null };
+const BACKS_UP: Member = { own: { backupPlace: "s3://b" } };
+const third = (member: Member) => factsOf([{}, {}, member]);
+const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
+  factsOf([BACKS_UP, ...others], { status: { backup: { ...BACKUP, ...more } } });
+const source = (link: string) => factsOf(THREE, { source: { address: "r:1", link, problem: "" } });
+const expires = (days: number) => third({ own: { certificateExpiresMs: NOW_MS + days * DAY_MS } });
+
+const CASES: readonly (readonly [string, HealthFacts, string])[] = [
+  ["one node", factsOf([{}]), ""],
+  ["three nodes and a replica", factsOf([...THREE, { role: "replica" }]), ""],
+  ["two voters and a learner", third({ role: "learner" }), "two_voters"],
+  ["a member is disconnected", third(DOWN), "member_down@3"],
+  ["a member is silent", third({ isSilent: true, isLagging: true, own: null }), "member_down@3"],
+  ["a member lags", third({ isLagging: true }), "member_lagging@3"],
+  ["a member sends no report", third({ own: null }), "health_unknown@3"],
+  ["no report from the leader", factsOf(THREE, { status: { nodeId: 2 } }), "health_unknown@2"],
+  ["an election", factsOf(THREE, { status: { leader: 0 } }), "no_leader health_unknown@1"],
+  [
+    "half of the voters are down, whatever the replicas do",
+    factsOf([{}, {}, DOWN, DOWN, { role: "replica" }]),
+    "no_majority member_down@3 member_down@4",
+  ],
+  ["removed", factsOf(THREE, { status: { nodeId: 9 } }), "not_a_member@9 health_unknown@9"],
+  ["not joined", factsOf([{}], { apart: "alone" }), "not_joined@1"],
+  ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
+  ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
+  [
+    "maxmemory on all nodes",
+    factsOf(THREE.map(() => ({ own: { exceededLimits: [{ maxBytes: 1 }] } }))),
+    "maxmemory_reached",
+  ],
+  [
+    "database 0",
+    third({ own: { exceededLimits: [{ db: 0, maxBytes: 1 }] } }),
+    "database_limit_reached",
+  ],
+  ["min-replicas-to-write", third({ own: { unmetReplicasMin: 3 } }), "too_few_replicas"],
+  ["low space", third({ own: { lowSpace: { freeBytes: 1, neededBytes: 2 } } }), "disk_space_low@3"],
+  [
+    "a full disk",
+    factsOf([{ isDiskFull: true }], { isDiskFull: true }),
+    "cluster_disk_full disk_full@1",
+  ],
+  ["a good backup", backup({}, [BACKS_UP, BACKS_UP, { role: "replica" }]), ""],
+  ["a failing backup", backup({ failures: 1, error: "403" }), "backup_failing"],
+  ["no snapshot", backup({ snapshotIndex: 0, failures: 1, error: "x" }), "backup_no_snapshot"],
+  ["an old backup", backup({ ageMs: 60_001 }), "backup_old"],
+  ["within its interval", backup({ ageMs: 360_000, intervalMs: 300_000 }), ""],
+  ["beyond its interval", backup({ ageMs: 360_001, intervalMs: 300_000 }), "backup_old"],
+  ["an unchecked backup", backup({ index: undefined }), "health_unknown"],
+  [
+    "followers with other backup flags",
+    backup({}, [{}, { own: { backupPlace: "s3://c" } }]),
+    "backup_flags_differ@2 backup_flags_differ@3",
+  ],
+  ["a leader without backup flags", factsOf([{}, BACKS_UP, BACKS_UP]), "backup_not_running@1"],
+  ["a connected source", source("connected"), ""],
+  ["a stopped source", source("stopped"), "replicaof_stopped"],
+  ["a disconnected source", source("connect"), "replicaof_disconnected"],
+  ["a full sync", source("sync"), "replicaof_syncing"],
+  ["a certificate with 22 days", expires(22), ""],
+  ["a certificate with 20 days", expires(20), "certificate_expiring@3"],
+  ["an expired certificate", expires(-1), "certificate_expired@3"],
+  [
+    "a service",
+    third({ own: { stoppedServices: [{ name: "a", error: "b" }] } }),
+    "service_stopped@3",
+  ],
+];
+
+for (const [name, facts, expected] of CASES) {
+  test(`problemsOf: ${name}`, () => {
+    const found = problemsOf(facts).map(({ code, node }) => node ? `${code}@${node}` : code);
+    expect(found.join(" ")).toBe(expected);
+  });
+}
+
+test("a limit that only some nodes have names them", () => {
+  const [{ message }] = problemsOf(third({ own: { exceededLimits: [{ maxBytes: 1536 }] } }));
+  expect(message).toBe(
+    "maxmemory (1.5 KiB) is reached: writes that add data are refused on node 3",
+  );
+});
+
+test("each code has a case here, and a row with its severity in docs/operations.md", () => {
+  const found = new Set(CASES.flatMap(([, facts]) => problemsOf(facts).map(({ code }) => code)));
+  expect([...found].sort()).toEqual(Object.keys(SEVERITIES).sort());
+  const page = readFileSync(join(ROOT, "docs/operations.md"), "utf8");
+  const rows = [...page.matchAll(/^\| `(\w+)` +\| (warning|critical) /gm)];
+  expect(Object.fromEntries(rows.map(([, code, severity]) => [code, severity]))).toEqual(
+    SEVERITIES,
+  );
+});
+
+test("parseReport ignores fields of later releases, and refuses what is no report", () => {
+  expect(parseReport(JSON.stringify({ facts: { ...OWN, later: 1 }, more: 2 })))
+    .toEqual({ facts: OWN });
+  for (const text of ["", "null", "{", '{"facts":{}}']) expect(parseReport(text)).toBeUndefined();
+});

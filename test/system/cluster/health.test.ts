@@ -1,0 +1,129 @@
+import { afterEach, expect, test } from "bun:test";
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import type { Problem } from "../../../src/commands/server/cluster_view.ts";
+import { runBalsa } from "../../cli/run_balsa.ts";
+import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
+import { TestCertificates } from "./certificates.ts";
+import { type ClusterNode, TestCluster } from "./cluster.ts";
+
+afterEach(cleanupAll);
+
+const HTTP = ["--http-port", "auto"];
+const TIMEOUT_MS = 240_000;
+
+async function get(node: ClusterNode, path: string): Promise<string> {
+  const port = [...node.output.matchAll(/http:\/\/127\.0\.0\.1:(\d+)/gi)].at(-1)?.[1];
+  return await (await fetch(`http://127.0.0.1:${port}${path}`)).text();
+}
+
+/** Waits until all nodes report the same problems, with these codes. Returns the problems. */
+async function shown(nodes: readonly ClusterNode[], ...codes: string[]): Promise<Problem[]> {
+  let lists: Problem[][] = [];
+  const isShown = async () => {
+    const pages = await Promise.all(nodes.map((node) => get(node, "/cluster").catch(() => "{}")));
+    lists = pages.map((page) => JSON.parse(page).problems);
+    return lists.every((list) => list !== undefined && Bun.deepEquals(list, lists[0])) &&
+      lists[0].map(({ code }) => code).join() === codes.join();
+  };
+  await until(isShown, "", 60_000).catch(() => {
+    throw new Error(`Expected [${codes}], got ${JSON.stringify(lists, null, 1)}`);
+  });
+  return lists[0];
+}
+
+function status(node: ClusterNode, ...args: string[]): ReturnType<typeof runBalsa> {
+  return runBalsa(["status", "-p", `${node.port}`, ...args]);
+}
+
+test("every node shows refused writes, a lost source and lost members", async () => {
+  const cluster = await TestCluster.start({ args: HTTP });
+  const replica = await cluster.add(["--replica", ...HTTP]);
+  const { nodes } = cluster;
+  await shown(nodes);
+  await until(async () => (await status(replica, "--check")).code === 0, "exit code 0");
+
+  await replica.command("CONFIG", "SET", "maxmemory", "1", "db", "2:maxmemory=1");
+  const problems = await shown(nodes, "maxmemory_reached", "database_limit_reached");
+  const checked = await status(replica, "--check");
+  expect(checked.code).toBe(1);
+  expect(checked.stdout).toContain(`critical: ${problems[0].message}\n  [maxmemory_reached] `);
+  const json = await status(replica, "--json");
+  expect(json.code).toBe(0);
+  expect(JSON.parse(json.stdout).problems).toContainEqual(problems[1]);
+  const metrics = await get(replica, "/metrics");
+  expect(metrics).toContain('problem{code="maxmemory_reached",severity="critical",node="0"} 1');
+  expect(metrics).toContain('balsa_health_problems{severity="critical"} 2');
+  await replica.command("CONFIG", "SET", "maxmemory", "0", "db", "2:maxmemory=0");
+
+  await replica.command("REPLICAOF", "127.0.0.1", `${await freePort()}`);
+  await shown(nodes, "replicaof_disconnected");
+  await replica.command("REPLICAOF", "NO", "ONE");
+  await shown(nodes);
+
+  // A frozen process keeps its connections open.
+  nodes[0].signal("SIGSTOP");
+  await shown(nodes.slice(1), "member_down");
+  await nodes[1].kill9();
+  const down = ["member_down", "member_down", "health_unknown"];
+  await shown([nodes[2]], "no_majority", "no_leader", ...down);
+  expect((await status(replica, "--check")).code).toBe(1);
+  nodes[0].signal("SIGCONT");
+  nodes[1].start();
+  await shown(nodes);
+}, TIMEOUT_MS);
+
+test("followers show the state of the backup, and a node without its flags", async () => {
+  const directory = join(scratchDirectory(), "backups");
+  const flags = ["--backup-to", pathToFileURL(directory).href];
+  const cluster = await TestCluster.start({ args: [...HTTP, ...flags] });
+  await shown(cluster.nodes);
+  const [follower] = await cluster.followers();
+  const lastStatus = async () => (await follower.info("persistence"))?.backup_last_status;
+  await until(async () => await lastStatus() === "ok", "the status ok");
+  await until(async () => /^balsa_backup_index \d/m.test(await get(follower, "/metrics")), "it");
+
+  await follower.stop();
+  follower.args = follower.args.filter((word) => !flags.includes(word));
+  follower.start();
+  const [{ message }] = await shown(cluster.nodes, "backup_flags_differ");
+  expect(message).toContain(follower.address);
+
+  renameSync(directory, `${directory}-gone`);
+  writeFileSync(directory, "");
+  await follower.command("SET", "a", "1");
+  await until(async () => await lastStatus() === "err", "the status err");
+  expect((await status(follower)).stdout).toMatch(/^critical: the backup /m);
+}, TIMEOUT_MS);
+
+test("every node shows one node's certificate, stopped service and wrong data", async () => {
+  const { folder } = await TestCertificates.make();
+  const certify = async (days: number) =>
+    folder.certify(await folder.readAuthority(), { name: "a", hosts: ["a"] }, days);
+  await certify(5);
+  const cluster = await TestCluster.start({ args: HTTP });
+  const node = await cluster.add(["--replica"]);
+  await node.ready();
+  await node.stop();
+  const { nodes } = cluster;
+  node.runtime = "bun";
+  node.args = [...node.args, ...HTTP, "--tls-port", `${await freePort()}`];
+  const plant = fileURLToPath(new URL("plant_health_defects.ts", import.meta.url).href);
+  node.start({
+    BUN_OPTIONS: `--preload=${plant}`,
+    BALSA_TLS_CERT_FILE: folder.pathOf("a"),
+    BALSA_TLS_KEY_FILE: folder.pathOf("a", "key"),
+    BALSA_TLS_CA_CERT_FILE: folder.pathOf("ca"),
+  });
+  const [, stopped] = await shown(nodes, "certificate_expiring", "service_stopped");
+  expect(stopped.message).toMatch(/"metrics history" .*: planted$/);
+  expect(await node.command("SET", "a", "1")).toBe("OK");
+  await certify(90);
+  await shown(nodes, "service_stopped");
+
+  await nodes[0].command("SET", "lost", "1");
+  await nodes[0].command("DEL", "lost");
+  await until(() => !node.isRunning, "the node with wrong data stops");
+  await shown(nodes.slice(0, 3), "digest_mismatch", "member_down");
+}, TIMEOUT_MS);
