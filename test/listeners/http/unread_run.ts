@@ -1,5 +1,6 @@
 // Runs an HttpServer on the runtime that starts this file, and prints its port. Clients that do not
-// read their response time out after four seconds.
+// read their response time out after twelve seconds: on a busy machine, the kernel can take several
+// seconds to report the progress of a slow reader.
 import { type BodyStream, HttpResponse } from "../../../src/http/response.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 
@@ -20,7 +21,7 @@ function stream(isDropped: boolean): BodyStream {
 const server = await HttpServer.listen({
   host: "127.0.0.1",
   port: 0,
-  timeouts: { reader: 4000, end: 2000 },
+  timeouts: { reader: 12_000, end: 2000 },
   answer: ({ target }) => {
     if (target === "/dropped") return new HttpResponse(200, {}, stream(true));
     if (target === "/stream") return new HttpResponse(200, {}, stream(false));

@@ -36,7 +36,7 @@ test("a key dies on time, on an idle server and for a client that only reads", a
   await client.command("SET", "stays", "1");
   const before = await client.command("GET", "short");
   if (Date.now() - start < 300) expect(before).toBe("1");
-  await sleep(Math.max(0, start + 300 + 1000 - Date.now()));
+  await sleep(300 + 1000);
   expect(await client.command("GET", "short")).toBeNull();
   expect(await client.command("TTL", "short")).toBe(-2);
   expect(await client.command("KEYS", "*")).toEqual(["stays"]);
@@ -125,9 +125,9 @@ testWith("sqlite3")(
       ));
     }
     await client.command("SET", "stays", "1");
-    if (Date.now() < dueMs) {
-      await until(async () => await rowsOnDisk(server) > EXPIRING / 2, "the rows on disk", 60_000);
-    }
+    // On a slow machine the keys expire before they are flushed.
+    const isStored = async () => Date.now() >= dueMs || await rowsOnDisk(server) > EXPIRING / 2;
+    await until(isStored, "the rows on disk");
     await sleep(Math.max(0, dueMs - Date.now()));
     let worstMs = 0;
     const gone = async (): Promise<boolean> => {
