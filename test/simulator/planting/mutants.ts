@@ -1,22 +1,21 @@
 import { spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import process from "node:process";
+import { parseArgs } from "node:util";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
 import { inconclusive, type Run, simulatorVerdict, type Verdict, Verdicts } from "./verdicts.ts";
 
 // Applies each patch of mutants/ to a scratch copy of the program and shows the seed that finds it,
-// as many at a time as there are processors. First the same seeds run without a bug, as a seed that
-// fails then would find each of them. Usage: bun run mutants [NAME…]. Exit code 1 unless a
-// named invariant fails for each of them.
+// as many at a time as there are processors. Usage: bun run mutants [--seeds N] [NAME…]. Exit code
+// 1 unless a named invariant fails for each of them.
 
-const SEEDS_MAX = 200;
 const TICKS = 8000;
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
 
-async function simulate(path: string, jobs: number): Promise<Run> {
-  const args = ["--seed", "1", "--seeds", String(SEEDS_MAX), "--ticks", String(TICKS)];
-  const child = spawn(process.execPath, ["cli/main.ts", "sim", "--jobs", String(jobs), ...args], {
+async function simulate(path: string, firstSeed: string, seeds: string): Promise<Run> {
+  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", String(TICKS)];
+  const child = spawn(process.execPath, ["cli/main.ts", "sim", "--jobs", "1", ...args], {
     cwd: path,
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TIME_OUT_MS,
@@ -32,10 +31,23 @@ async function simulate(path: string, jobs: number): Promise<Run> {
 async function judge(patch: string, copy: ScratchCopy): Promise<Verdict> {
   const problem = copy.plant(patch);
   if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
-  return simulatorVerdict(await simulate(copy.path, 1));
+  const run = await simulate(copy.path, "1", values.seeds);
+  const verdict = simulatorVerdict(run);
+  if (verdict.kind !== "found") return verdict;
+  // A seed that fails without a bug would seem to find each of them.
+  const seed = /^seed (\d+): /m.exec(run.stdout)![1];
+  if (!controls.has(seed)) controls.set(seed, simulate(ROOT, seed, "1"));
+  const { status } = await controls.get(seed)!;
+  return status === 0 ? verdict : inconclusive(`seed ${seed} also fails without the patch`);
 }
 
-const left = patchesIn("test/simulator/planting/mutants", process.argv.slice(2));
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { seeds: { type: "string", default: "200" } },
+});
+const left = patchesIn("test/simulator/planting/mutants", positionals);
+/** The runs without a patch, by seed. */
+const controls = new Map<string, Promise<Run>>();
 const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */
@@ -51,11 +63,5 @@ async function work(): Promise<void> {
   }
 }
 
-const sound = await simulate(ROOT, availableParallelism());
-if (sound.status !== 0) {
-  throw new Error(
-    `The simulator fails without a bug:\n${sound.stdout.slice(-2000)}${sound.stderr}`,
-  );
-}
 await Promise.all(Array.from({ length: availableParallelism() }, work));
 process.exitCode = verdicts.finish();
