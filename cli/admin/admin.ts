@@ -2,7 +2,7 @@ import process from "node:process";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
-import { ADMIN_FLAGS } from "./flags.ts";
+import { ADMIN_FLAGS, REMOVE_FLAGS } from "./flags.ts";
 import { AnswerError, ClusterClient } from "./cluster_client.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
@@ -22,7 +22,13 @@ interface Task {
   readonly operandsMin: number;
   readonly operandsMax: number;
   readonly help: readonly string[];
-  readonly run: (client: ClusterClient, operands: readonly string[]) => Promise<Outcome>;
+  /** By default, ADMIN_FLAGS. */
+  readonly flags?: typeof REMOVE_FLAGS;
+  readonly run: (
+    client: ClusterClient,
+    operands: readonly string[],
+    force: boolean,
+  ) => Promise<Outcome>;
 }
 
 export type TaskName = "add" | "remove" | "transfer" | "snapshot";
@@ -42,7 +48,11 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     operands: "NODE",
     operandsMin: 1,
     operandsMax: 1,
-    help: ["Removes a member, named by its id or by its peer address. Its data stay on its disk."],
+    help: [
+      "Removes a member, named by its id or by its peer address. Its data stay on its disk.",
+      "It is refused if a majority of the remaining voters cannot be reached.",
+    ],
+    flags: REMOVE_FLAGS,
     run: remove,
   },
   transfer: {
@@ -67,7 +77,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
 /** `balsa add`, `remove`, `transfer` and `snapshot`. Returns the exit code: 1 after an error. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
-  const { settings, positionals, help } = parseCommandLine(ADMIN_FLAGS, {
+  const { settings, positionals, help } = parseCommandLine(task.flags ?? ADMIN_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
@@ -82,7 +92,8 @@ export async function admin(name: TaskName, args: readonly string[]): Promise<nu
   let client: ClusterClient | undefined;
   try {
     client = await ClusterClient.connect(settings);
-    const { fields, lines } = await task.run(client, positionals);
+    const force = "force" in settings && settings.force === true;
+    const { fields, lines } = await task.run(client, positionals, force);
     if (settings.json) console.log(JSON.stringify({ ok: true, ...fields }));
     else for (const line of lines) console.log(line);
     return 0;
@@ -103,7 +114,7 @@ export function adminHelp(name: TaskName): string {
     "",
     ...TASKS[name].help,
     "",
-    flagHelp(ADMIN_FLAGS),
+    flagHelp(TASKS[name].flags ?? ADMIN_FLAGS),
     "",
     "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
   ].join("\n");
@@ -130,9 +141,13 @@ async function add(client: ClusterClient, [address]: readonly string[]): Promise
   };
 }
 
-async function remove(client: ClusterClient, [operand]: readonly string[]): Promise<Outcome> {
+async function remove(
+  client: ClusterClient,
+  [operand]: readonly string[],
+  force: boolean,
+): Promise<Outcome> {
   const member = await findMember(client, operand);
-  await client.call("RAFT.NODE", "REMOVE", `${member.id}`);
+  await client.call("RAFT.NODE", "REMOVE", `${member.id}`, ...(force ? ["FORCE"] : []));
   const lines = [`node ${member.id} at ${member.address} is removed`];
   const { members } = await client.status();
   if (members.filter(({ id, role }) => id !== member.id && role === "voter").length === 2) {

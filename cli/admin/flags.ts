@@ -18,6 +18,17 @@ export const ADMIN_FLAGS = {
   },
 } as const satisfies FlagTable;
 
+/** The flags of `balsa remove`. */
+export const REMOVE_FLAGS = {
+  ...ADMIN_FLAGS,
+  force: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "remove it even if no reachable majority is left",
+    notInEnvironment: true,
+  },
+} as const satisfies FlagTable;
+
 /** The flags of `balsa status`. */
 export const STATUS_FLAGS = {
   ...ADMIN_FLAGS,

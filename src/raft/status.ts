@@ -11,6 +11,7 @@ function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
     inflight: peer.inflight,
     active: leading.isActive(peer, state.nowMs),
     heardMs: peer.heardMs,
+    roundAcked: peer.roundAcked,
     isFed: peer.fedUntilMs > state.nowMs,
   }));
 }
@@ -37,6 +38,7 @@ export function statusOf(state: RaftState): RaftStatus {
     patienceMs: state.patienceMs,
     isSticky: state.isSticky(),
     contactMs: state.contactMs,
+    round: leading?.rounds.last ?? 0,
     transferTarget: leading === undefined ? 0 : leading.transferTarget,
   };
 }

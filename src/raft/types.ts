@@ -276,6 +276,8 @@ export interface PeerStatus {
   readonly active: boolean;
   /** When the peer was last heard from, or became a peer; in milliseconds of `tick`. */
   readonly heardMs: number;
+  /** The latest round of heartbeats that the peer has answered. */
+  readonly roundAcked: number;
   /** Whether another node sends it the entries. */
   readonly isFed: boolean;
 }
@@ -297,6 +299,8 @@ export interface RaftStatus {
   readonly configurationIndex: number;
   /** Empty except on the leader. */
   readonly peers: readonly PeerStatus[];
+  /** The latest round of heartbeats in this term; 0 except on the leader. */
+  readonly round: number;
   /** Whether the leader held its lease at the last tick, so that no other leader could exist. */
   readonly leaseValid: boolean;
   /** The shortest election timeout of this node: that of its options, or longer for long delays. */

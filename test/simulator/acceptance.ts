@@ -65,8 +65,40 @@ export class Acceptance {
     if (random.next() < 0.25 && !await this.#replace()) return;
     if (random.next() < 0.25 && !await this.#fillDisks()) return;
     if (random.next() < 0.5 && !await this.#join()) return;
+    if (random.next() < 0.5 && !await this.#removeWithoutMajority()) return;
     if (random.next() < 0.5 && !await this.#remove()) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+  }
+
+  /** Just after a minority has failed, the removal of a voter that is still needed is refused. */
+  async #removeWithoutMajority(): Promise<boolean> {
+    const { world, random, within, isConverged, stuck } = this.#options;
+    await within(LIMIT_MS, isConverged);
+    const [voters, leader] = [this.#voters, this.#leader];
+    // An even number of voters has one to spare.
+    if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
+    const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
+    const live = voters.filter((id) => !down.includes(id));
+    const id = live[random.below(live.length)];
+    const asked = this.#nodeOf(live[random.below(live.length)]);
+    // Their connections stay open, so the leader has not noticed anything.
+    for (const lost of down.flatMap((each) => this.#nodeOf(each) ?? [])) {
+      for (const { name } of world.nodes) {
+        world.network.cut(lost.name, name);
+        world.network.cut(name, lost.name);
+      }
+    }
+    const { answer } = await this.#ask({ kind: "remove", id }, asked);
+    const { configuration } = leader.server?.driver.raft.status() ?? {};
+    if (answer.ok || configuration?.voters.includes(id) === false) {
+      stuck("a change of voters keeps a reachable majority", `node ${id} without nodes ${down}`);
+      return false;
+    }
+    if (down.every((each) => answer.error.includes(`node ${each} (`))) {
+      world.count("removal refused");
+    }
+    world.network.heal();
+    return await this.#allVote();
   }
 
   /** The voters; none while they are about to change. */

@@ -39,6 +39,7 @@ const ID = { name: "id", type: "integer" };
 const ADDRESS = { name: "address", type: "string" };
 const MASTER = { name: "master-name", type: "string" };
 const OPTIONAL = { flags: { "~+": ["optional"] } };
+const FORCE = { name: "force", type: "pure-token", token: "FORCE", ...OPTIONAL };
 const CONTAINER = { arity: -2, flags: [], categories: ["@slow"] };
 const HELP = {
   arity: 2,
@@ -117,11 +118,11 @@ export const ownCommands: Metadata = {
   }),
   "raft.node|list": describe({ arity: 2, summary: "Get the members of the cluster" }),
   "raft.node|promote": describe({
-    arity: 3,
+    arity: -3,
     summary: "Make a learner a voter",
-    arguments: [ID],
+    arguments: [ID, FORCE],
   }),
-  "raft.node|remove": describe({ arity: 3, summary: "Remove a member", arguments: [ID] }),
+  "raft.node|remove": describe({ arity: -3, summary: "Remove a member", arguments: [ID, FORCE] }),
   "raft.node|help": describe(HELP),
   "raft.transfer_leader": describe({
     arity: -1,

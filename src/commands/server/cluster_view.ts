@@ -96,8 +96,8 @@ export type ClusterRequest =
     readonly replica?: boolean;
   }
   | { readonly kind: "add"; readonly id: number; readonly address: string }
-  | { readonly kind: "promote"; readonly id: number }
-  | { readonly kind: "remove"; readonly id: number }
+  /** Refused if no reachable majority would be left, unless `force` is set. */
+  | { readonly kind: "promote" | "remove"; readonly id: number; readonly force?: boolean }
   | { readonly kind: "set_address"; readonly id: number; readonly address: string }
   /** Transfers the leadership to this voter, or to the most up-to-date voter for `id` 0. */
   | { readonly kind: "transfer"; readonly id: number }

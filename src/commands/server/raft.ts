@@ -1,7 +1,16 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
-import { err, ErrorReply, MapReply, OK, type Reply, Status, wrongArity } from "../../resp/reply.ts";
+import {
+  err,
+  ErrorReply,
+  MapReply,
+  OK,
+  type Reply,
+  Status,
+  SYNTAX_ERROR,
+  wrongArity,
+} from "../../resp/reply.ts";
 import type {
   BackupStatus,
   ClusterRequest,
@@ -127,18 +136,20 @@ async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<
   return [answer.id, node.cluster.status().clusterId];
 }
 
-/** RAFT.NODE PROMOTE id: makes a learner a voter. */
-function nodePromote(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+/**
+ * RAFT.NODE PROMOTE id [FORCE] makes a learner a voter, and RAFT.NODE REMOVE id [FORCE] removes a
+ * member. Without FORCE, a change that would leave no reachable majority is refused.
+ */
+function nodeChange(
+  kind: "promote" | "remove",
+  context: LocalContext,
+  argv: readonly Bytes[],
+): Reply | Promise<Reply> {
   const id = parseId(argv[2], 1);
   if (id === undefined) return INVALID_NODE_ID;
-  return carryOut(context, { kind: "promote", id });
-}
-
-/** RAFT.NODE REMOVE id */
-function nodeRemove(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
-  const id = parseId(argv[2], 1);
-  if (id === undefined) return INVALID_NODE_ID;
-  return carryOut(context, { kind: "remove", id });
+  if (argv.length === 3) return carryOut(context, { kind, id });
+  if (argv.length > 4 || optionName(argv[3]) !== "force") return SYNTAX_ERROR;
+  return carryOut(context, { kind, id, force: true });
 }
 
 /**
@@ -216,10 +227,10 @@ const NODE_HELP = [
   "    Admit a node as a learner; id 0 has the leader choose one.",
   "LIST",
   "    Return the members of the cluster.",
-  "PROMOTE <id>",
+  "PROMOTE <id> [FORCE]",
   "    Make a learner a voter.",
-  "REMOVE <id>",
-  "    Remove a member.",
+  "REMOVE <id> [FORCE]",
+  "    Remove a member. Without FORCE, both are refused if no reachable majority would be left.",
 ];
 
 /** The commands for cluster management, named as in RedisRaft. */
@@ -233,8 +244,8 @@ export const raftCommands: readonly Command[] = [
   localContainer("raft.node", [
     ["add", 4, nodeAdd],
     ["list", 2, nodeList],
-    ["promote", 3, nodePromote],
-    ["remove", 3, nodeRemove],
+    ["promote", -3, nodeChange.bind(undefined, "promote")],
+    ["remove", -3, nodeChange.bind(undefined, "remove")],
     ["help", 2, () => helpReply("RAFT.NODE", NODE_HELP)],
   ]),
   localCommand("raft.transfer_leader", -1, transferLeader),

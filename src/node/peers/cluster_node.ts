@@ -427,7 +427,12 @@ export class ClusterNode {
     const parsed = v.safeParse(AnswerSchema, await this.#requests.ask(target, request));
     if (!parsed.success) throw new Error("no answer");
     const answer = parsed.output;
-    return answer.ok ? { ok: true, id: answer.id } : answer;
+    if (answer.ok) return { ok: true, id: answer.id };
+    // Earlier releases refuse the unknown key, and make the change without a check anyway.
+    const isForceUnknown = "force" in request && answer.error.includes('"force"');
+    return isForceUnknown
+      ? await this.#askLeader(target, { kind: request.kind, id: request.id })
+      : answer;
   }
 
   /** Where members may be. This node's own address is left out: no other member is there. */

@@ -2,6 +2,7 @@ import * as v from "valibot";
 
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const address = v.pipe(v.string(), v.maxLength(300));
+const force = v.optional(v.boolean());
 
 /** The requests that one node may send to another. */
 export const RequestSchema = v.variant("kind", [
@@ -14,8 +15,8 @@ export const RequestSchema = v.variant("kind", [
     replica: v.optional(v.boolean()),
   }),
   v.strictObject({ kind: v.literal("add"), id, address }),
-  v.strictObject({ kind: v.literal("promote"), id }),
-  v.strictObject({ kind: v.literal("remove"), id }),
+  v.strictObject({ kind: v.literal("promote"), id, force }),
+  v.strictObject({ kind: v.literal("remove"), id, force }),
   v.strictObject({ kind: v.literal("set_address"), id, address }),
   v.strictObject({ kind: v.literal("transfer"), id }),
   v.strictObject({ kind: v.literal("prefer"), id }),

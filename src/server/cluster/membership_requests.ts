@@ -18,6 +18,7 @@ import type {
 } from "../../raft/types.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import { Admissions } from "./admissions.ts";
+import { missingVoters, noMajorityText } from "./reachable_majority.ts";
 import { holdersHere } from "../blocked_clients/replica_wait.ts";
 import type { Server } from "../server.ts";
 
@@ -59,6 +60,8 @@ const PROMOTE_CHECK_MS = 100;
 const PROMOTE_LAG_MAX = 64;
 /** After this time, everything has arrived that a machine sent before it died. */
 const UNDERWAY_MAX_MS = 2000;
+/** How long the voters have to answer before a change of voters is refused. */
+const ANSWER_WAIT_MS = 2000;
 /** Founders of a cluster have ids below this. Other ids: this plus the index of their entry. */
 export const JOINED_ID_BASE = 1000;
 
@@ -68,6 +71,8 @@ export class Cluster implements ClusterView {
   #promoteCheckedMs = 0;
   /** Since when each member that is not connected has been missing. */
   readonly #absentMs = new Map<NodeId, number>();
+  /** The round of heartbeats at which a learner was found to have caught up. */
+  #caughtUp: { readonly id: NodeId; readonly term: number; readonly round: number } | undefined;
   readonly #admissions = new Admissions();
 
   constructor(options: ClusterOptions) {
@@ -222,9 +227,36 @@ export class Cluster implements ClusterView {
       const peer = peers.find((each) => each.id === id);
       if (peer === undefined || !peer.active || peer.state !== "replicate") continue;
       if (lastIndex - peer.match > PROMOTE_LAG_MAX) continue;
+      if (!this.#isSafeToPromote(id)) return;
       const { ok } = server.changeMembership({ kind: "promote", id });
       if (ok) logger.info("learner has caught up and becomes a voter", { node: id });
-      return;
+      break;
+    }
+    this.#caughtUp = undefined;
+  }
+
+  /** Whether a majority of the future voters has answered since this learner caught up. */
+  #isSafeToPromote(id: NodeId): boolean {
+    const status = this.#options.server.driver.raft.status();
+    const { term, round } = status;
+    if (this.#caughtUp?.id !== id || this.#caughtUp.term !== term) {
+      this.#caughtUp = { id, term, round };
+    }
+    return missingVoters(status, { kind: "promote", id }, this.#caughtUp.round).length === 0;
+  }
+
+  /** Waits for the voters that a change needs to answer a heartbeat. Returns the error if not. */
+  async #checkMajority(change: MembershipChange): Promise<string | undefined> {
+    const { server, clock } = this.#options;
+    const { term, round, patienceMs } = server.driver.raft.status();
+    const deadlineMs = server.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * patienceMs);
+    for (;;) {
+      const status = server.driver.raft.status();
+      if (!server.leadership.isLeader || status.term !== term) return TEXTS.not_leader;
+      const missing = missingVoters(status, change, round);
+      if (missing.length === 0) return undefined;
+      if (server.monotonicMs() >= deadlineMs) return noMajorityText(change, missing, status);
+      await sleep(clock, 5);
     }
   }
 
@@ -278,6 +310,10 @@ export class Cluster implements ClusterView {
 
   async #carryOut(request: ClusterRequest, deadlineMs: number): Promise<ClusterAnswer> {
     const { server } = this.#options;
+    if ((request.kind === "remove" || request.kind === "promote") && !request.force) {
+      const error = await this.#checkMajority(request);
+      if (error !== undefined) return { ok: false, error };
+    }
     const status = server.driver.raft.status();
     if (request.kind === "holders") {
       // The count is for the node that asks: it leaves out that node, which has applied the entry,

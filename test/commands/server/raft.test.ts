@@ -12,6 +12,8 @@ describe("what is asked of the leader", () => {
   const REQUESTS: [string, object, string][] = [
     ["RAFT.NODE PROMOTE 7", { kind: "promote", id: 7 }, "+OK\r\n"],
     ["raft.node remove 7", { kind: "remove", id: 7 }, "+OK\r\n"],
+    ["RAFT.NODE REMOVE 7 force", { kind: "remove", id: 7, force: true }, "+OK\r\n"],
+    ["RAFT.NODE PROMOTE 7 FORCE", { kind: "promote", id: 7, force: true }, "+OK\r\n"],
     ["RAFT.TRANSFER_LEADER", { kind: "transfer", id: 0 }, "+OK\r\n"],
     ["RAFT.TRANSFER_LEADER 7", { kind: "transfer", id: 7 }, "+OK\r\n"],
     ["RAFT.NODE ADD 0 10.0.0.7:16379", { kind: "join", address: "10.0.0.7:16379" }, ADDED(7)],
@@ -37,6 +39,8 @@ describe("what is refused at once", () => {
   const REFUSED: [string, string][] = [
     ["RAFT.NODE REMOVE 0", "ERR invalid node id"],
     ["RAFT.NODE REMOVE x", "ERR invalid node id"],
+    ["RAFT.NODE REMOVE 7 8", "ERR syntax error"],
+    ["RAFT.NODE REMOVE 7 FORCE 8", "ERR syntax error"],
     ["RAFT.NODE PROMOTE -1", "ERR invalid node id"],
     ["RAFT.TRANSFER_LEADER 0", "ERR invalid node id"],
     ["RAFT.NODE ADD -1 a:1", "ERR invalid node id"],

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { sleep, SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import type { ClusterAnswer } from "../../../src/commands/server/cluster_view.ts";
-import type { Configuration, RaftCore, RaftStatus } from "../../../src/raft/types.ts";
+import type { Configuration, PeerStatus, RaftCore, RaftStatus } from "../../../src/raft/types.ts";
 import { clusterWith, MEMBERS } from "../fake_cluster.ts";
 
 const STATUS: Partial<RaftStatus> = {
@@ -9,7 +9,10 @@ const STATUS: Partial<RaftStatus> = {
   lastIndex: 10,
   configuration: MEMBERS,
   configurationIndex: 1,
-  peers: [],
+  id: 1,
+  round: 1,
+  patienceMs: 400,
+  peers: [{ id: 2, roundAcked: 2 } as PeerStatus],
 };
 
 test("a change whose place in the log was taken by another entry is not confirmed", async () => {
