@@ -20,7 +20,7 @@ const REFUSED: ReadonlyMap<string, string> = new Map([
   ["user", "make users with ACL SETUSER: all nodes keep them"],
 ]);
 /** Lines that add to earlier ones of the same name. */
-const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit"]);
+const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
 const LISTS: ReadonlySet<string> = new Set(["join"]);
 const ANY_IPV4 = "0.0.0.0";
 const ANY = "::";

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { type Bytes, utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { type Bytes, utf8Encode } from "../../src/base/bytes.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import { type ConfigParameter, fixed } from "../../src/commands/config/types.ts";
@@ -41,16 +41,6 @@ export function givenParameters(
   return Object.fromEntries(
     given.map((each) => [each.name, isFixed(each) ? each.value : settings[each.name] as Bytes]),
   );
-}
-
-/** What Balsa does otherwise than the settings given at the start say, a line for each. */
-export function differencesOf(settings: Readonly<Record<string, unknown>>): readonly string[] {
-  return CONFIG_PARAMETERS.flatMap((parameter) => {
-    const { name, instead } = parameter;
-    if (instead === undefined || !isGiven(settings, parameter)) return [];
-    const given = settings[name] as Bytes;
-    return given === instead.value ? [] : [`${name} ${utf8Decode(given)}: ${instead.text}`];
-  });
 }
 
 function isFixed({ immutable = false }: ConfigParameter): boolean {

@@ -9,7 +9,9 @@ import { listenerLines, READY_TEXT } from "./banner.ts";
 import { serveConfig } from "./config.ts";
 import { SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
-import { CHANGEABLE, differencesOf, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { settingsWithoutEffect } from "./without_effect.ts";
+import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { toldToStop } from "./stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 
@@ -48,14 +50,20 @@ async function serveWith(args: readonly string[], unknown: readonly string[]): P
   const parameters = givenParameters(settings);
   // In Redis, this lets clients of other machines in without a password.
   const isOpen = settings.insecure || parameters["protected-mode"] === "no";
+  const withoutEffect = settingsWithoutEffect(settings);
   const config = {
     ...serveConfig({ ...settings, insecure: isOpen }),
     program: selfCommand(),
     parameters,
+    withoutEffect,
     ...(file === undefined ? {} : { configFile: resolve(file) }),
     rewriteFile: file === undefined ? undefined : rewriteConfigFile.bind(undefined, file),
   };
-  return await run(config, args, [...unknown, ...differences, ...differencesOf(settings)]);
+  return await run(config, args, [
+    ...unknown,
+    ...differences,
+    ...withoutEffect.map(noEffectWarning),
+  ]);
 }
 
 /** Joins `--replicaof HOST PORT`, as redis-server takes it, to one value. */

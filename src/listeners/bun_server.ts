@@ -52,6 +52,10 @@ class BunClient implements ClientSocket {
     this.#socket = socket;
   }
 
+  setKeepAlive(isOn: boolean, delayMs: number): void {
+    this.#socket.setKeepAlive(isOn, delayMs);
+  }
+
   get remoteAddress(): string {
     return this.#socket.remoteAddress;
   }

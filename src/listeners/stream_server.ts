@@ -21,6 +21,7 @@ export interface ClientSocket {
   write(data: string | Uint8Array, encoding?: "latin1"): unknown;
   /** Only on Bun: writes the bytes [start, end) of a buffer, which may change afterwards. */
   writeCopy?(buffer: Buffer, start: number, end: number): void;
+  setKeepAlive(isOn: boolean, delayMs: number): unknown;
   end(): unknown;
   pause(): unknown;
   resume(): unknown;

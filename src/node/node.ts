@@ -116,6 +116,8 @@ export class Node implements RunningServer {
       storage,
       logger,
       rewriteFile: config.rewriteFile,
+      withoutEffect: config.withoutEffect,
+      replicaOf: config.replicaOf,
     });
     this.#limits = new Limits(this.#parameters);
     this.#dumps = new Dumps({
@@ -449,6 +451,7 @@ export class Node implements RunningServer {
       logCacheBytes: () => this.#storage.log.cachedBytes,
       programBytes: this.#programBytes,
       runId: this.#runId,
+      withoutEffect: () => this.#settings.withoutEffect,
     };
   }
 

@@ -1,3 +1,4 @@
+import type { IneffectiveSetting } from "../commands/config/types.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { SelfCommand } from "../runtime/self_command.ts";
 import type { LogWriterMode } from "../storage/log/types.ts";
@@ -132,6 +133,8 @@ export interface ServeConfig {
   readonly clusterSecrets: readonly string[];
   /** How long a command waits for a leader, or for its commit. */
   readonly requestTimeoutMs: number;
+  /** The settings of this start that have no effect. */
+  readonly withoutEffect?: readonly IneffectiveSetting[];
   /** Absent without backups. */
   readonly backup?: BackupConfig;
   /** How to start this program again; absent where a node runs in another one. */

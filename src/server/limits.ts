@@ -3,6 +3,9 @@ import type { ConfigStore } from "../commands/config/store.ts";
 import { type OutputLimit, parseOutputLimits } from "../commands/config/types.ts";
 import { REQUEST_BYTES_MAX } from "../constants.ts";
 
+/** Linux refuses a longer idle time. */
+const KEEP_ALIVE_SECONDS_MAX = 32_767;
+
 /** How many words of a command are kept, and how many bytes of each. */
 export interface KeptWords {
   readonly wordsMax: number;
@@ -14,6 +17,8 @@ export class Limits {
   clientsMax = 0;
   /** A silent connection is closed after this time; 0: never. */
   idleTimeoutMs = 0;
+  /** The idle time before TCP keepalive probes on new connections; 0: no probes. */
+  keepAliveMs = 0;
   bulkBytesMax = 0;
   /** Limit for an unfinished request, bytes. */
   requestBytesMax = 0;
@@ -51,6 +56,7 @@ export class Limits {
     const config = this.#config;
     this.clientsMax = config.number("maxclients");
     this.idleTimeoutMs = config.number("timeout") * 1000;
+    this.keepAliveMs = Math.min(config.number("tcp-keepalive"), KEEP_ALIVE_SECONDS_MAX) * 1000;
     this.bulkBytesMax = config.number("proto-max-bulk-len");
     const requestBytes = config.number("client-query-buffer-limit");
     this.requestBytesMax = Math.min(requestBytes, REQUEST_BYTES_MAX);

@@ -2,6 +2,7 @@ import { type Bytes, utf8Encode } from "../base/bytes.ts";
 import type { Logger } from "../base/log.ts";
 import { CHANGE_SETTINGS, PASSWORD, SETTINGS_NAME } from "../commands/config/change.ts";
 import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
+import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
 import { err, ErrorReply } from "../resp/reply.ts";
 import { hashPassword } from "../storage/beside_keys/users.ts";
@@ -19,6 +20,10 @@ export interface SettingsOptions {
   readonly config: ConfigStore;
   readonly storage: Pick<NodeStorage, "beside" | "directory" | "disk">;
   readonly logger: Logger;
+  /** The settings of this start that have no effect. They are logged already. */
+  readonly withoutEffect?: readonly IneffectiveSetting[];
+  /** The server of --replicaof. */
+  readonly replicaOf?: readonly [host: Bytes, port: number];
   /** Writes values, by name, to the configuration file; absent without one. */
   readonly rewriteFile?: (values: ReadonlyMap<string, Bytes>) => void;
 }
@@ -41,6 +46,11 @@ export class Settings {
     this.#options = options;
     const { config, storage: { beside, directory, disk }, logger } = options;
     this.#written = config.changeable;
+    // On every node, and also for the stored values that are adopted below.
+    config.onChange((name) => {
+      const setting = config.withoutEffect().find((each) => each.name === name);
+      if (setting !== undefined) logger.warn(noEffectWarning(setting));
+    });
     this.#own = new OwnSettings(disk, directory.path, logger);
     for (const [name, value] of this.#own.values) config.adopt(name, value);
     beside.settings.changed = (name) => {
@@ -51,9 +61,24 @@ export class Settings {
     this.#adoptAll();
   }
 
-  /** Logs the values from the start that have no effect. */
+  /** The current settings that have no effect, for INFO. */
+  get withoutEffect(): readonly IneffectiveSetting[] {
+    const { config, withoutEffect = [] } = this.#options;
+    const { changeable } = config;
+    return [
+      ...withoutEffect.filter(({ name }) => !changeable.has(name)),
+      ...config.withoutEffect(),
+    ];
+  }
+
+  /** Logs the values from the start that commands have overridden. */
   tellOverridden(): void {
-    const { config, storage, logger } = this.#options;
+    const { config, storage, logger, replicaOf } = this.#options;
+    if (replicaOf && storage.beside.source.isSet && replicaOf.join(" ") !== this.#sourceText) {
+      logger.warn(
+        noEffectWarning({ name: "replicaof", reason: "a REPLICAOF command overrides it" }),
+      );
+    }
     for (const { name, start, counts } of config.overridden()) {
       const fields = name === "masterauth"
         ? { parameter: name }

@@ -6,11 +6,8 @@ import { editDirectives, isDirectives } from "../../cli/directives.ts";
 import { parseCommandLine } from "../../cli/flags.ts";
 import { serveConfig } from "../../cli/serve/config.ts";
 import { SERVE_FLAGS } from "../../cli/serve/flags.ts";
-import {
-  differencesOf,
-  givenParameters,
-  PARAMETER_FLAGS,
-} from "../../cli/serve/parameter_flags.ts";
+import { givenParameters, PARAMETER_FLAGS } from "../../cli/serve/parameter_flags.ts";
+import { settingsWithoutEffect } from "../../cli/serve/without_effect.ts";
 
 /** The settings of some files; the first is that of --config. */
 function settingsOf(files: Record<string, string>, ...args: string[]) {
@@ -87,13 +84,14 @@ test("Debian's redis.conf works, with a line for each thing that differs", () =>
     "client-output-buffer-limit":
       "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
   });
-  expect(differencesOf(settings).map((line) => line.split(":")[0]).sort()).toEqual([
-    "appendfsync everysec",
-    "appendonly no",
-    "daemonize yes",
-    "logfile /var/log/redis/redis-server.log",
-    "pidfile /run/redis/redis-server.pid",
-  ]);
+  expect(settingsWithoutEffect(settings).map(({ name, value }) => `${name} ${value}`).sort())
+    .toEqual([
+      "appendfsync everysec",
+      "appendonly no",
+      "daemonize yes",
+      "logfile /var/log/redis/redis-server.log",
+      "pidfile /run/redis/redis-server.pid",
+    ]);
 });
 
 test("a redis.conf may have comments only, each on its own line", () => {
@@ -128,6 +126,11 @@ test("lines as people write them", () => {
   });
   expect(settingsOf({ "redis.conf": 'save 1 1\nsave ""' })).toMatchObject({ save: "" });
   expect(settingsOf({ "redis.conf": "port 1" }, "--port", "2").port).toBe(2);
+});
+
+test("each line of db counts", () => {
+  const settings = settingsOf({ "redis.conf": "db 1:maxmemory=1kb\ndb 2:maxmemory=2kb" });
+  expect(givenParameters(settings).db).toBe("1:maxmemory=1024 2:maxmemory=2048");
 });
 
 test("a bind of several addresses says that one is used", () => {

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import {
   choice,
   type ConfigParameter,
@@ -14,222 +15,259 @@ const PORT_MAX = 65535n;
 const LONG_MAX = 9223372036854775807n;
 const ULONG_MAX = 18446744073709551615n;
 
-const IS_DURABLE = "every write is in the log, with an fsync, before its reply";
-const ON_STDOUT = "log lines go to standard output";
+/** CONFIG SET refuses the parameter, as it does in Redis. */
+const FIXED = { immutable: true } as const;
+/** CONFIG SET takes only the value that the parameter has. */
+const UNCHANGEABLE = { immutable: "another value" } as const;
 
-const PEERS_SPEAK_TLS = "nodes speak TLS with each other by tls-peers";
-const CIPHERS = "the runtime's own choice of ciphers holds";
-
-const PLAIN_KEY = "the file of the key must have no password";
-const BY_XCFGSET = "XCFGSET sets it for each stream";
-
-type Instead = readonly [value: Bytes, text: string];
-type Row = readonly [name: string, value: Bytes, alias?: string, instead?: Instead];
-
-/**
- * Redis's parameters that have no effect: Balsa does at least as well whatever they say, or has
- * nothing that they could tune. CONFIG SET and configuration files take any valid value.
- */
-export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
-  ...rows(yesNo(), [
-    ["appendonly", "yes", , ["yes", IS_DURABLE]],
-    ["activedefrag", "no"],
-    ["activerehashing", "yes"],
-    ["aof-load-truncated", "yes"],
-    ["aof-rewrite-incremental-fsync", "yes"],
-    ["aof-timestamp-enabled", "no"],
-    ["aof-use-rdb-preamble", "yes"],
-    ["cluster-allow-pubsubshard-when-down", "yes"],
-    ["cluster-allow-reads-when-down", "no"],
-    ["cluster-allow-replica-migration", "yes"],
-    ["cluster-replica-no-failover", "no", "cluster-slave-no-failover"],
-    ["cluster-require-full-coverage", "yes"],
-    ["cluster-slot-stats-enabled", "no"],
-    ["crash-log-enabled", "yes"],
-    ["crash-memcheck-enabled", "yes"],
-    ["dynamic-hz", "yes"],
-    ["hide-user-data-from-log", "yes"],
-    ["io-threads-do-reads", "no"],
-    ["jemalloc-bg-thread", "yes"],
-    ["lazyfree-lazy-eviction", "no"],
-    ["lazyfree-lazy-expire", "no"],
-    ["lazyfree-lazy-server-del", "no"],
-    ["lazyfree-lazy-user-del", "no"],
-    ["lazyfree-lazy-user-flush", "no"],
-    ["no-appendfsync-on-rewrite", "no", , ["no", IS_DURABLE]],
-    ["protected-mode", "yes"],
-    ["rdb-del-sync-files", "no"],
-    ["rdb-save-incremental-fsync", "yes"],
-    ["rdbcompression", "yes"],
-    ["repl-disable-tcp-nodelay", "no"],
-    ["repl-diskless-sync", "yes"],
-    ["replica-announced", "yes"],
-    ["replica-ignore-disk-write-errors", "no"],
-    ["replica-ignore-maxmemory", "yes", "slave-ignore-maxmemory"],
-    ["replica-lazy-flush", "no", "slave-lazy-flush"],
-    ["replica-read-only", "yes", "slave-read-only"],
-    ["replica-serve-stale-data", "yes", "slave-serve-stale-data"],
-    ["stop-writes-on-bgsave-error", "yes"],
-    ["tls-session-caching", "yes"],
-    ["vset-force-single-threaded-execution", "no"],
-  ]),
-  ...rows(integer(0n, INT_MAX), [
-    ["active-defrag-cycle-max", "25"],
-    ["active-defrag-cycle-min", "1"],
-    ["active-defrag-max-scan-fields", "1000"],
-    ["active-defrag-threshold-lower", "10"],
-    ["active-defrag-threshold-upper", "100"],
-    ["auto-aof-rewrite-percentage", "100"],
-    ["cluster-migration-barrier", "1"],
-    ["cluster-node-timeout", "15000"],
-    ["cluster-replica-validity-factor", "10", "cluster-slave-validity-factor"],
-    ["hz", "10"],
-    ["max-new-connections-per-cycle", "10"],
-    ["max-new-tls-connections-per-cycle", "1"],
-    ["repl-backlog-ttl", "3600"],
-    ["repl-diskless-sync-delay", "5"],
-    ["repl-diskless-sync-max-replicas", "0"],
-    ["repl-timeout", "60"],
-    ["replica-priority", "100", "slave-priority"],
-    ["shutdown-timeout", "10"],
-    ["tls-session-cache-size", "20480"],
-    ["tls-session-cache-timeout", "300"],
-  ]),
-  ...rows(integer(1n, INT_MAX), [["lookahead", "16"]]),
-  ...rows(integer(0n, 100n), [["cluster-compatibility-sample-ratio", "0"]]),
-  ...rows(integer(256n, 65536n), [["array-slice-size", "4096"]]),
-  ...rows(integer(0n, 256n), [["array-sparse-kmax", "10"], ["array-sparse-kmin", "5"]]),
-  ...rows(integer(1n, 10n), [["active-expire-effort", "1"]]),
-  ...rows(integer(0n, 100n), [["maxmemory-eviction-tenacity", "10"]]),
-  ...rows(integer(0n, LONG_MAX), [
-    ["busy-reply-threshold", "5000", "lua-time-limit"],
-    ["cluster-slot-migration-write-pause-timeout", "10000"],
-  ]),
-  ...rows(integer(0n, PORT_MAX), [
-    ["cluster-announce-bus-port", "0"],
-    ["cluster-announce-port", "0"],
-    ["cluster-announce-tls-port", "0"],
-    ["replica-announce-port", "0", "slave-announce-port"],
-  ]),
-  ...rows(memory(1n, LONG_MAX), [
-    ["active-defrag-ignore-bytes", "100mb"],
-    ["cluster-slot-migration-handoff-max-lag-bytes", "1mb"],
-  ]),
-  ...rows(memory(0n, ULONG_MAX), [
-    ["aof-load-corrupt-tail-max-size", "0"],
-    ["auto-aof-rewrite-min-size", "64mb"],
-    ["cluster-link-sendbuf-limit", "0"],
-    ["replica-full-sync-buffer-limit", "0"],
-  ]),
-  ...rows(choice("everysec", "always", "no"), [
-    ["appendfsync", "always", , ["always", IS_DURABLE]],
-  ]),
-  ...rows(choice("ip", "hostname", "unknown-endpoint"), [
-    ["cluster-preferred-endpoint-type", "ip"],
-  ]),
-  ...rows(choice("no", "yes", "relative", "absolute"), [["oom-score-adj", "no"]]),
-  ...rows(choice("ignore", "panic", "panic-on-replicas"), [
-    ["propagation-error-behavior", "ignore"],
-  ]),
-  ...rows(choice("disabled", "on-empty-db", "swapdb", "flushdb"), [
-    ["repl-diskless-load", "disabled"],
-  ]),
-  ...rows(savePoints(), [
-    ["save", "", , ["", "a write is durable without a save: BGSAVE makes a file when it is asked"]],
-  ]),
-  ...rows(text(), [
-    ["bind-source-addr", ""],
-    ["cluster-announce-hostname", ""],
-    ["cluster-announce-human-nodename", ""],
-    ["cluster-announce-ip", ""],
-    ["locale-collate", ""],
-    ["oom-score-adj-values", "0 200 800"],
-    ["proc-title-template", "{title} {listen-addr} {server-mode}"],
-    ["replica-announce-ip", "", "slave-announce-ip"],
-    ["shutdown-on-sigint", "default"],
-    ["shutdown-on-sigterm", "default"],
-  ]),
-  ...keepingTheirValue(yesNo(), [
-    ["tls-cluster", "no", , ["no", PEERS_SPEAK_TLS]],
-    ["tls-prefer-server-ciphers", "no"],
-    ["key-memory-histograms", "no"],
-  ]),
-  ...keepingTheirValue(integer(1n, 86400n), [["stream-idmp-duration", "100", , [
-    "100",
-    BY_XCFGSET,
-  ]]]),
-  ...keepingTheirValue(integer(1n, 10000n), [["stream-idmp-maxsize", "100", , [
-    "100",
-    BY_XCFGSET,
-  ]]]),
-  ...keepingTheirValue(choice("off", "cn"), [["tls-auth-clients-user", "off"]]),
-  ...keepingTheirValue(text(), [
-    ["aof-rewrite-cpulist", "", "aof_rewrite_cpulist"],
-    ["bgsave-cpulist", "", "bgsave_cpulist"],
-    ["bio-cpulist", "", "bio_cpulist"],
-    ["server-cpulist", "", "server_cpulist"],
-    ["ignore-warnings", ""],
-    ["tls-ca-cert-dir", "", , ["", "put the authorities into one file: tls-ca-cert-file"]],
-    ["tls-ciphers", "", , ["", CIPHERS]],
-    ["tls-ciphersuites", "", , ["", CIPHERS]],
-    ["tls-client-cert-file", "", , ["", "nodes show each other tls-cert-file"]],
-    ["tls-client-key-file-pass", "", , ["", PLAIN_KEY]],
-    ["tls-key-file-pass", "", , ["", PLAIN_KEY]],
-    ["tls-client-key-file", "", , ["", "nodes show each other tls-cert-file"]],
-    ["tls-dh-params-file", "", , ["", CIPHERS]],
-    ["tls-protocols", "", , ["", "TLS 1.2 and 1.3 are spoken"]],
-  ]),
-  ...fixedAtStart(yesNo(), [
-    ["always-show-logo", "no"],
-    ["cluster-enabled", "no", , [
-      "no",
-      "each node has all the data, and clients of Redis Cluster work as they are",
-    ]],
-    ["daemonize", "no", , ["no", "it runs in the foreground, as systemd and containers want it"]],
-    ["disable-thp", "yes"],
-    ["rdbchecksum", "yes"],
-    ["set-proc-title", "yes"],
-    ["syslog-enabled", "no", , ["no", ON_STDOUT]],
-  ]),
-  ...fixedAtStart(integer(0n, INT_MAX), [
-    ["cluster-port", "0"],
-    ["io-threads", "1"],
-    ["socket-mark-id", "0"],
-    ["tcp-backlog", "511"],
-  ]),
-  ...fixedAtStart(text(), [
-    ["aclfile", ""],
-    ["appenddirname", "appendonlydir"],
-    ["appendfilename", "appendonly.aof"],
-    ["cluster-config-file", "nodes.conf"],
-    ["enable-debug-command", "yes", , ["yes", "ACL SETUSER default -debug takes DEBUG away"]],
-    ["enable-module-command", "no"],
-    ["enable-protected-configs", "no"],
-    ["logfile", "", , ["", ON_STDOUT]],
-    ["pidfile", "", , ["", "there is no PID file: systemd and containers know the process"]],
-    ["supervised", "no", , ["no", "systemd is not told of the start: use Type=exec"]],
-    ["syslog-facility", "local0"],
-    ["syslog-ident", "redis"],
-  ]),
+type Row = readonly [
+  name: string,
+  value: Bytes,
+  type: ConfigType,
+  more?: Pick<ConfigParameter, "alias" | "immutable"> & {
+    /** Another value that asks for what Balsa does anyway. */
+    readonly alsoHonored?: Bytes;
+  },
 ];
 
-function rows(type: ConfigType, table: readonly Row[]): ConfigParameter[] {
-  return table.map(([name, value, alias, instead]) => ({
-    name,
-    value,
-    type,
-    ...(alias === undefined ? {} : { alias }),
-    ...(instead === undefined ? {} : { instead: { value: instead[0], text: instead[1] } }),
-  }));
+/**
+ * Redis's parameters that have no effect, by reason. Valid values are accepted, because clients and
+ * configuration files set them. Any value but the default causes a warning with the reason, which
+ * is also a value of INFO and so has no colon or equals sign.
+ */
+export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
+  ...because("every write is in the log, with an fsync, before its reply", [
+    ["appendfsync", "always", choice("everysec", "always", "no")],
+    ["appendonly", "yes", yesNo()],
+    ["no-appendfsync-on-rewrite", "no", yesNo()],
+  ]),
+  ...because("writes are durable without snapshots; BGSAVE writes an RDB file on request", [
+    ["save", "", savePoints()],
+    ["stop-writes-on-bgsave-error", "yes", yesNo(), { alsoHonored: "no" }],
+  ]),
+  ...because("there is no append-only file; the Raft log is compacted automatically", [
+    ["aof-load-corrupt-tail-max-size", "0", memory(0n, ULONG_MAX)],
+    ["aof-load-truncated", "yes", yesNo()],
+    ["aof-rewrite-incremental-fsync", "yes", yesNo()],
+    ["aof-timestamp-enabled", "no", yesNo()],
+    ["aof-use-rdb-preamble", "yes", yesNo()],
+    ["appenddirname", "appendonlydir", text(), FIXED],
+    ["appendfilename", "appendonly.aof", text(), FIXED],
+    ["auto-aof-rewrite-min-size", "64mb", memory(0n, ULONG_MAX)],
+    ["auto-aof-rewrite-percentage", "100", integer(0n, INT_MAX)],
+  ]),
+  ...because("RDB files are always written and checked in the same way", [
+    ["rdb-del-sync-files", "no", yesNo()],
+    ["rdb-save-incremental-fsync", "yes", yesNo()],
+    ["rdbchecksum", "yes", yesNo(), FIXED],
+    ["rdbcompression", "yes", yesNo()],
+  ]),
+  ...because("RESTORE always checks the whole payload", [
+    ["sanitize-dump-payload", "yes", choice("no", "yes", "clients")],
+  ]),
+  ...because("each node has all the data, and clients of Redis Cluster work unchanged", [
+    ["cluster-allow-pubsubshard-when-down", "yes", yesNo()],
+    ["cluster-allow-reads-when-down", "no", yesNo()],
+    ["cluster-allow-replica-migration", "yes", yesNo()],
+    ["cluster-compatibility-sample-ratio", "0", integer(0n, 100n)],
+    ["cluster-config-file", "nodes.conf", text(), FIXED],
+    ["cluster-enabled", "no", yesNo(), FIXED],
+    ["cluster-link-sendbuf-limit", "0", memory(0n, ULONG_MAX)],
+    ["cluster-migration-barrier", "1", integer(0n, INT_MAX)],
+    ["cluster-node-timeout", "15000", integer(0n, INT_MAX)],
+    ["cluster-port", "0", integer(0n, INT_MAX), FIXED],
+    ["cluster-replica-no-failover", "no", yesNo(), { alias: "cluster-slave-no-failover" }],
+    ["cluster-replica-validity-factor", "10", integer(0n, INT_MAX), {
+      alias: "cluster-slave-validity-factor",
+    }],
+    ["cluster-require-full-coverage", "yes", yesNo()],
+    ["cluster-slot-migration-handoff-max-lag-bytes", "1mb", memory(1n, LONG_MAX)],
+    ["cluster-slot-migration-write-pause-timeout", "10000", integer(0n, LONG_MAX)],
+    ["cluster-slot-stats-enabled", "no", yesNo()],
+  ]),
+  ...because("clients are given the host of --advertise and the ports that the nodes listen on", [
+    ["cluster-announce-bus-port", "0", integer(0n, PORT_MAX)],
+    ["cluster-announce-hostname", "", text()],
+    ["cluster-announce-human-nodename", "", text()],
+    ["cluster-announce-ip", "", text()],
+    ["cluster-announce-port", "0", integer(0n, PORT_MAX)],
+    ["cluster-announce-tls-port", "0", integer(0n, PORT_MAX)],
+    ["cluster-preferred-endpoint-type", "ip", choice("ip", "hostname", "unknown-endpoint")],
+  ]),
+  ...because("a cluster that follows a server evicts nothing", [
+    ["replica-ignore-maxmemory", "yes", yesNo(), { alias: "slave-ignore-maxmemory" }],
+  ]),
+  ...because("a cluster that follows a server takes no writes", [
+    ["replica-read-only", "yes", yesNo(), { alias: "slave-read-only" }],
+  ]),
+  ...because("a followed server sees the address of the leader and its RESP port", [
+    ["replica-announce-ip", "", text(), { alias: "slave-announce-ip" }],
+    ["replica-announce-port", "0", integer(0n, PORT_MAX), { alias: "slave-announce-port" }],
+  ]),
+  ...because("replication with Redis has no such option", [
+    ["propagation-error-behavior", "ignore", choice("ignore", "panic", "panic-on-replicas")],
+    ["repl-backlog-ttl", "3600", integer(0n, INT_MAX)],
+    ["repl-disable-tcp-nodelay", "no", yesNo()],
+    ["repl-diskless-load", "disabled", choice("disabled", "on-empty-db", "swapdb", "flushdb")],
+    ["repl-diskless-sync", "yes", yesNo()],
+    ["repl-diskless-sync-delay", "5", integer(0n, INT_MAX)],
+    ["repl-diskless-sync-max-replicas", "0", integer(0n, INT_MAX)],
+    ["repl-timeout", "60", integer(0n, INT_MAX)],
+    ["replica-announced", "yes", yesNo()],
+    ["replica-full-sync-buffer-limit", "0", memory(0n, ULONG_MAX)],
+    ["replica-ignore-disk-write-errors", "no", yesNo()],
+    ["replica-priority", "100", integer(0n, INT_MAX), { alias: "slave-priority" }],
+  ]),
+  ...because("memory is managed by the runtime and bounded by --cache-mb", [
+    ["active-defrag-cycle-max", "25", integer(0n, INT_MAX)],
+    ["active-defrag-cycle-min", "1", integer(0n, INT_MAX)],
+    ["active-defrag-ignore-bytes", "100mb", memory(1n, LONG_MAX)],
+    ["active-defrag-max-scan-fields", "1000", integer(0n, INT_MAX)],
+    ["active-defrag-threshold-lower", "10", integer(0n, INT_MAX)],
+    ["active-defrag-threshold-upper", "100", integer(0n, INT_MAX)],
+    ["activedefrag", "no", yesNo()],
+    ["activerehashing", "yes", yesNo()],
+    ["disable-thp", "yes", yesNo(), { alsoHonored: "no", ...FIXED }],
+    ["jemalloc-bg-thread", "yes", yesNo(), { alsoHonored: "no" }],
+  ]),
+  ...because("deleted data are always freed in the same way", [
+    ["lazyfree-lazy-eviction", "no", yesNo()],
+    ["lazyfree-lazy-expire", "no", yesNo()],
+    ["lazyfree-lazy-server-del", "no", yesNo()],
+    ["lazyfree-lazy-user-del", "no", yesNo()],
+    ["lazyfree-lazy-user-flush", "no", yesNo()],
+    ["replica-lazy-flush", "no", yesNo(), { alias: "slave-lazy-flush" }],
+  ]),
+  ...because("expiry, eviction and other periodic work have a fixed schedule", [
+    ["active-expire-effort", "1", integer(1n, 10n)],
+    ["dynamic-hz", "yes", yesNo(), { alsoHonored: "no" }],
+    ["hz", "10", integer(0n, INT_MAX)],
+    ["maxmemory-eviction-tenacity", "10", integer(0n, 100n)],
+  ]),
+  ...because("one thread serves all clients, with fixed socket options", [
+    ["bind-source-addr", "", text()],
+    ["io-threads", "1", integer(0n, INT_MAX), FIXED],
+    ["io-threads-do-reads", "no", yesNo()],
+    ["lookahead", "16", integer(1n, INT_MAX)],
+    ["max-new-connections-per-cycle", "10", integer(0n, INT_MAX)],
+    ["max-new-tls-connections-per-cycle", "1", integer(0n, INT_MAX)],
+    ["socket-mark-id", "0", integer(0n, INT_MAX), FIXED],
+    ["tcp-backlog", "511", integer(0n, INT_MAX), FIXED],
+  ]),
+  ...because("a script ends after a number of steps, the same on all nodes", [
+    ["busy-reply-threshold", "5000", integer(0n, LONG_MAX), { alias: "lua-time-limit" }],
+  ]),
+  ...because("lists are not compressed", [
+    ["list-compress-depth", "0", integer(0n, INT_MAX)],
+  ]),
+  ...because("a HyperLogLog becomes dense at 3000 bytes, the same on all nodes", [
+    ["hll-sparse-max-bytes", "3000", memory(0n, LONG_MAX)],
+  ]),
+  ...because("XCFGSET sets it for each stream", [
+    ["stream-idmp-duration", "100", integer(1n, 86400n), UNCHANGEABLE],
+    ["stream-idmp-maxsize", "100", integer(1n, 10000n), UNCHANGEABLE],
+  ]),
+  ...because("there are always 16 databases", [
+    ["databases", `${DATABASE_COUNT}`, databases(), FIXED],
+  ]),
+  ...because("strings are compared by their bytes", [
+    ["locale-collate", "", text()],
+  ]),
+  ...because("this feature of Redis does not exist", [
+    ["array-slice-size", "4096", integer(256n, 65536n)],
+    ["array-sparse-kmax", "10", integer(0n, 256n)],
+    ["array-sparse-kmin", "5", integer(0n, 256n)],
+    ["enable-module-command", "no", text(), FIXED],
+    ["enable-protected-configs", "no", text(), FIXED],
+    ["key-memory-histograms", "no", yesNo(), UNCHANGEABLE],
+    ["vset-force-single-threaded-execution", "no", yesNo()],
+  ]),
+  ...because("DEBUG is a matter of ACLs, as in ACL SETUSER default -debug", [
+    ["enable-debug-command", "yes", text(), FIXED],
+  ]),
+  ...because("users are created with ACL SETUSER, and all nodes keep them", [
+    ["aclfile", "", text(), FIXED],
+    ["tls-auth-clients-user", "off", choice("off", "cn"), UNCHANGEABLE],
+  ]),
+  ...because("tls-peers turns on TLS between nodes", [
+    ["tls-cluster", "no", yesNo(), UNCHANGEABLE],
+  ]),
+  ...because("the authorities must be in one file, tls-ca-cert-file", [
+    ["tls-ca-cert-dir", "", text(), UNCHANGEABLE],
+  ]),
+  ...because("the key file must not be encrypted", [
+    ["tls-client-key-file-pass", "", text(), UNCHANGEABLE],
+    ["tls-key-file-pass", "", text(), UNCHANGEABLE],
+  ]),
+  ...because("outgoing connections use tls-cert-file and tls-key-file", [
+    ["tls-client-cert-file", "", text(), UNCHANGEABLE],
+    ["tls-client-key-file", "", text(), UNCHANGEABLE],
+  ]),
+  ...because("TLS 1.2 and 1.3 are used, with the ciphers and session handling of the runtime", [
+    ["tls-ciphers", "", text(), UNCHANGEABLE],
+    ["tls-ciphersuites", "", text(), UNCHANGEABLE],
+    ["tls-dh-params-file", "", text(), UNCHANGEABLE],
+    ["tls-prefer-server-ciphers", "no", yesNo(), UNCHANGEABLE],
+    ["tls-protocols", "", text(), { alsoHonored: "TLSv1.2 TLSv1.3", ...UNCHANGEABLE }],
+    ["tls-session-cache-size", "20480", integer(0n, INT_MAX)],
+    ["tls-session-cache-timeout", "300", integer(0n, INT_MAX)],
+    ["tls-session-caching", "yes", yesNo()],
+  ]),
+  ...because("the log goes to standard output, and only loglevel and --log-format change it", [
+    ["always-show-logo", "no", yesNo(), FIXED],
+    ["crash-log-enabled", "yes", yesNo()],
+    ["crash-memcheck-enabled", "yes", yesNo(), { alsoHonored: "no" }],
+    ["hide-user-data-from-log", "yes", yesNo()],
+    ["ignore-warnings", "", text(), UNCHANGEABLE],
+    ["logfile", "", text(), FIXED],
+    ["syslog-enabled", "no", yesNo(), FIXED],
+    ["syslog-facility", "local0", text(), FIXED],
+    ["syslog-ident", "redis", text(), FIXED],
+  ]),
+  ...because("the process runs in the foreground, and writes no PID file", [
+    ["daemonize", "no", yesNo(), FIXED],
+    ["pidfile", "", text(), FIXED],
+  ]),
+  ...because("systemd is not notified of the start; use the service type exec", [
+    ["supervised", "no", text(), FIXED],
+  ]),
+  ...because("set the title, CPU affinity and OOM score of the process in its service manager", [
+    ["aof-rewrite-cpulist", "", text(), { alias: "aof_rewrite_cpulist", ...UNCHANGEABLE }],
+    ["bgsave-cpulist", "", text(), { alias: "bgsave_cpulist", ...UNCHANGEABLE }],
+    ["bio-cpulist", "", text(), { alias: "bio_cpulist", ...UNCHANGEABLE }],
+    ["oom-score-adj", "no", choice("no", "yes", "relative", "absolute")],
+    ["oom-score-adj-values", "0 200 800", text()],
+    ["proc-title-template", "{title} {listen-addr} {server-mode}", text()],
+    ["server-cpulist", "", text(), { alias: "server_cpulist", ...UNCHANGEABLE }],
+    ["set-proc-title", "yes", yesNo(), { alsoHonored: "no", ...FIXED }],
+  ]),
+  ...because(
+    "a node that stops waits up to 5 s for commands in progress, and has nothing to save",
+    [
+      ["shutdown-on-sigint", "default", text(), { alsoHonored: "nosave" }],
+      ["shutdown-on-sigterm", "default", text(), { alsoHonored: "nosave" }],
+      ["shutdown-timeout", "10", integer(0n, INT_MAX)],
+    ],
+  ),
+];
+
+function because(reason: string, table: readonly Row[]): ConfigParameter[] {
+  return table.map(([name, value, type, { alsoHonored, ...more } = {}]) => {
+    const parsed = type.parse(value);
+    const honored = ["value" in parsed ? parsed.value : value, alsoHonored];
+    const whyNoEffect = (given: Bytes) => honored.includes(given) ? undefined : reason;
+    return { name, value, type, ...more, whyNoEffect };
+  });
 }
 
-/** CONFIG SET takes the value that they have. */
-function keepingTheirValue(type: ConfigType, table: readonly Row[]): ConfigParameter[] {
-  return rows(type, table).map((parameter) => ({ ...parameter, immutable: "another value" }));
-}
-
-function fixedAtStart(type: ConfigType, table: readonly Row[]): ConfigParameter[] {
-  return rows(type, table).map((parameter) => ({ ...parameter, immutable: true }));
+/** Redis's databases are numbered from 0 on: with fewer, the first ones are the same. */
+function databases(): ConfigType {
+  return {
+    parse: (text) =>
+      /^[1-9]\d?$/.test(text) && Number(text) <= DATABASE_COUNT
+        ? { value: text }
+        : { error: `there are ${DATABASE_COUNT} databases, 0 to ${DATABASE_COUNT - 1}` },
+  };
 }
 
 /** Pairs of seconds and changes, as "3600 1 300 100". */

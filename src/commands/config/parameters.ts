@@ -1,4 +1,4 @@
-import { ACL_LOG_DEFAULT, DATABASE_COUNT, MAXCLIENTS_DEFAULT } from "../../constants.ts";
+import { ACL_LOG_DEFAULT, MAXCLIENTS_DEFAULT } from "../../constants.ts";
 import { ACCEPTED_PARAMETERS } from "./accepted.ts";
 import { databaseLimits } from "./database_limits.ts";
 import {
@@ -43,7 +43,8 @@ const MAX_MEMORY = memory(0n, ULONG_MAX);
 /**
  * All configuration parameters, with Redis's names, types, ranges and defaults.
  *
- * Parameters that describe fixed behavior of Balsa accept only that value.
+ * Those listed here have an effect, except for the values that `whyNoEffect` names. Those without
+ * any effect are in ACCEPTED_PARAMETERS.
  */
 export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   {
@@ -73,16 +74,24 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     type: outputLimits(OUTPUT_LIMITS),
   },
   { name: "latency-monitor-threshold", value: "0", type: integer(0n, LONG_MAX) },
-  { name: "proto-max-bulk-len", value: "512mb", type: memory(MEBIBYTE, LONG_MAX) },
-  { name: "client-query-buffer-limit", value: "1gb", type: memory(MEBIBYTE, LONG_MAX) },
+  {
+    name: "proto-max-bulk-len",
+    value: "512mb",
+    type: memory(MEBIBYTE, LONG_MAX),
+    whyNoEffect: above(512n * MEBIBYTE),
+  },
+  {
+    name: "client-query-buffer-limit",
+    value: "1gb",
+    type: memory(MEBIBYTE, LONG_MAX),
+    whyNoEffect: above(1024n * MEBIBYTE),
+  },
   {
     name: "loglevel",
     value: "notice",
     type: choice("debug", "verbose", "notice", "warning", "nothing"),
     isOfNode: true,
   },
-  // RESTORE always checks the whole payload, whatever this value is.
-  { name: "sanitize-dump-payload", value: "yes", type: choice("no", "yes", "clients") },
   { name: "tracking-table-max-keys", value: "1000000", type: integer(0n, LONG_MAX) },
   { name: "notify-keyspace-events", value: "", type: eventClasses() },
 
@@ -106,6 +115,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     alias: "min-slaves-max-lag",
     value: "10",
     type: integer(0n, INT_MAX),
+    whyNoEffect: (value) =>
+      value === "0" || value === "10" ? undefined : "a node counts for as long as it is connected",
   },
 
   {
@@ -126,7 +137,6 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "-2",
     type: integer(INT_MIN, INT_MAX),
   },
-  { name: "list-compress-depth", value: "0", type: integer(0n, INT_MAX) },
   { name: "set-max-intset-entries", value: "512", type: integer(0n, LONG_MAX) },
   { name: "set-max-listpack-entries", value: "128", type: integer(0n, LONG_MAX) },
   { name: "set-max-listpack-value", value: "64", type: integer(0n, LONG_MAX) },
@@ -142,11 +152,15 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "64",
     type: memory(0n, LONG_MAX),
   },
-  { name: "hll-sparse-max-bytes", value: "3000", type: memory(0n, LONG_MAX) },
   { name: "stream-node-max-bytes", value: "4096", type: memory(0n, LONG_MAX) },
   { name: "stream-node-max-entries", value: "100", type: integer(0n, LONG_MAX) },
 
-  { name: "databases", value: `${DATABASE_COUNT}`, type: databases(), immutable: true },
+  {
+    name: "protected-mode",
+    value: "yes",
+    type: yesNo(),
+    whyNoEffect: (value, atStart) => value === atStart ? undefined : "only the start checks it",
+  },
   { name: "port", value: "6379", type: integer(0n, 65535n), immutable: "another value" },
   { name: "bind", value: "127.0.0.1", type: text(), immutable: "another value" },
   {
@@ -154,6 +168,12 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     alias: "repl-ping-slave-period",
     value: "10",
     type: integer(1n, INT_MAX),
+  },
+  {
+    name: "replica-serve-stale-data",
+    alias: "slave-serve-stale-data",
+    value: "yes",
+    type: yesNo(),
   },
   { name: "tls-replication", value: "no", type: yesNo() },
   { name: "masterauth", value: "", type: text() },
@@ -176,6 +196,11 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   ...ACCEPTED_PARAMETERS,
 ];
 
+/** A limit on requests cannot be raised above its default. */
+function above(defaultBytes: bigint): ConfigParameter["whyNoEffect"] {
+  return (value) => BigInt(value) > defaultBytes ? "a request is limited to 512 MiB" : undefined;
+}
+
 /** The dump stands in the data directory, beside the node's own files. */
 function dumpName(): ConfigType {
   return {
@@ -190,15 +215,5 @@ function dumpName(): ConfigType {
         ? { error: `dbfilename can't be "${text}": a file of the node has such a name` }
         : { value: text };
     },
-  };
-}
-
-/** Redis's databases are numbered from 0 on: with fewer, the first ones are the same. */
-function databases(): ConfigType {
-  return {
-    parse: (text) =>
-      /^[1-9]\d?$/.test(text) && Number(text) <= DATABASE_COUNT
-        ? { value: `${DATABASE_COUNT}` }
-        : { error: `there are ${DATABASE_COUNT} databases, 0 to ${DATABASE_COUNT - 1}` },
   };
 }

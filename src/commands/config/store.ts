@@ -1,8 +1,8 @@
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { CONFIG_PARAMETERS } from "./parameters.ts";
-import type { ConfigParameter } from "./types.ts";
+import type { ConfigParameter, IneffectiveSetting } from "./types.ts";
 import { globMatches } from "../glob.ts";
 import { errQuoting, quoted } from "../help.ts";
 
@@ -128,6 +128,17 @@ export class ConfigStore {
       const isSaid = this.#named.has(parameter) || start !== canonical(parameter, parameter.value);
       const counts = this.#valueOf(parameter);
       return isSaid && counts !== start ? [{ name: parameter.name, start, counts }] : [];
+    });
+  }
+
+  /** The parameters whose current values have no effect. */
+  withoutEffect(): readonly IneffectiveSetting[] {
+    return [...this.#atStart].flatMap(([parameter, atStart]) => {
+      const value = this.#valueOf(parameter);
+      const reason = parameter.whyNoEffect?.(value, atStart);
+      return reason === undefined
+        ? []
+        : [{ name: parameter.name, value: utf8Decode(value), reason }];
     });
   }
 

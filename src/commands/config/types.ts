@@ -28,12 +28,25 @@ export interface ConfigParameter {
    */
   readonly isOfNode?: boolean;
   /**
-   * For a parameter without effect: what Balsa does in any case, and the value with which Redis
-   * does the same.
+   * Returns why a value has no effect; undefined if it has, or asks for what Balsa does anyway.
+   * Both values are in canonical form.
    */
-  readonly instead?: { readonly value: string; readonly text: string };
+  readonly whyNoEffect?: (value: Bytes, atStart: Bytes) => string | undefined;
   /** The value has several words. A flag for it may be given several times. */
   readonly isRepeatable?: boolean;
+}
+
+/** A setting that was accepted, but has no effect. */
+export interface IneffectiveSetting {
+  readonly name: string;
+  /** Absent if it is a secret, or does not matter. */
+  readonly value?: string;
+  readonly reason: string;
+}
+
+/** The line in the log about such a setting. */
+export function noEffectWarning({ name, value, reason }: IneffectiveSetting): string {
+  return `${value ? `${name} ${value}` : name} has no effect: ${reason}`;
 }
 
 const INTEGER = /^(?:0|-?[1-9][0-9]*)$/;

@@ -148,6 +148,7 @@ function accept(
   }, options);
   sessions.add(session);
   server.sessions.set(session.id, session);
+  if (options.path === undefined) socket.setKeepAlive(limits.keepAliveMs > 0, limits.keepAliveMs);
   socket.on("data", (chunk: Buffer) => session.receive(chunk));
   socket.on("drain", () => session.drained());
   socket.on("end", () => session.endReceived());

@@ -105,6 +105,18 @@ function serverSection(sources: InfoSources): Lines {
     ["data_directory", config.dataDirectory],
     ["listener0", `name=tcp,bind=${config.host},port=${respPort}`],
     ["config_file", utf8Encode(config.configFile ?? "")],
+    ...noEffectLines(sources),
+  ];
+}
+
+/** CONFIG SET must answer OK for a setting without effect, so clients learn of it here. */
+function noEffectLines({ withoutEffect }: InfoSources): Lines {
+  const settings = withoutEffect();
+  return [
+    ["settings_without_effect", settings.length],
+    ...settings.map(({ name, reason }) =>
+      [`no_effect_${name.replaceAll("-", "_")}`, reason] as const
+    ),
   ];
 }
 

@@ -1,3 +1,4 @@
+import type { IneffectiveSetting } from "../../commands/config/types.ts";
 import type { HotKeysView } from "../../commands/server/hot_keys_view.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
@@ -31,6 +32,7 @@ export interface InfoSources {
   readonly programBytes: number;
   /** Random hex that identifies this run of the process. */
   readonly runId: string;
+  readonly withoutEffect: () => readonly IneffectiveSetting[];
 }
 
 export type InfoLines = readonly (readonly [string, string | number])[];

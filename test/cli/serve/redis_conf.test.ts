@@ -16,7 +16,7 @@ test("a redis.conf with a Unix socket, and limits that do what they say", async 
     `daemonize yes\nunixsocket ${path}\nunixsocketperm 700\nmaxmemory-clients 2mb\n`,
   );
   const server = await startBalsa({ http: false, args: ["--config", file] });
-  expect(server.output()).toContain("daemonize yes: it runs in the foreground");
+  expect(server.output()).toContain("daemonize yes has no effect: the process runs in the");
   expect(statSync(path).mode & 0o777).toBe(0o700);
   expect(await ask(path, "PING\r\n")).toBe("+PONG\r\n");
 
