@@ -38,7 +38,11 @@ export function reportOf(statuses: readonly ClusterStatus[]): StatusReport {
   });
   const backup = leader?.backup ?? asked.backup;
   const status = { ...asked, members: merged, ...(backup === undefined ? {} : { backup }) };
-  const problems = asked.problems ?? leader?.problems ?? problemsFrom(status, statuses);
+  const reported = asked.problems ?? leader?.problems ?? [];
+  const isEarlierRelease = (leader ?? asked).problems === undefined;
+  const added = (isEarlierRelease ? problemsFrom(status, statuses) : [])
+    .filter(({ code, node }) => !reported.some((each) => each.code === code && each.node === node));
+  const problems = [...added, ...reported];
   return { ...status, problems, warnings: problems.map(({ message }) => message) };
 }
 

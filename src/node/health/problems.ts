@@ -306,7 +306,8 @@ function* nodes(facts: HealthFacts): Problems {
 /** Missing facts are a problem too, so that an empty list is a checked claim. */
 function* unknowns(facts: HealthFacts): Problems {
   const { nodeId, leader, members, backup } = facts.status;
-  if (leader !== nodeId) {
+  // `balsa status` has no facts of a leader that runs an earlier release.
+  if (leader !== nodeId || facts.members.get(nodeId)?.own === undefined) {
     yield problem(
       "health_unknown",
       `node ${nodeId} has no recent health report from a leader: there may be more problems`,
@@ -351,7 +352,7 @@ function listOf(members: readonly MemberView[]): string {
 }
 
 function sizeOf(bytes: number): string {
-  const units = ["bytes", "KiB", "MiB", "GiB", "TiB"];
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${Number((bytes / 1024 ** power).toPrecision(4))} ${units[power]}`;
 }

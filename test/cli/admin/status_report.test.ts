@@ -98,8 +98,16 @@ describe("reportOf", () => {
     expect(report).toMatchObject({ problems: [TWO_VOTERS], warnings: [TWO_VOTERS.message] });
   });
 
+  test("adds what a leader of an earlier release says of its backup", () => {
+    const backup = { place: "s3://b", index: 9, snapshotIndex: 1, failures: 2, error: "403" };
+    const unknown = { ...TWO_VOTERS, code: "health_unknown", node: 2 };
+    const leader = statusFrom(1, { problems: undefined, backup });
+    const { problems } = reportOf([statusFrom(2, { problems: [unknown] }), leader]);
+    expect(problems.map(({ code }) => code)).toEqual(["backup_failing", "health_unknown"]);
+  });
+
   const EARLIER: [string, ClusterStatus[], string[]][] = [
-    ["nothing", [statusFrom(2)], []],
+    ["nothing", [statusFrom(1)], []],
     ["no leader", [statusFrom(2, { leader: 0 })], ["no_leader"]],
     ["a full disk", [statusFrom(2, { members: withFull(3) })], ["disk_full"]],
     ["full disks of most voters", [statusFrom(2, { members: withFull(2, 3) })], [
