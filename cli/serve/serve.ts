@@ -11,6 +11,7 @@ import { SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
 import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
 import { settingsWithoutEffect } from "./without_effect.ts";
+import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { toldToStop } from "./stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
@@ -84,6 +85,9 @@ export function serveHelp(): string {
     "",
     "Redis's parameters are flags too, with values as CONFIG SET takes them:",
     ...wrapped(CHANGEABLE.map((name) => `--${name}`)),
+    "",
+    "These are accepted, but have no effect. A warning at the start gives the reason:",
+    ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
     "",
     "Each flag is also an environment name (--http-port: BALSA_HTTP_PORT) and a key of the file",
     'given with --config (JSON: {"http-port": 8080}, or a redis.conf). A flag wins over the',
