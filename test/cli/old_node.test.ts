@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { testWith } from "../machine.ts";
 
 const MAIN = fileURLToPath(new URL("../../cli/main.ts", import.meta.url).href);
 const TOO_OLD = /^balsa: Node\.js [\d.]+ is too old: [^\n]*needs Node\.js 22[^\n]*$/;
@@ -35,12 +36,10 @@ test("a Node.js that cannot read the source is told so in one line", async () =>
   expect(await said({ node: "18.0.0", deno: "2.9.6" }, "/balsa/cli/main.ts")).toBe("");
 });
 
-test("the node on the PATH runs the source, or says in one line what it needs", () => {
-  const { status, stdout, stderr, error } = spawnSync("node", [MAIN, "version"], {
+testWith("node")("the node on the PATH runs the source, or says in one line what it needs", () => {
+  const { status, stdout, stderr } = spawnSync("node", [MAIN, "version"], {
     encoding: "utf8",
   });
-  // Without a `node` on the PATH, only the test above checks this.
-  if (error !== undefined) return expect(error).toMatchObject({ code: "ENOENT" });
   if (status === 0) return expect([stdout, stderr]).toEqual([expect.stringMatching(/^balsa/), ""]);
   expect([stdout, stderr.trimEnd()]).toEqual(["", expect.stringMatching(TOO_OLD)]);
 });
