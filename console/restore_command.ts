@@ -9,14 +9,17 @@ export interface BackupList {
   readonly isEncrypted: boolean;
   /** Where the nodes have the key by which backups are encrypted. */
   readonly keyFile?: string;
-  /** One for each cluster that was backed up to this place. */
+  /** One for each chain of each cluster that was backed up to this location. */
   readonly backups: readonly Backup[];
 }
 
 export interface Backup {
   readonly cluster: string;
+  readonly chain: number;
+  /** The last of the ranges. */
   readonly from: Moment;
   readonly to: Moment;
+  readonly ranges: readonly { readonly from: Moment; readonly to: Moment }[];
   readonly storedBytes: number;
   readonly snapshots:
     readonly (Moment & { readonly bytes: number; readonly storedBytes: number })[];
@@ -31,6 +34,8 @@ export interface RestoreChoice {
   readonly list: BackupList;
   /** Undefined if the place has one cluster only. */
   readonly cluster: string | undefined;
+  /** Absent if the cluster has one chain only. */
+  readonly chain?: number;
   /** A time in ISO 8601 or an index; undefined: the latest. */
   readonly at: string | undefined;
   readonly pattern: Bytes;
@@ -48,12 +53,14 @@ export interface RestoreTarget {
 }
 
 /** The line for a shell that brings keys back into the running cluster. */
-export function restoreCommand({ list, cluster, at, pattern, db, server }: RestoreChoice): string {
+export function restoreCommand(choice: RestoreChoice): string {
+  const { list, cluster, chain, at, pattern, db, server } = choice;
   const flags: readonly (readonly [name: string, value: string | undefined])[] = [
     ["--backup-endpoint", list.endpoint && encode(list.endpoint)],
     ["--backup-region", list.region],
     ["--backup-url-style", list.urlStyle],
     ["--cluster", cluster],
+    ["--chain", chain?.toString()],
     ["--at", at],
     ["-h", server.host],
     ["-p", `${server.port}`],

@@ -1,5 +1,5 @@
 import process from "node:process";
-import type { Archive } from "../../src/node/backups/archive.ts";
+import type { ListedChain } from "../../src/node/backups/overview.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
@@ -25,13 +25,16 @@ export async function backups(args: readonly string[]): Promise<number> {
   const source = sourceOf(from, settings);
   if ("file" in source) throw new UsageError(`${from} is a file: balsa backup-check reads it`);
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
-  const { Archive } = await import("../../src/node/backups/archive.ts");
-  const { describe } = await import("../../src/node/backups/overview.ts");
+  const { listBackups } = await import("../../src/node/backups/overview.ts");
   try {
-    const archives = await Archive.all(openBackups(source));
-    if (settings.json) console.log(JSON.stringify(archives.map(describe), null, 2));
-    else if (archives.length > 0) console.log(archives.map(textOf).join("\n\n"));
-    if (archives.length > 0) return 0;
+    const { backups, locked } = await listBackups(openBackups(source));
+    for (const { cluster, number, reason } of locked) {
+      console.error(`balsa: cannot read chain ${number} of cluster ${cluster}: ${reason}`);
+    }
+    if (backups.length === 0 && locked.length > 0) return 1;
+    if (settings.json) console.log(JSON.stringify(backups, null, 2));
+    else if (backups.length > 0) console.log(backups.map(textOf).join("\n\n"));
+    if (backups.length > 0) return 0;
     console.error(`balsa: there is no backup in ${from}`);
   } catch (error) {
     console.error(`balsa: cannot read ${from}: ${error instanceof Error ? error.message : error}`);
@@ -51,18 +54,19 @@ function backupsHelp(): string {
   ].join("\n");
 }
 
-function textOf(archive: Archive): string {
-  const { cluster, logFrom, endIndex, endMs, storedBytes, snapshots } = archive;
-  const rows = snapshots.map(({ index, timeMs, bytes, storedBytes }) => [
-    timeText(timeMs),
+function textOf({ cluster, chain, ranges, storedBytes, snapshots }: ListedChain): string {
+  const rows = snapshots.map(({ index, time, bytes, storedBytes }) => [
+    timeText(time),
     String(index),
     sizeText(bytes),
     sizeText(storedBytes),
   ]);
   return [
-    `cluster ${cluster}: ${sizeText(storedBytes)} stored`,
-    `any moment from ${timeText(logFrom!.timeMs)} (index ${logFrom!.index}) ` +
-    `to ${timeText(endMs)} (index ${endIndex})`,
+    `cluster ${cluster}: ${sizeText(storedBytes)} stored in chain ${chain}`,
+    ...ranges.map(({ from, to }) =>
+      `any moment from ${timeText(from.time)} (index ${from.index}) ` +
+      `to ${timeText(to.time)} (index ${to.index})`
+    ),
     "",
     formatTable([["snapshot of", "index", "data", "stored"], ...rows]),
   ].join("\n");

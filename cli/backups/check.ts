@@ -4,13 +4,14 @@ import { join } from "node:path";
 import process from "node:process";
 import { DATABASE_COUNT } from "../../src/constants.ts";
 import type { NewDirectory } from "../../src/node/backups/new_directory.ts";
+import type { BackupPlace } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
-import { timeText } from "./format.ts";
-import { restoreSource, sourceOf } from "./source.ts";
+import { sizeText, timeText } from "./format.ts";
+import { type Choice, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "./with_sqlite.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
@@ -31,27 +32,65 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
   const source = sourceOf(from, settings);
   const { "sqlite-driver": driver } = settings;
   return await withSqlite(driver, ["backup-check", ...args], async () => {
-    const progress = new Progress();
-    const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
-    let keys = 0;
-    const look = ({ storage: { ops } }: NewDirectory) => {
-      for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
-      return Promise.resolve();
-    };
-    try {
-      const path = join(directory, "data");
-      const { index, timeMs } = await restoreSource(source, path, settings, progress, look);
-      progress.clear();
-      console.log(
-        `${from} can be restored: ${keyCount(keys)} as of ${timeText(timeMs)}, index ${index} ` +
-          `(${progress.seconds} s)`,
-      );
-      return 0;
-    } finally {
-      progress.clear();
-      rmSync(directory, { recursive: true, force: true });
-    }
+    const isOneMoment = "file" in source || settings.at !== undefined;
+    if (!isOneMoment) return await checkLocation(from, source, settings) ? 0 : 1;
+    console.log(`${from} can be restored: ${await tryRestore(source, settings)}`);
+    return 0;
   }, `${from} cannot be restored`);
+}
+
+/** Restores each selected cluster, and reads all its other objects. Returns whether all is well. */
+async function checkLocation(from: string, place: BackupPlace, choice: Choice): Promise<boolean> {
+  const { listChains } = await import("../../src/node/backups/layout.ts");
+  const { openBackups } = await import("../../src/node/backups/open_store.ts");
+  const { selectChains } = await import("../../src/node/backups/selection.ts");
+  const { verify } = await import("../../src/node/backups/verify.ts");
+  const objects = openBackups(place);
+  const { cluster: prefix = "", chain } = choice;
+  const found = new Set((await listChains(objects.store, prefix)).map(({ cluster }) => cluster));
+  let isSound = true;
+  for (const cluster of found.size > 1 ? found : [prefix]) {
+    const name = found.size > 1 ? `cluster ${cluster} in ${from}` : from;
+    const progress = new Progress();
+    try {
+      const restored = await tryRestore(place, { ...choice, cluster });
+      const chains = await selectChains(objects.store, { cluster, chain });
+      const { errors, warnings } = await verify(objects, chains, (bytes, total) => {
+        progress.update(bytes / total, sizeText(bytes));
+      });
+      progress.clear();
+      for (const warning of warnings) console.error(`balsa: warning: ${name}: ${warning}`);
+      for (const error of errors) console.error(`balsa: ${name}: ${error}`);
+      if (errors.length === 0) console.log(`${name} can be restored: ${restored}`);
+      else console.error(`balsa: ${name} is damaged, although its latest data are there`);
+      isSound &&= errors.length === 0;
+    } catch (error) {
+      progress.clear();
+      if (found.size <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
+      console.error(`balsa: ${name} cannot be restored: ${(error as Error).message}`);
+      isSound = false;
+    }
+  }
+  return isSound;
+}
+
+/** Restores into a temporary directory, and describes the data. */
+async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): Promise<string> {
+  const progress = new Progress();
+  const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
+  let keys = 0;
+  const look = ({ storage: { ops } }: NewDirectory) => {
+    for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
+    return Promise.resolve();
+  };
+  try {
+    const path = join(directory, "data");
+    const { index, timeMs } = await restoreSource(source, path, choice, progress, look);
+    return `${keyCount(keys)} as of ${timeText(timeMs)}, index ${index} (${progress.seconds} s)`;
+  } finally {
+    progress.clear();
+    rmSync(directory, { recursive: true, force: true });
+  }
 }
 
 /** The text of `balsa backup-check --help`. */
@@ -60,7 +99,8 @@ function checkHelp(): string {
     "Usage: balsa backup-check FROM [FLAGS]",
     "",
     "Proves a backup by restoring it into a temporary directory (in TMPDIR), which is then deleted.",
-    "The hashes of all objects are checked, and that the log gives the same data as in the cluster.",
+    "The log must give the same data as in the cluster. Without --at, the hashes of all other objects",
+    "are checked too, for each cluster in FROM.",
     "",
     flagHelp(CHECK_FLAGS),
   ].join("\n");

@@ -11,7 +11,7 @@ export const BACKUP_FLAGS = SERVER_FLAGS;
 export const PLACE_FLAGS = {
   "backup-key-file": {
     ...SERVE_FLAGS["backup-key-file"],
-    help: "the key of encrypted backups",
+    help: "the keys of encrypted backups, one on each line",
   },
   "backup-endpoint": SERVE_FLAGS["backup-endpoint"],
   "backup-region": SERVE_FLAGS["backup-region"],
@@ -21,6 +21,13 @@ export const PLACE_FLAGS = {
 const CLUSTER = {
   kind: kinds.name("ID"),
   help: "the cluster, if there are backups of several; the first digits will do",
+  notInEnvironment: true,
+} as const;
+
+const CHAIN = {
+  kind: kinds.integer("N", 0, Number.MAX_SAFE_INTEGER),
+  help: "the cluster's chain of backups, as balsa backups numbers them",
+  defaultText: "the newest that has the moment",
   notInEnvironment: true,
 } as const;
 
@@ -41,6 +48,7 @@ const AT = {
 export const CHECK_FLAGS = {
   at: AT,
   cluster: CLUSTER,
+  chain: CHAIN,
   ...PLACE_FLAGS,
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
@@ -50,6 +58,7 @@ export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
   at: AT,
   cluster: CLUSTER,
+  chain: CHAIN,
   ...PLACE_FLAGS,
   ...SERVER_FLAGS,
   "cert-key": { ...SERVER_FLAGS.key, help: "key of --cert (PEM)" },

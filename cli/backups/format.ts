@@ -8,7 +8,7 @@ export function sizeText(bytes: number): string {
   return `${unit > 0 && value < 9.95 ? value.toFixed(1) : Math.round(value)} ${UNITS[unit]}`;
 }
 
-/** `2026-05-04 13:07:09Z`, in UTC, as `--at` takes it. */
-export function timeText(unixMs: number): string {
-  return new Date(unixMs).toISOString().replace("T", " ").replace(/\.\d+Z$/, "Z");
+/** `2026-05-04 13:07:09.120Z`, in UTC. `--at` takes it, and selects the same moment. */
+export function timeText(time: number | string): string {
+  return new Date(time).toISOString().replace("T", " ");
 }

@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { asUtf8 } from "../../src/base/decode_text.ts";
 import type { BackupConfig, BackupPlace } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
 import type { SERVE_FLAGS } from "../serve/flags.ts";
@@ -11,14 +12,15 @@ type ServeSettings = Settings<typeof SERVE_FLAGS>;
 const KEY_BYTES = 32;
 const DAY_MS = 86_400_000;
 const KEEP_DEFAULT = [{ count: 7, periodMs: DAY_MS }, { count: 4, periodMs: 7 * DAY_MS }];
+const NEED_A_LOCATION = ["backup-keep", "backup-key-file"] as const;
 
 /** The continuous backups of a node; undefined without them. Throws UsageError. */
 export function backupConfig(settings: ServeSettings): BackupConfig | undefined {
   const url = settings["backup-to"];
   if (url === undefined) {
-    for (const name of ["backup-keep", "backup-key-file"] as const) {
+    for (const name of NEED_A_LOCATION) {
       if (settings[name] === undefined) continue;
-      throw new UsageError(`--${name} needs a place for backups: --backup-to`);
+      throw new UsageError(`--${name} needs a backup location: --backup-to`);
     }
     return undefined;
   }
@@ -26,6 +28,7 @@ export function backupConfig(settings: ServeSettings): BackupConfig | undefined 
     ...backupPlace(url, settings),
     keep: settings["backup-keep"] ?? KEEP_DEFAULT,
     snapshotEveryMs: settings["backup-every"],
+    logEveryMs: settings["backup-log-every"],
   };
 }
 
@@ -43,23 +46,31 @@ export function backupPlace(
     endpoint: settings["backup-endpoint"],
     region: settings["backup-region"],
     urlStyle: settings["backup-url-style"],
-    ...keyFile === undefined ? {} : { key: readKey(keyFile), keyFile: resolve(keyFile) },
+    ...keyFile === undefined ? {} : { keys: readKeys(keyFile), keyFile: resolve(keyFile) },
   };
 }
 
-/** The key in a file: 32 bytes as they are, in hex or in base64. */
-function readKey(path: string): Uint8Array {
-  let bytes: Buffer;
+/** The keys in a file: 32 raw bytes, or one key on each line, in hex or in base64. */
+function readKeys(path: string): Uint8Array[] {
+  let text: string;
   try {
-    bytes = readFileSync(path);
+    const bytes = readFileSync(path);
+    if (bytes.length === KEY_BYTES) return [bytes];
+    text = Buffer.from(asUtf8(bytes)).toString("latin1");
   } catch (error) {
     throw new UsageError(`--backup-key-file: cannot read ${path}: ${(error as Error).message}`);
   }
-  if (bytes.length === KEY_BYTES) return bytes;
-  const text = bytes.toString("latin1").trim();
-  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, "hex");
-  if (/^[A-Za-z0-9+/]{43}=?$/.test(text)) return Buffer.from(text, "base64");
-  throw new UsageError(
-    `--backup-key-file: ${path} holds no key of 32 bytes: make one with openssl rand -hex 32`,
-  );
+  const noKey = (where: string) =>
+    new UsageError(
+      `--backup-key-file: ${where} holds no key of 32 bytes: make one with openssl rand -hex 32`,
+    );
+  const keys = text.split(/\r\n?|\n/).flatMap((raw, at) => {
+    const line = raw.trim();
+    if (line === "" || line.startsWith("#")) return [];
+    if (/^[0-9a-f]{64}$/i.test(line)) return [Buffer.from(line, "hex")];
+    if (/^[A-Za-z0-9+/]{43}=?$/.test(line)) return [Buffer.from(line, "base64")];
+    throw noKey(at === 0 ? path : `line ${at + 1} of ${path}`);
+  });
+  if (keys.length === 0) throw noKey(path);
+  return keys;
 }

@@ -12,7 +12,7 @@ import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { timeText } from "./format.ts";
-import { restoreSource, type Result, sourceOf } from "./source.ts";
+import { restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "./with_sqlite.ts";
 
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
@@ -103,9 +103,12 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
       await restorer.finish();
     };
     const path = join(directory, "data");
-    const { timeMs }: Result = await restoreSource(source, path, settings, progress, look);
+    const target = /^raft_cluster_id:(\w+)/m.exec(String(await client.call("INFO", "raft")))?.[1];
+    const choice = { ...settings, target };
+    const { timeMs, from } = await restoreSource(source, path, choice, progress, look);
     progress.clear();
-    const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored`;
+    const whose = from === target ? "" : ` from cluster ${from}`;
+    const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${whose}`;
     console.log([`${done} (${progress.seconds} s)`, ...tally.lines()].join("\n"));
     return tally.keys === 0 || tally.omitted("refused") > 0 ? 1 : 0;
   } finally {

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Logger } from "../../src/base/log.ts";
+import type { LogFields, Logger } from "../../src/base/log.ts";
 import type { GivenMoment } from "../../src/node/backups/given_moment.ts";
 import type { Restored } from "../../src/node/backups/restore_file.ts";
 import type { RestoreOptions } from "../../src/node/backups/restore.ts";
@@ -17,6 +17,9 @@ import { backupPlace } from "./place.ts";
 export interface Choice {
   readonly at: GivenMoment | undefined;
   readonly cluster: string | undefined;
+  readonly chain: number | undefined;
+  /** The id of the cluster into which keys are restored. */
+  readonly target?: string;
   readonly "sqlite-driver": RestoreOptions["driver"];
 }
 
@@ -48,17 +51,19 @@ export interface Result {
 export async function restoreSource(
   source: BackupPlace | { file: string },
   path: string,
-  { at, cluster, "sqlite-driver": driver }: Choice,
+  { at, cluster, chain, target, "sqlite-driver": driver }: Choice,
   progress: Progress,
   look?: RestoreOptions["look"],
 ): Promise<Result> {
   if ("file" in source) {
     if (at !== undefined) throw new UsageError("--at: a file has the data of one moment only");
+    if (chain !== undefined) throw new UsageError("--chain: a file has no chains");
     const { restoreFile } = await import("../../src/node/backups/restore_file.ts");
     const { info, clusterId }: Restored = await restoreFile({
       file: source.file,
       path,
       driver,
+      cluster,
       look,
       progress: (bytes, total) => progress.update(bytes / total, sizeText(bytes)),
     });
@@ -72,6 +77,8 @@ export async function restoreSource(
     driver,
     until: at ?? "latest",
     cluster,
+    chain,
+    target,
     logger: LOGGER,
     look,
     // Whoever only looks may do so on the machine of a node.
@@ -84,6 +91,11 @@ export async function restoreSource(
 const LOGGER: Logger = {
   debug() {},
   info() {},
-  warn: (message, fields) => console.error(message, fields ?? ""),
-  error: (message, fields) => console.error(message, fields ?? ""),
+  warn: (message, fields) => print("warning", message, fields),
+  error: (message, fields) => print("error", message, fields),
 };
+
+function print(level: string, message: string, fields: LogFields = {}): void {
+  const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${value}`);
+  console.error(`balsa: ${level}: ${message}${pairs.join("")}`);
+}

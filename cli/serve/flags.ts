@@ -187,13 +187,19 @@ export const SERVE_FLAGS = {
   "backup-keep": {
     kind: kinds.keepRules(),
     defaultText: "7d,4w",
-    help: "keep any moment for the first time, then one snapshot each",
+    help: "how long to keep point-in-time restore, then periodic snapshots",
   },
   "backup-every": {
     kind: kinds.duration(1000),
     default: 6 * 3_600_000,
     defaultText: "6h",
     help: "time between two snapshots of a backup",
+  },
+  "backup-log-every": {
+    kind: kinds.duration(100),
+    default: 1000,
+    defaultText: "1s",
+    help: "time between two uploads of the log to a backup",
   },
   "backup-endpoint": {
     kind: kinds.httpUrl(),
@@ -207,7 +213,7 @@ export const SERVE_FLAGS = {
   },
   "backup-key-file": {
     kind: kinds.name("FILE"),
-    help: "encrypt backups with the key of 32 bytes in this file",
+    help: "encrypt backups with the first key in this file",
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
   "log-writer": {

@@ -21,22 +21,28 @@ export function Restore({ clusterId }: { readonly clusterId: string }) {
   const { value: list, error } = usePolled(() => askJson<BackupList>("/backups"), 30_000);
   const [chosen, setChosen] = useState("");
   const backups = list?.backups ?? [];
-  const backup = backups.find(({ cluster }) => cluster === (chosen || clusterId)) ?? backups.at(-1);
+  const idOf = ({ cluster, chain }: Backup) => `${cluster}-${chain}`;
+  // Another cluster's backup is never the default.
+  const backup = backups.find((each) => idOf(each) === chosen) ??
+    backups.findLast(({ cluster }) => cluster === clusterId);
   return (
     <section class="card admin">
       <div class="row apart">
         <h2>Restore keys</h2>
-        {backups.length > 1 && (
+        {backups.some((each) => each !== backup) && (
           <label class="inline">
-            Cluster{" "}
+            Backup{" "}
             <select
-              value={backup?.cluster}
+              value={backup === undefined ? "" : idOf(backup)}
               onChange={({ currentTarget }) => setChosen(currentTarget.value)}
             >
-              {backups.map(({ cluster }) => (
-                <option key={cluster} value={cluster}>
-                  {cluster.slice(0, 8)}
-                  {cluster === clusterId ? " (this one)" : ""}
+              {backup === undefined && <option value="">Choose one</option>}
+              {backups.map((each) => (
+                <option key={idOf(each)} value={idOf(each)}>
+                  {each.cluster === clusterId
+                    ? "This cluster"
+                    : `Cluster ${each.cluster.slice(0, 8)}`}
+                  , until {textOfTime(each.to.time)}
                 </option>
               ))}
             </select>
@@ -46,17 +52,17 @@ export function Restore({ clusterId }: { readonly clusterId: string }) {
       {error !== "" && <p class="error" role="alert">{error}</p>}
       {list === undefined && error === "" && <p class="dim">Reading the place …</p>}
       {list !== undefined && backup === undefined && (
-        <p class="dim">There is no snapshot yet. The first one comes within a minute.</p>
+        <p class="dim">This cluster has no snapshot in the backup yet.</p>
       )}
       {list !== undefined && backup !== undefined && (
-        <OneBackup key={backup.cluster} list={list} backup={backup} />
+        <OneBackup key={idOf(backup)} list={list} backup={backup} />
       )}
     </section>
   );
 }
 
 function OneBackup({ list, backup }: { readonly list: BackupList; readonly backup: Backup }) {
-  const { from, to, storedBytes, snapshots, cluster } = backup;
+  const { from, to, ranges, storedBytes, snapshots, cluster } = backup;
   const [, , routeDb, ...routeKey] = useRoute().split("/");
   const wanted = patternOf(decoded(routeKey.join("/")));
   const [time, setTime] = useState(localTime(
@@ -66,20 +72,25 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
   const [pattern, setPattern] = useState(wanted || "user:*");
   const [db, setDb] = useState(routeDb ?? "");
   const server = useServer();
-  const isTime = !Number.isNaN(Date.parse(time));
-  const at = index !== undefined
-    ? `${index}`
-    : isTime
-    ? new Date(time).toISOString().replace(/\.\d+Z$/, "Z")
-    : undefined;
-  const named = list.backups.length > 1 ? cluster : undefined;
+  const timeMs = Date.parse(time);
+  // The field has whole seconds, and a range may begin or end within one.
+  const range = ranges.find(({ from, to }) =>
+    timeMs + 1000 > Date.parse(from.time) && timeMs - 1000 < Date.parse(to.time)
+  );
+  const at = index?.toString() ?? (range && timeWithin(timeMs, range));
+  const named = list.backups.some((each) => each.cluster !== cluster) ? cluster : undefined;
+  const hasChains = list.backups.some((each) => each.cluster === cluster && each !== backup);
+  const chain = hasChains ? backup.chain : undefined;
   const chosenDb = db === "" ? undefined : Number(db);
-  const isEarly = index === undefined && isTime && Date.parse(time) + 1000 < Date.parse(from.time);
-  const isChosen = pattern !== "" && at !== undefined && !isEarly;
+  const isChosen = pattern !== "" && at !== undefined;
   return (
     <>
       <p>
-        Any moment from <b>{textOfTime(from.time)}</b> to <b>{textOfTime(to.time)}</b>.{" "}
+        {ranges.map(({ from, to }) => (
+          <span key={from.index}>
+            Any moment from <b>{textOfTime(from.time)}</b> to <b>{textOfTime(to.time)}</b>.{" "}
+          </span>
+        ))}
         <span class="dim">{size(storedBytes)} stored.</span>
       </p>
       <div class="fields">
@@ -111,13 +122,17 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
           />
         </label>
       </div>
-      {isEarly && <p class="error" role="alert">Choose a snapshot, or a later moment.</p>}
+      {at === undefined && (
+        <p class="error" role="alert">
+          The backup does not have this moment. Choose another one, or a snapshot.
+        </p>
+      )}
       <Restoring
-        choice={isChosen ? { key: pattern, db: chosenDb, at, cluster: named } : undefined}
+        choice={isChosen ? { key: pattern, db: chosenDb, at, cluster: named, chain } : undefined}
       />
       {isChosen && server !== undefined && (
         <Command
-          text={restoreCommand({ list, cluster: named, at, pattern, db: chosenDb, server })}
+          text={restoreCommand({ list, cluster: named, chain, at, pattern, db: chosenDb, server })}
         />
       )}
       <div class="scroll">
@@ -219,6 +234,12 @@ function useServer(): RestoreTarget | undefined {
     ask().catch(() => {});
   }, []);
   return server;
+}
+
+/** The nearest time in a range, as `--at` takes it. */
+function timeWithin(unixMs: number, { from, to }: Backup["ranges"][number]): string {
+  const nearestMs = Math.max(Date.parse(from.time), Math.min(Date.parse(to.time), unixMs));
+  return new Date(nearestMs).toISOString().replace(".000Z", "Z");
 }
 
 function textOfTime(time: string): string {

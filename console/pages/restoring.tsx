@@ -12,6 +12,7 @@ export interface Choice {
   readonly db: number | undefined;
   readonly at: string;
   readonly cluster: string | undefined;
+  readonly chain: number | undefined;
 }
 
 const PATH = "/backups/restore";
@@ -40,8 +41,8 @@ export function Restoring({ choice }: { readonly choice: Choice | undefined }) {
     again();
   };
   const find = () => {
-    const { key, db, at, cluster } = choice!;
-    void post(PATH, { key, at, cluster, db: db === undefined ? undefined : `${db}` });
+    const { key, db, at, cluster, chain } = choice!;
+    void post(PATH, { key, at, cluster, chain: chain?.toString(), db: db?.toString() });
   };
   if (value === undefined) return error === "" ? null : <p class="error" role="alert">{error}</p>;
   return (

@@ -3,7 +3,7 @@ import { randomFraction, randomUint32 } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
 import { OptionalServices } from "../base/optional_services.ts";
 import type { ClusterStatus } from "../commands/server/cluster_view.ts";
-import { RAFT_DEFAULTS } from "../constants.ts";
+import { LOG_BYTES_HARD_MAX, RAFT_DEFAULTS } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
 import type { ServeConfig } from "../server/config.ts";
@@ -16,7 +16,9 @@ import type { NodeStorage } from "../server/node_storage.ts";
 import { SignsOfLife } from "../server/cluster/signs_of_life.ts";
 import type { ServerOptions } from "../server/options.ts";
 import { Server } from "../server/server.ts";
+import { describe } from "./backups/copies.ts";
 import type { BackupObjects } from "./backups/objects.ts";
+import type { BackupSource } from "./backups/source.ts";
 import { BackupWriter } from "./backups/writer.ts";
 import { HealthMonitor } from "./health/monitor.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
@@ -26,6 +28,7 @@ import type { Outside } from "./outside.ts";
 /** A leader whose disk stays full this long asks a voter with free disk space to take over. */
 const FULL_DISK_HANDOVER_MS = 500;
 const FULL_DISK_HANDOVER_RETRY_MS = 2000;
+const BACKUPS = "backups";
 
 export interface NodeCoreOptions {
   readonly config: ServeConfig;
@@ -53,12 +56,13 @@ export interface NodeCoreOptions {
 export class NodeCore {
   readonly cluster: ClusterNode;
   readonly services: OptionalServices;
+  /** Undefined without --backup-to. */
+  readonly backup: BackupWriter | undefined;
   server: Server | undefined;
   #health: HealthMonitor | undefined;
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
   readonly #guard: DiskGuard;
-  readonly #backup: BackupWriter | undefined;
   /** Undefined without --prefer-leader. */
   readonly #preferred: PreferredLeader | undefined;
   /** When to ask another voter to lead, on the monotonic clock; Infinity while there is room. */
@@ -86,8 +90,9 @@ export class NodeCore {
     const purger = new LogPurger(storage, logger, logBytesMax);
     this.services = new OptionalServices(logger);
     const withHealth = (status: ClusterStatus) => this.#health?.complete(status) ?? status;
-    this.cluster = new ClusterNode({ ...options, purger, beginAnew, withHealth });
-    this.#backup = this.#makeBackup();
+    const backupHold = () => this.#backupHold();
+    this.cluster = new ClusterNode({ ...options, purger, beginAnew, withHealth, backupHold });
+    this.backup = this.#makeBackup();
     this.#housekeeper = new Housekeeper({
       storage,
       clock: outside.clock,
@@ -95,7 +100,7 @@ export class NodeCore {
       purger,
       users: {
         status: () => this.server!.driver.raft.status(),
-        snapshotHold: () => Math.min(this.cluster.snapshotHold(), this.#backup?.hold() ?? Infinity),
+        snapshotHold: () => Math.min(this.cluster.snapshotHold(), backupHold()),
         room: () => this.#guard.room,
       },
       fatal,
@@ -123,11 +128,6 @@ export class NodeCore {
     return this.#guard.freeBytes;
   }
 
-  /** Whether the backup has all that this leader has applied. */
-  get isBackedUp(): boolean {
-    return this.#backup?.isComplete === true;
-  }
-
   /** Runs the periodic work. Call it every TICK_MS. */
   tick(): void {
     const { server } = this;
@@ -138,7 +138,8 @@ export class NodeCore {
     server.tick();
     this.cluster.tick(nowMs);
     this.#housekeeper.tick(nowMs);
-    this.#backup?.tick(nowMs, server.leadership);
+    this.services.run(BACKUPS, () => this.backup?.tick(nowMs, server.leadership));
+    if (this.services.isStopped(BACKUPS)) this.backup?.stop();
     this.#health?.tick(nowMs);
     this.#handOverWhenFull(server, nowMs);
     this.#tellWhenFull(server);
@@ -147,16 +148,36 @@ export class NodeCore {
 
   stop(): void {
     this.#isStopped = true;
-    this.#backup?.stop();
+    this.backup?.stop();
     this.cluster.stop();
     this.#housekeeper.stop();
   }
 
   #makeBackup(): BackupWriter | undefined {
-    const { config: { backup }, backups, storage, logger, outside: { clock } } = this.#options;
+    const { config: { backup }, backups, storage, logger, outside } = this.#options;
     if (backup === undefined || backups === undefined) return undefined;
-    const fresh = () => this.cluster.snapshots.fresh();
-    return new BackupWriter({ ...backup, objects: backups, storage, clock, logger, fresh });
+    const { clock, entropy } = outside;
+    const source: BackupSource = {
+      cluster: () => storage.log.identity!.clusterId,
+      log: storage.log,
+      applied: () => storage.ops.applied,
+      logTimeMs: () => this.server!.time.nowMs(),
+      isConfirmedLeader: () => {
+        const { leaseValid, applied, commit } = this.server!.driver.raft.status();
+        return leaseValid && applied === commit;
+      },
+      snapshot: async () => {
+        const reader = await this.cluster.snapshots.fresh();
+        return { reader, copy: describe(storage, reader, clock.wallMs()) };
+      },
+    };
+    return new BackupWriter({ ...backup, objects: backups, source, clock, entropy, logger });
+  }
+
+  /** The backup needs the log after this index. Infinity: it does not hold back compaction. */
+  #backupHold(): number {
+    const isTooLong = this.#options.storage.log.bytes > LOG_BYTES_HARD_MAX;
+    return isTooLong ? Infinity : this.backup?.hold() ?? Infinity;
   }
 
   #makeHealth(server: Server): HealthMonitor {
@@ -165,7 +186,8 @@ export class NodeCore {
       server,
       services: this.services,
       status: () => this.cluster.view(server).status(),
-      backup: () => this.#backup?.status,
+      backup: () => this.backup?.status,
+      onBackupIndex: (index) => this.backup?.leaderReported(index),
       disk: () => ({
         freeBytes: this.freeBytes,
         totalBytes: storage.disk.totalBytes(storage.directory.path),

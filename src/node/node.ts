@@ -295,6 +295,7 @@ export class Node implements RunningServer {
     this.#certificates?.stop();
     const httpStopped = this.#http?.stop();
     if (server !== undefined) {
+      this.#core.backup?.beginStop();
       if (server.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
       server.beginStop();
       const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
@@ -306,6 +307,7 @@ export class Node implements RunningServer {
     await httpStopped;
     await sleep(clock, 5);
     for (const listener of this.#respListeners) listener.closeAll(true);
+    await this.#core.backup?.finish();
     clearInterval(this.#timer);
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);

@@ -36,9 +36,9 @@ export interface KeepRule {
 export interface BackupPlace {
   /** `file:///directory` or `s3://bucket/prefix`. */
   readonly url: string;
-  /** 32 bytes, by which backups are encrypted. */
-  readonly key?: Uint8Array;
-  /** The file that has the key. */
+  /** Keys of 32 bytes. The first encrypts new backups, and each decrypts. */
+  readonly keys?: readonly Uint8Array[];
+  /** The file that has the keys. */
   readonly keyFile?: string;
   /** For s3://: the server, if it is not Amazon's; its region; and how URLs name the bucket. */
   readonly endpoint?: string;
@@ -51,6 +51,8 @@ export interface BackupConfig extends BackupPlace {
   readonly keep: readonly KeepRule[];
   /** The time between two snapshots. */
   readonly snapshotEveryMs: number;
+  /** The time between two uploads of the log. */
+  readonly logEveryMs: number;
 }
 
 /** All settings of a node at its start, from flags, environment and configuration file. */

@@ -38,7 +38,7 @@ export interface BackupStatus {
   readonly place: string;
   /** The last log index in the backup. */
   readonly index?: number;
-  /** For how long the backup has lacked writes, in milliseconds; below 2000, it has all. */
+  /** The age of the oldest write that the backup lacks, in milliseconds; 0 if it has all. */
   readonly ageMs?: number;
   /** The configured time between two uploads of the log. */
   readonly intervalMs?: number;

@@ -13,7 +13,7 @@ const CANCEL = "/backups/restore/cancel";
 
 /** The pages of a restore of keys, with the parameters that each takes. */
 const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
-  [FIND]: ["key", "at", "db", "cluster"],
+  [FIND]: ["key", "at", "db", "cluster", "chain"],
   [WRITE]: ["id", "existing"],
   [CANCEL]: ["id"],
 };
@@ -74,7 +74,15 @@ function ask(
   if (db !== undefined && !(/^\d{1,9}$/.test(db) && Number(db) < DATABASE_COUNT)) return WRONG_DB;
   const cluster = textOf("cluster");
   if (cluster !== undefined && !/^[0-9a-f]+$/.test(cluster)) return WRONG_CLUSTER;
-  const choice = { key, at: textOf("at"), cluster, db: db === undefined ? undefined : Number(db) };
+  const chain = textOf("chain");
+  if (chain !== undefined && !/^\d{1,9}$/.test(chain)) return WRONG_CHAIN;
+  const choice = {
+    key,
+    at: textOf("at"),
+    cluster,
+    db: db === undefined ? undefined : Number(db),
+    ...chain !== undefined && { chain: Number(chain) },
+  };
   return restores.find(choice, access);
 }
 
@@ -101,4 +109,5 @@ const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore tell
 const NO_KEY = new HttpProblem(400, "ERR key is missing: a pattern, as for KEYS");
 const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace");
 const WRONG_DB = new HttpProblem(400, `ERR db is a number from 0 to ${DATABASE_COUNT - 1}`);
+const WRONG_CHAIN = new HttpProblem(400, "ERR chain is a number, as GET /backups shows it");
 const WRONG_CLUSTER = new HttpProblem(400, "ERR cluster is the beginning of a cluster's id");

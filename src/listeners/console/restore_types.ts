@@ -10,6 +10,8 @@ export interface KeyChoice {
   /** A time or an index; undefined: the latest data. */
   readonly at: string | undefined;
   readonly cluster: string | undefined;
+  /** The number of a chain; absent: the newest that has the moment. */
+  readonly chain?: number;
 }
 
 /** Brings keys of a backup back into the running cluster, one restore at a time. */

@@ -1,132 +1,175 @@
-import { newest } from "./catalog.ts";
 import { BackupError } from "./copy_file.ts";
+import { type Chain, listSnapshots, type SnapshotRef, wholeMs } from "./layout.ts";
 import {
   type BackupObjects,
-  type Manifest,
-  MANIFESTS,
-  type Piece,
+  DamagedObject,
+  MissingObject,
   type SealedObject,
   type Segment,
+  type StoredSnapshot,
 } from "./objects.ts";
-import type { SnapshotRef, StoredSnapshot } from "./objects.ts";
+import { lastTimeMs } from "./shipper.ts";
+import type { StoredObject } from "./store.ts";
+import { type Span, StoredLog } from "./stored_log.ts";
 
 /** Objects that are fetched ahead: so many, or fewer when they are large. */
 const AHEAD = 8;
 const AHEAD_BYTES = 8 * 1024 * 1024;
-const LOOKS_MAX = 5;
 
-/** The backup of one cluster, for reading. */
+/** An index of the log and its time of day, in whole Unix milliseconds. */
+export interface Point {
+  readonly index: number;
+  readonly timeMs: number;
+}
+
+/** A snapshot whose objects all exist. */
+export interface Snapshot extends Point {
+  /** When it was taken, which is later than its last entry if the cluster was idle. */
+  readonly takenMs: number;
+  readonly stored: StoredSnapshot;
+  readonly parts: readonly StoredObject[];
+  readonly storedBytes: number;
+}
+
+/** Any moment from `from` to `to` can be restored. They are equal for a snapshot without log. */
+export interface Range {
+  readonly from: Point;
+  readonly to: Point;
+}
+
+/** One chain of backups, for reading. It shows only what the objects that exist can restore. */
 export class Archive {
-  readonly cluster: string;
-  readonly snapshots: readonly SnapshotRef[];
+  readonly chain: Chain;
+  /** Oldest first. */
+  readonly snapshots: readonly Snapshot[];
+  /** The snapshots that were finished and have lost an object since. */
+  readonly broken: readonly (Point & { readonly problem: string })[];
   readonly #objects: BackupObjects;
-  readonly #manifest: Manifest;
 
-  private constructor(objects: BackupObjects, manifest: Manifest) {
+  private constructor(
+    objects: BackupObjects,
+    found: Pick<Archive, "chain" | "snapshots" | "broken">,
+  ) {
     this.#objects = objects;
-    this.#manifest = manifest;
-    this.cluster = manifest.cluster;
-    this.snapshots = manifest.snapshots;
+    this.chain = found.chain;
+    this.snapshots = found.snapshots;
+    this.broken = found.broken;
   }
 
-  /** Finds the backups of all clusters in a place. Those without a snapshot are left out. */
-  static async all(objects: BackupObjects): Promise<Archive[]> {
-    for (let look = 1;; look++) {
-      const names = (await objects.store.list(MANIFESTS)).sort();
-      const clusters = new Set(names.map((name) => name.slice(MANIFESTS.length).split("-")[0]));
-      const archives: Archive[] = [];
-      let isSure = true;
-      for (const cluster of clusters) {
-        const prefix = `${MANIFESTS}${cluster}-`;
-        const manifest = await newest(objects, names.filter((name) => name.startsWith(prefix)));
-        if (manifest === undefined) isSure = false;
-        else if (manifest.snapshots.length > 0) archives.push(new Archive(objects, manifest));
+  /** Reads the descriptors of a chain's snapshots. Throws KeyError. */
+  static async open(objects: BackupObjects, chain: Chain): Promise<Archive> {
+    const snapshots: Snapshot[] = [];
+    const broken: Archive["broken"][number][] = [];
+    for (const found of await listSnapshots(objects.store, chain)) {
+      try {
+        const snapshot = await readSnapshot(objects, found);
+        if (snapshot !== undefined) snapshots.push(snapshot);
+      } catch (error) {
+        if (!(error instanceof DamagedObject)) throw error;
+        broken.push({ index: found.index, timeMs: found.timeMs, problem: error.message });
       }
-      // The leader may replace manifests faster than they are read.
-      if (isSure || look === LOOKS_MAX) return archives.sort((a, b) => a.endMs - b.endMs);
     }
+    return new Archive(objects, { chain, snapshots, broken });
   }
 
-  /** The earliest moment that can be restored, as a time of day in Unix milliseconds. */
-  get startMs(): number {
-    return this.snapshots[0].timeMs;
+  /** Lists the log from an index on. */
+  log(from = 0): Promise<StoredLog> {
+    return StoredLog.read(this.#objects.store, this.chain, from);
   }
 
-  get endMs(): number {
-    return Math.max(this.snapshots.at(-1)!.timeMs, this.#manifest.log.at(-1)?.endMs ?? 0);
+  /** The size of the snapshots and a log, as stored. */
+  storedBytes(log: StoredLog): number {
+    return this.snapshots.reduce((sum, { storedBytes }) => sum + storedBytes, log.bytes);
   }
 
-  get endIndex(): number {
-    return Math.max(this.snapshots.at(-1)!.index, this.#manifest.log.at(-1)?.last ?? 0);
+  /** The last moment that the log reaches from a snapshot. */
+  async end(log: StoredLog, from: Point): Promise<Point> {
+    const index = log.reach(from.index);
+    const last = index === from.index ? undefined : log.endingAt(index);
+    const endMs = last === undefined ? 0 : last.endMs ?? await this.#readEndMs(log, from, index);
+    const within = this.snapshots.filter((each) => each.index >= from.index && each.index <= index);
+    const timeMs = within.reduce((ms, each) => Math.max(ms, each.timeMs), endMs);
+    return { index, timeMs: Math.max(timeMs, log.idleMs(index)) };
   }
 
-  /** The first index from which on any moment can be restored. */
-  get logFrom(): SnapshotRef | undefined {
-    const first = this.#manifest.log[0]?.first ?? Infinity;
-    return this.snapshots.find(({ index }) => index + 1 >= first) ??
-      this.snapshots.findLast(({ index }) => index <= this.endIndex);
+  /** What can be restored, oldest first. `log` must be the whole log. */
+  async ranges(log: StoredLog): Promise<Range[]> {
+    const ranges: Range[] = [];
+    for (const { index, timeMs } of this.snapshots) {
+      if (index <= (ranges.at(-1)?.to.index ?? -1)) continue;
+      const from = { index, timeMs };
+      ranges.push({ from, to: await this.end(log, from) });
+    }
+    return ranges;
   }
 
-  /** The size of all its objects, as stored. */
-  get storedBytes(): number {
-    return this.snapshots.reduce((sum, { storedBytes }) => sum + storedBytes, 0) +
-      this.#manifest.log.reduce((sum, { bytes }) => sum + bytes, 0);
-  }
-
-  snapshot({ name }: SnapshotRef): Promise<StoredSnapshot> {
-    return this.#objects.snapshot(name);
-  }
-
-  /** The state.db of a snapshot, in pieces. */
-  parts({ parts, copy }: StoredSnapshot): AsyncGenerator<Uint8Array> {
+  /** The state.db of a snapshot, in pieces. Throws DamagedObject. */
+  parts({ stored: { parts, copy } }: Snapshot): AsyncGenerator<Uint8Array> {
     const bytes = copy.bytes / parts.length;
     return this.#contents(parts.map((name) => ({ name, bytes })), (o) => this.#objects.open(o));
   }
 
+  /** The segments with the entries of a span. Throws DamagedObject, and BackupError at a gap. */
+  async *segments(log: StoredLog, span: Span): AsyncGenerator<Segment> {
+    const listed = await log.segments(span);
+    let index = span.first - 1;
+    let at = 0;
+    for await (const segment of this.#contents(listed, (o) => this.#objects.segment(o))) {
+      if (segment.first > index + 1) break;
+      const { last } = listed[at++];
+      index = Math.max(index, last);
+      yield upTo(segment, last);
+    }
+    if (index < span.last) throw new BackupError(`entry ${index + 1} was deleted meanwhile`);
+  }
+
+  /** Chain 0 has the times only in its entries. */
+  async #readEndMs(log: StoredLog, from: Point, last: number): Promise<number> {
+    const listed = await log.segments({ first: from.index + 1, last });
+    for (const { name } of listed.reverse()) {
+      const { entries } = await this.#objects.segment(await this.#objects.fetch(name));
+      const timeMs = lastTimeMs(entries);
+      if (timeMs !== undefined) return timeMs;
+    }
+    return 0;
+  }
+
   /** Opens objects one after the other, and fetches the next ones meanwhile. */
   #contents<R>(
-    items: Iterable<Sized> | AsyncIterable<Sized>,
+    items: readonly StoredObject[],
     open: (object: SealedObject) => Promise<R>,
   ): AsyncGenerator<R> {
-    const size = ({ bytes }: Sized) => bytes;
+    const size = ({ bytes }: StoredObject) => bytes;
     const fetched = inOrder(items, ({ name }) => this.#objects.fetch(name), size);
     return inOrder(fetched, open, () => AHEAD_BYTES);
   }
-
-  /** The segments of the log behind an index. Throws BackupError where one is missing. */
-  async *segments(index: number): AsyncGenerator<Segment> {
-    const segments = this.#contents(this.#pieces(index), (o) => this.#objects.segment(o));
-    for await (const segment of segments) {
-      if (segment.first > index + 1) {
-        const missing = `entries ${index + 1} to ${segment.first - 1} are not in the backup`;
-        throw new BackupError(`${missing}: --at ${index} restores what is before them`);
-      }
-      index = segment.last;
-      yield segment;
-    }
-  }
-
-  /** The pieces of level 0 behind an index. */
-  async *#pieces(
-    index: number,
-    pieces: readonly Piece[] = this.#manifest.log,
-  ): AsyncGenerator<Piece> {
-    for (const piece of pieces) {
-      if (piece.last <= index) continue;
-      if (piece.level === 0) yield piece;
-      else yield* this.#pieces(index, await this.#objects.page(piece.name));
-    }
-  }
 }
 
-interface Sized {
-  readonly name: string;
-  /** As stored, or more. */
-  readonly bytes: number;
+/** Undefined if its upload is unfinished, or it was pruned just now. Throws DamagedObject. */
+async function readSnapshot(
+  objects: BackupObjects,
+  { index, timeMs: takenMs, descriptor, parts }: SnapshotRef,
+): Promise<Snapshot | undefined> {
+  if (descriptor === undefined) return undefined;
+  const stored = await objects.snapshot(descriptor).catch((error) => {
+    if (!(error instanceof MissingObject)) throw error;
+  });
+  if (stored === undefined) return undefined;
+  const present = new Set(parts.map(({ name }) => name));
+  const missing = stored.parts.find((name) => !present.has(name));
+  if (missing !== undefined) throw new MissingObject(missing);
+  const storedBytes = parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  return { index, timeMs: wholeMs(stored.copy.timeMs), takenMs, stored, parts, storedBytes };
+}
+
+function upTo(segment: Segment, last: number): Segment {
+  if (segment.last <= last) return segment;
+  const entries = segment.entries.filter(({ index }) => index <= last);
+  return { ...segment, last, entries, digest: undefined };
 }
 
 /** Begins with some items ahead of time, by their sizes, and yields the results in their order. */
-async function* inOrder<T, R>(
+export async function* inOrder<T, R>(
   items: Iterable<T> | AsyncIterable<T>,
   begin: (item: T) => Promise<R>,
   bytesOf: (item: T) => number,

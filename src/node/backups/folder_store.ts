@@ -1,12 +1,14 @@
 import { randomBytes } from "node:crypto";
-import { mkdir, open, readdir, readFile, rename, rm, rmdir, unlink } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import type { Mount } from "./mount.ts";
-import { MANIFESTS } from "./objects.ts";
-import type { BackupStore } from "./store.ts";
+import type { BackupStore, StoredObject } from "./store.ts";
 
 const TEMPORARY = /^\.tmp-/;
+/** How many files of a listing are measured at the same time. */
+const STAT_BATCH = 64;
+const DIRECTORIES_MAX = 16;
 
 /** Backups in a directory, such as a mounted disk or share. */
 export class FolderStore implements BackupStore {
@@ -40,7 +42,11 @@ export class FolderStore implements BackupStore {
     await this.#mount?.mark();
     const made = await mkdir(directory, { recursive: true, mode: 0o700 });
     await write(path, bytes);
-    if (made !== undefined) await syncDirectory(dirname(directory));
+    // Each new directory is an entry of the one above it.
+    for (let at = directory; made !== undefined && at.length >= made.length; at = dirname(at)) {
+      await syncDirectory(dirname(at));
+    }
+    if (this.#directories.size >= DIRECTORIES_MAX) this.#directories.clear();
     this.#directories.add(directory);
   }
 
@@ -49,19 +55,54 @@ export class FolderStore implements BackupStore {
   }
 
   async remove(name: string): Promise<void> {
-    const path = join(this.#path, name);
-    await unlessMissing(unlink(path));
-    // Only an empty directory is removed. That of the manifests never is.
-    if (!name.startsWith(MANIFESTS)) await rmdir(dirname(path)).catch(() => {});
+    await unlessMissing(unlink(join(this.#path, name)));
+    // Only empty directories are removed.
+    for (let at = dirname(name); at !== "."; at = dirname(at)) {
+      if (!await rmdir(join(this.#path, at)).then(() => true, () => false)) return;
+    }
   }
 
-  async list(prefix: string): Promise<string[]> {
+  async *list(directory: string, after = ""): AsyncGenerator<StoredObject> {
     await this.#mount?.check();
-    const directory = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-    const names = await unlessMissing(readdir(join(this.#path, directory))) ?? [];
-    return names.filter((name) => !TEMPORARY.test(name))
-      .map((name) => directory + name)
-      .filter((name) => name.startsWith(prefix));
+    yield* this.#below(directory, after);
+  }
+
+  async directories(prefix: string): Promise<string[]> {
+    await this.#mount?.check();
+    const found: string[] = [];
+    for (const name of await this.#entries("")) {
+      // Only what may be a chain is entered: others may be unreadable, such as lost+found.
+      if (!name.startsWith(prefix) || !/^[0-9a-f-]+\/$/.test(name)) continue;
+      if ((await this.#below(name, "").next()).done !== true) found.push(name.slice(0, -1));
+    }
+    return found;
+  }
+
+  async *#below(directory: string, after: string): AsyncGenerator<StoredObject> {
+    const names = await this.#entries(directory);
+    const files = names.filter((name) => !name.endsWith("/") && name > after);
+    for (let at = 0; at < files.length; at += STAT_BATCH) {
+      const batch = files.slice(at, at + STAT_BATCH);
+      const stats = await Promise.all(
+        batch.map((name) => unlessMissing(stat(join(this.#path, name)))),
+      );
+      for (const [i, name] of batch.entries()) {
+        if (stats[i] !== undefined) yield { name, bytes: stats[i].size };
+      }
+    }
+    for (const name of names) {
+      const isWanted = name.endsWith("/") && (name > after || after.startsWith(name));
+      if (isWanted) yield* this.#below(name, after);
+    }
+  }
+
+  /** The sorted names in a directory. Those of directories end with "/". */
+  async #entries(directory: string): Promise<string[]> {
+    const path = join(this.#path, directory);
+    return (await unlessMissing(readdir(path, { withFileTypes: true })) ?? [])
+      .filter(({ name }) => !TEMPORARY.test(name))
+      .map((entry) => `${directory}${entry.name}${entry.isDirectory() ? "/" : ""}`)
+      .sort();
   }
 }
 

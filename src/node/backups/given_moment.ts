@@ -18,12 +18,15 @@ const DATE =
 export function parseMoment(text: string, nowMs: number): GivenMoment | undefined {
   if (/^\d{1,15}$/.test(text)) return { index: Number(text) };
   const unix = /^@(\d{1,11}(?:\.\d+)?)$/.exec(text);
-  if (unix !== null) return { timeMs: Number(unix[1]) * 1000 };
+  if (unix !== null) return { timeMs: Math.round(Number(unix[1]) * 1000) };
   const ago = /^(\d{1,6})([smhd])(?: ago)?$/.exec(text);
   if (ago !== null) return { timeMs: nowMs - Number(ago[1]) * UNITS_MS[ago[2]] };
   const date = DATE.exec(text);
   if (date === null) return undefined;
   const [, day, time = "00:00", zone = ""] = date;
+  // Date.parse takes February 30 for a day in March.
+  const midnight = new Date(`${day}T00:00Z`);
+  if (Number.isNaN(midnight.getTime()) || !midnight.toISOString().startsWith(day)) return undefined;
   // Without a zone, a date with a time is in local time.
   const timeMs = Date.parse(`${day}T${time}${/^utc$/i.test(zone) ? "Z" : zone.toUpperCase()}`);
   return Number.isNaN(timeMs) ? undefined : { timeMs };

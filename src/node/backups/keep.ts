@@ -1,21 +1,20 @@
 import type { KeepRule } from "../../server/config.ts";
-import type { SnapshotRef } from "./objects.ts";
 
 /**
- * What `--backup-keep` leaves of a backup. The first rule keeps any moment of its whole time; each
- * other one keeps the first snapshot of each of its periods. All is in log time: a wall clock that
- * jumps must not delete backups.
+ * What `--backup-keep` leaves of a cluster's snapshots, which are given oldest first. The first rule
+ * keeps any moment of its whole time: `base`, and all snapshots and log after it. Each other rule
+ * keeps the first snapshot of each of its periods. All is in log time: a wall clock that jumps must
+ * not delete backups.
  */
-export function kept(
-  snapshots: readonly SnapshotRef[],
+export function kept<T extends { readonly logTimeMs: number }>(
+  snapshots: readonly T[],
   [whole, ...periods]: readonly KeepRule[],
   nowMs: number,
-): { readonly snapshots: readonly SnapshotRef[]; readonly logFrom: number } {
+): { readonly snapshots: readonly T[]; readonly base: T | undefined } {
   const fromMs = nowMs - whole.count * whole.periodMs;
   // The first moment needs the snapshot before it.
-  const base = snapshots.findLast(({ logTimeMs }) => logTimeMs <= fromMs) ?? snapshots[0];
-  if (base === undefined) return { snapshots, logFrom: 0 };
-  const firsts = new Set<SnapshotRef>();
+  const baseAt = snapshots.findLastIndex(({ logTimeMs }) => logTimeMs <= fromMs);
+  const firsts = new Set<T>();
   for (const { count, periodMs } of periods) {
     const present = Math.floor(nowMs / periodMs);
     let last = -Infinity;
@@ -26,7 +25,7 @@ export function kept(
     }
   }
   return {
-    snapshots: snapshots.filter((each) => each.index >= base.index || firsts.has(each)),
-    logFrom: base.index,
+    snapshots: snapshots.filter((each, at) => at >= baseAt || firsts.has(each)),
+    base: snapshots[baseAt],
   };
 }

@@ -1,3 +1,4 @@
+import type { Stats } from "node:fs";
 import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -7,14 +8,14 @@ const TEXT = "Backups of Balsa. Without this file, nodes take the directory as n
 
 /**
  * Notices that the disk of a directory is not mounted: otherwise the backups would go to the disk
- * below it, where nobody looks for them.
+ * below it, where nobody looks for them. The same directory without its marker was emptied.
  */
 export class Mount {
   readonly #path: string;
-  /** The file in which this node remembers a directory that was marked. */
+  /** The file in which this node remembers a marked directory: its path, then its identity. */
   readonly #memory: string;
-  /** Whether that file is known to name this directory. */
-  #isNoted = false;
+  /** The content of that file. */
+  #remembered: string | undefined;
 
   constructor(path: string, memory: string) {
     this.#path = path;
@@ -23,15 +24,21 @@ export class Mount {
 
   /** Remembers a directory that is marked: this node may have to write there later. */
   async look(): Promise<boolean> {
-    const isMarked = await exists(join(this.#path, MARKER));
-    if (isMarked && !await this.#isRemembered()) await this.#remember();
+    const description = await this.#describe();
+    const isMarked = await statOf(join(this.#path, MARKER)) !== undefined;
+    if (isMarked && await this.#recall() !== description) {
+      await writeFile(this.#memory, description, { mode: 0o600 });
+      this.#remembered = description;
+    }
     return isMarked;
   }
 
-  /** Rejects if the directory was marked and is not any more. Returns whether it is marked. */
+  /** Rejects if an unmarked directory has replaced the marked one. Returns whether it is marked. */
   async check(): Promise<boolean> {
     if (await this.look()) return true;
-    if (!await this.#isRemembered()) return false;
+    const remembered = await this.#recall();
+    const isNew = remembered !== this.#path && !remembered.startsWith(`${this.#path}\n`);
+    if (isNew || remembered === await this.#describe()) return false;
     throw new Error(
       `${this.#path} has lost its file ${MARKER}: mount the disk, or create the file if this is ` +
         "the right directory",
@@ -43,26 +50,24 @@ export class Mount {
     if (await this.check()) return;
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#path, MARKER), TEXT, { mode: 0o600 });
-    await this.#remember();
+    await this.look();
   }
 
-  async #isRemembered(): Promise<boolean> {
-    this.#isNoted ||= await readFile(this.#memory, "utf8").catch(() => "") === this.#path;
-    return this.#isNoted;
+  async #recall(): Promise<string> {
+    return this.#remembered ??= await readFile(this.#memory, "utf8").catch(() => "");
   }
 
-  async #remember(): Promise<void> {
-    await writeFile(this.#memory, this.#path, { mode: 0o600 });
-    this.#isNoted = true;
+  async #describe(): Promise<string> {
+    const stats = await statOf(this.#path);
+    return `${this.#path}\n${stats?.dev} ${stats?.ino} ${stats?.birthtimeMs}`;
   }
 }
 
-async function exists(path: string): Promise<boolean> {
+async function statOf(path: string): Promise<Stats | undefined> {
   try {
-    await stat(path);
-    return true;
+    return await stat(path);
   } catch (error) {
-    if ((error as { code?: unknown }).code === "ENOENT") return false;
+    if ((error as { code?: unknown }).code === "ENOENT") return undefined;
     throw error;
   }
 }

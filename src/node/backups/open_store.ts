@@ -6,7 +6,8 @@ import type { BackupPlace } from "../../server/config.ts";
 import { FolderStore } from "./folder_store.ts";
 import { Mount } from "./mount.ts";
 import { BackupObjects } from "./objects.ts";
-import { s3Credentials, s3Place } from "./s3_settings.ts";
+import { loadCredentials } from "./s3_credentials.ts";
+import { s3Place } from "./s3_settings.ts";
 import { S3Store } from "./s3_store.ts";
 import { makeSealer } from "./sealer.ts";
 import type { BackupStore } from "./store.ts";
@@ -19,7 +20,7 @@ const MEMORY = "backups";
  * writes there.
  */
 export function openBackups(place: BackupPlace, data?: string): BackupObjects {
-  return new BackupObjects(openStore(place, data), makeSealer(place.key));
+  return new BackupObjects(openStore(place, data), makeSealer(place.keys));
 }
 
 function openStore(place: BackupPlace, data: string | undefined): BackupStore {
@@ -29,10 +30,7 @@ function openStore(place: BackupPlace, data: string | undefined): BackupStore {
     const mount = data === undefined ? undefined : new Mount(path, join(data, MEMORY));
     return new FolderStore(path, url, mount);
   }
-  return new S3Store({
-    place: url,
-    at: s3Place(place, process.env),
-    credentials: () => s3Credentials(process.env),
-    clock: SYSTEM_CLOCK,
-  });
+  const at = s3Place(place, process.env);
+  const credentials = () => loadCredentials(process.env, at.region);
+  return new S3Store({ place: url, at, credentials, clock: SYSTEM_CLOCK });
 }

@@ -1,29 +1,80 @@
 import type { BackupPlace } from "../../server/config.ts";
-import { Archive } from "./archive.ts";
+import { Archive, type Point } from "./archive.ts";
+import { type Chain, listChains } from "./layout.ts";
 import type { BackupObjects } from "./objects.ts";
+import { KeyError } from "./sealer.ts";
 
-/** An answer is used again for so long: each look lists the place, which a bucket charges for. */
+/** An answer is reused for this long, or for 20 times as long as it took: a bucket bills listings. */
 const FRESH_MS = 5000;
+const FRESH_FACTOR = 20;
 
-/** What can be restored of one cluster. Times are in ISO 8601. */
-export function describe(archive: Archive) {
-  const { cluster, logFrom, endIndex, endMs, storedBytes, snapshots } = archive;
-  const time = (unixMs: number) => new Date(unixMs).toISOString();
+/** An index of the log, and its time in ISO 8601. */
+export interface ListedPoint {
+  readonly index: number;
+  readonly time: string;
+}
+
+/** Any moment from `from` to `to` can be restored. */
+export interface ListedRange {
+  readonly from: ListedPoint;
+  readonly to: ListedPoint;
+}
+
+/** What one chain can restore. `from` and `to` are those of its last range. */
+export interface ListedChain extends ListedRange {
+  readonly cluster: string;
+  readonly chain: number;
+  readonly storedBytes: number;
+  /** Oldest first. Snapshots without log are not among them. */
+  readonly ranges: readonly ListedRange[];
+  readonly snapshots: readonly (ListedPoint & { bytes: number; storedBytes: number })[];
+}
+
+/** What a location has. */
+export interface Listing {
+  /** The chain with the latest end comes last. */
+  readonly backups: readonly ListedChain[];
+  /** The chains that none of the given keys opens. */
+  readonly locked: readonly (Chain & { readonly reason: string })[];
+}
+
+/** Lists what can be restored from a location, by the objects that exist. */
+export async function listBackups(objects: BackupObjects): Promise<Listing> {
+  const backups: ListedChain[] = [];
+  const locked: Listing["locked"][number][] = [];
+  for (const chain of await listChains(objects.store)) {
+    try {
+      const archive = await Archive.open(objects, chain);
+      if (archive.snapshots.length > 0) backups.push(await describe(archive));
+    } catch (error) {
+      if (!(error instanceof KeyError)) throw error;
+      locked.push({ ...chain, reason: error.message });
+    }
+  }
+  return { backups: backups.sort((a, b) => Date.parse(a.to.time) - Date.parse(b.to.time)), locked };
+}
+
+async function describe(archive: Archive): Promise<ListedChain> {
+  const log = await archive.log();
+  const listed = ({ index, timeMs }: Point) => ({ index, time: new Date(timeMs).toISOString() });
+  const ranges = (await archive.ranges(log))
+    .filter(({ from, to }, at, all) => to.index > from.index || at === all.length - 1)
+    .map(({ from, to }) => ({ from: listed(from), to: listed(to) }));
   return {
-    cluster,
-    from: { index: logFrom!.index, time: time(logFrom!.timeMs) },
-    to: { index: endIndex, time: time(endMs) },
-    storedBytes,
-    snapshots: snapshots.map(({ index, timeMs, bytes, storedBytes }) => ({
-      index,
-      time: time(timeMs),
-      bytes,
-      storedBytes,
+    cluster: archive.chain.cluster,
+    chain: archive.chain.number,
+    ...ranges[ranges.length - 1],
+    storedBytes: archive.storedBytes(log),
+    ranges,
+    snapshots: archive.snapshots.map((snapshot) => ({
+      ...listed(snapshot),
+      bytes: snapshot.stored.copy.bytes,
+      storedBytes: snapshot.storedBytes,
     })),
   };
 }
 
-/** What GET /backups tells: the place, how to read it, and what can be restored from there. */
+/** The answer of GET /backups: the location, how to read it, and what can be restored from it. */
 export class BackupOverview {
   readonly #place: BackupPlace;
   readonly #objects: BackupObjects;
@@ -36,28 +87,33 @@ export class BackupOverview {
     this.#monotonicMs = monotonicMs;
   }
 
-  /** The JSON. Requests at the same time share one look. Rejects if the place cannot be read. */
+  /** The JSON. Concurrent requests share one listing. Rejects if the location cannot be read. */
   json(): Promise<string> {
-    if (this.#latest === undefined || this.#monotonicMs() >= this.#latest.staleMs) {
+    const startMs = this.#monotonicMs();
+    if (this.#latest === undefined || startMs >= this.#latest.staleMs) {
       const latest = { json: this.#read(), staleMs: Infinity };
-      const settled = () => latest.staleMs = this.#monotonicMs() + FRESH_MS;
-      latest.json.then(settled, settled);
+      const keep = (factor: number) => {
+        const nowMs = this.#monotonicMs();
+        latest.staleMs = nowMs + Math.max(FRESH_MS, factor * (nowMs - startMs));
+      };
+      latest.json.then(() => keep(FRESH_FACTOR), () => keep(0));
       this.#latest = latest;
     }
     return this.#latest.json;
   }
 
   async #read(): Promise<string> {
-    const { url, endpoint, region, urlStyle, key, keyFile } = this.#place;
-    const archives = await Archive.all(this.#objects);
+    const { url, endpoint, region, urlStyle, keys = [], keyFile } = this.#place;
+    const { backups } = await listBackups(this.#objects);
+    const isEncrypted = keys.length > 0;
     return JSON.stringify({
       place: url,
       endpoint,
       region,
       urlStyle,
-      isEncrypted: key !== undefined,
+      isEncrypted,
       keyFile,
-      backups: archives.map(describe),
+      backups,
     });
   }
 }

@@ -6,11 +6,10 @@ import type { Entry } from "../../raft/types.ts";
 import { Waiters } from "../../server/blocked_clients/waiters.ts";
 import { Touches } from "../../server/clients/touches.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { batchTime } from "../../server/writes/batch.ts";
 import { type LocalReplies, StateMachine } from "../../server/writes/state_machine.ts";
 import { BackupError } from "./copy_file.ts";
 import type { Segment } from "./objects.ts";
-import { wallMsOf } from "./shipper.ts";
+import { entryTimeMs } from "./source.ts";
 
 /** state.db is written after so many bytes of entries. */
 const FLUSH_BYTES = 32 * 1024 * 1024;
@@ -65,7 +64,7 @@ export class Replay {
     }
     for (const entry of segment.entries) {
       if (entry.index <= ops.applied.index) continue;
-      if (isBehind(entry, until)) return false;
+      if (isAfter(entry, until)) return false;
       this.#recent.push(entry);
       this.#recentBytes += entry.data.length;
       this.#machine.apply(entry);
@@ -87,10 +86,9 @@ export class Replay {
   }
 }
 
-function isBehind({ index, kind, data }: Entry, until: Moment): boolean {
+function isAfter(entry: Entry, until: Moment): boolean {
   if (until === "latest") return false;
-  if ("index" in until) return index > until.index;
-  return kind === "normal" && wallMsOf(batchTime(data)) > until.timeMs;
+  return "index" in until ? entry.index > until.index : (entryTimeMs(entry) ?? 0) > until.timeMs;
 }
 
 /** No client waits for a reply. */

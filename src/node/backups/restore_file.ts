@@ -12,6 +12,8 @@ export interface RestoreFileOptions {
   /** The data directory to make. */
   readonly path: string;
   readonly driver: SqliteDriverName | "auto";
+  /** The beginning of the id of the cluster that the file must be from. */
+  readonly cluster?: string;
   /** Looks at the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
   /** Told how much of the file is read. */
@@ -53,6 +55,9 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
     }
   }
   try {
+    if (!info.cluster.startsWith(options.cluster ?? "")) {
+      throw new BackupError(`it is a backup of cluster ${info.cluster}, not of ${options.cluster}`);
+    }
     const clusterId = await NewDirectory.make(path, driver, async (made) => {
       await installCopy(made.storage, info, pieces());
       await look?.(made);

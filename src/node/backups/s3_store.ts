@@ -1,24 +1,27 @@
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
 import { type Clock, sleep } from "../../base/clock.ts";
-import type { S3Credentials, S3Place } from "./s3_settings.ts";
-import type { BackupStore } from "./store.ts";
+import { CredentialCache, type S3Credentials } from "./s3_credentials.ts";
+import type { S3Place } from "./s3_settings.ts";
+import type { BackupStore, StoredObject } from "./store.ts";
+import { errorReason, unescapeXml, xmlText } from "./xml.ts";
 
-/** A request is tried so often, with pauses that double. */
+/** How often a request is tried, with pauses that double. */
 const ATTEMPTS = 5;
 const PAUSE_MS = 200;
-/** An attempt may take this long, and longer for a large object. */
-const TIMEOUT_MS = 15_000;
-const BYTES_PER_MS_MIN = 100;
-const CREDENTIALS_MS = 60_000;
+/** An attempt ends when the server has been silent for this long. */
+const SILENCE_MS = 15_000;
+/** `fetch` hides the progress of an upload. The first attempt allows this rate, each other half. */
+const UPLOAD_BYTES_PER_MS = 100;
 
 export interface S3StoreOptions {
   readonly place: string;
   readonly at: S3Place;
-  /** Read again from time to time, as they may be replaced. */
-  readonly credentials: () => S3Credentials;
+  /** Called again from time to time, as credentials expire or are replaced. */
+  readonly credentials: () => Promise<S3Credentials>;
   readonly clock: Clock;
-  /** How long an attempt may take. */
+  /** How long the server may be silent. */
   readonly timeoutMs?: number;
 }
 
@@ -37,39 +40,22 @@ interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
   readonly url: string;
   readonly body?: Uint8Array;
-  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** Backups in a bucket of Amazon S3, or of a server that speaks its protocol. */
 export class S3Store implements BackupStore {
   readonly place: string;
   readonly #options: S3StoreOptions;
-  #credentials: S3Credentials | undefined;
-  #readMs = 0;
-  /** Whether the server knows `If-None-Match` for writes. */
-  #isConditional = true;
+  readonly #credentials: CredentialCache;
 
   constructor(options: S3StoreOptions) {
     this.place = options.place;
     this.#options = options;
+    this.#credentials = new CredentialCache(options.credentials, options.clock);
   }
 
   async put(name: string, body: Uint8Array): Promise<void> {
-    const url = this.#urlOf(name);
-    if (this.#isConditional) {
-      try {
-        const headers = { "if-none-match": "*" };
-        return void await this.#send({ method: "PUT", url, body, headers });
-      } catch (error) {
-        const status = error instanceof S3Error ? error.status : 0;
-        // An earlier attempt arrived after all: the object is there.
-        if (status === 412) return;
-        if (status !== 501 && status !== 400) throw error;
-      }
-    }
-    await this.#send({ method: "PUT", url, body });
-    // Only the condition was refused.
-    this.#isConditional = false;
+    await this.#send({ method: "PUT", url: this.#urlOf(name), body });
   }
 
   async get(name: string): Promise<Uint8Array | undefined> {
@@ -89,23 +75,41 @@ export class S3Store implements BackupStore {
     }
   }
 
-  async list(prefix: string): Promise<string[]> {
-    const { bucketUrl, prefix: own } = this.#options.at;
-    const names: string[] = [];
-    let next: string | undefined;
-    do {
-      const query = new URLSearchParams({ "list-type": "2", prefix: own + prefix });
-      if (next !== undefined) query.set("continuation-token", next);
-      const url = `${bucketUrl}?${String(query).replaceAll("+", "%20")}`;
-      const text = new TextDecoder().decode(await this.#send({ method: "GET", url }));
-      for (const [, key] of text.matchAll(/<Key>([^<]*)<\/Key>/g)) {
-        names.push(unescape(key).slice(own.length));
+  async *list(directory: string, after = ""): AsyncGenerator<StoredObject> {
+    const { prefix } = this.#options.at;
+    const query = { prefix: prefix + directory, ...after && { "start-after": prefix + after } };
+    for await (const page of this.#pages(query)) {
+      for (const item of page.split("<Key>").slice(1)) {
+        const name = unescapeXml(item.slice(0, item.indexOf("<"))).slice(prefix.length);
+        if (name > after) yield { name, bytes: Number(xmlText(item, "Size") ?? 0) };
       }
-      const isCut = /<IsTruncated>\s*true\s*<\/IsTruncated>/.test(text);
-      const token = /<NextContinuationToken>([^<]*)</.exec(text)?.[1];
-      next = isCut && token !== undefined ? unescape(token) : undefined;
-    } while (next !== undefined);
-    return names;
+    }
+  }
+
+  async directories(start: string): Promise<string[]> {
+    const { prefix } = this.#options.at;
+    const found = new Set<string>();
+    for await (const page of this.#pages({ prefix: prefix + start, delimiter: "/" })) {
+      for (const [, path] of page.matchAll(/<(?:Prefix|Key)>([^<]*)</g)) {
+        const [directory, rest] = unescapeXml(path).slice(prefix.length).split("/");
+        if (rest !== undefined) found.add(directory);
+      }
+    }
+    return [...found];
+  }
+
+  /** The answers of ListObjectsV2. */
+  async *#pages(parameters: Readonly<Record<string, string>>): AsyncGenerator<string> {
+    const query = new URLSearchParams({ "list-type": "2", ...parameters });
+    for (;;) {
+      const url = `${this.#options.at.bucketUrl}?${String(query).replaceAll("+", "%20")}`;
+      const page = new TextDecoder().decode(await this.#send({ method: "GET", url }));
+      yield page;
+      if (xmlText(page, "IsTruncated")?.trim() !== "true") return;
+      const token = xmlText(page, "NextContinuationToken");
+      if (!token) throw new Error("the server cut a listing short: it must know ListObjectsV2");
+      query.set("continuation-token", token);
+    }
   }
 
   #urlOf(name: string): string {
@@ -117,7 +121,7 @@ export class S3Store implements BackupStore {
     const { clock } = this.#options;
     for (let attempt = 1;; attempt++) {
       try {
-        return await this.#attempt(request);
+        return await this.#attempt(request, attempt);
       } catch (error) {
         if (error instanceof S3Error || attempt === ATTEMPTS) throw named(error);
         // Nodes that failed together do not come back together.
@@ -127,50 +131,66 @@ export class S3Store implements BackupStore {
   }
 
   /** Throws S3Error if another attempt is useless. */
-  async #attempt({ method, url, body, headers }: S3Request): Promise<Uint8Array> {
-    const { at, timeoutMs = TIMEOUT_MS } = this.#options;
-    const content = body === undefined ? undefined : new Uint8Array(body);
-    const signed = await new AwsV4Signer({
-      ...this.#readCredentials(),
-      method,
-      url,
-      headers: {
-        ...headers,
-        "x-amz-content-sha256": createHash("sha256").update(content ?? "").digest("hex"),
-      },
-      service: "s3",
-      region: at.region,
-    }).sign();
-    const response = await fetch(signed.url, {
-      method,
-      headers: signed.headers,
-      body: content,
-      redirect: "manual",
-      // Node.js takes whole milliseconds only.
-      signal: AbortSignal.timeout(
-        Math.ceil(timeoutMs + (content?.length ?? 0) / BYTES_PER_MS_MIN),
-      ),
+  async #attempt({ method, url, body }: S3Request, attempt: number): Promise<Uint8Array> {
+    const { region } = this.#options.at;
+    const credentials = await this.#credentials.get().catch((error: Error) => {
+      throw new S3Error(error.message, 0);
     });
-    const answer = new Uint8Array(await response.arrayBuffer());
+    const content = body && new Uint8Array(body);
+    const headers = {
+      "x-amz-content-sha256": createHash("sha256").update(content ?? "").digest("hex"),
+      // Object Lock requires a checksum, and all servers know this one.
+      ...content && { "content-md5": createHash("md5").update(content).digest("base64") },
+    };
+    const signer = new AwsV4Signer({ ...credentials, method, url, headers, service: "s3", region });
+    const signed = await signer.sign();
+    const uploadMs = (content?.length ?? 0) / UPLOAD_BYTES_PER_MS * 2 ** (attempt - 1);
+    const init = { method, headers: signed.headers, body: content };
+    const { response, answer } = await this.#exchange(signed.url, init, uploadMs);
     if (response.ok) return answer;
-    const reason = reasonOf(response.status, answer);
-    if (response.status === 403) this.#credentials = undefined;
-    if (isPassing(response.status, reason)) throw new Error(reason);
-    throw new S3Error(reason, response.status);
+
+    const { status } = response;
+    const xml = new TextDecoder().decode(answer.subarray(0, 4096));
+    const reason = errorReason(status, xml);
+    const actual = response.headers.get("x-amz-bucket-region") ?? xmlText(xml, "Region") ??
+      /\bs3[.-]([a-z]{2}(?:-[a-z]+)+-\d+)\./.exec(xmlText(xml, "Endpoint") ?? "")?.[1] ?? region;
+    if (actual !== region && /^[\w-]{1,40}$/.test(actual) && [301, 307, 400].includes(status)) {
+      const remedy = `the bucket is in ${actual}, not in ${region}: set --backup-region ${actual}`;
+      throw new S3Error(`${remedy} (${reason})`, status);
+    }
+    const isExpired = /\b(ExpiredToken|InvalidToken|TokenRefreshRequired):/.test(reason);
+    if (status === 403 || isExpired) this.#credentials.refused(credentials);
+    const mayRenew = attempt === 1 && (isExpired || (status === 403 && "expiresMs" in credentials));
+    if (mayRenew || isPassing(status, reason)) throw new Error(reason);
+    throw new S3Error(reason, status);
   }
 
-  #readCredentials(): S3Credentials {
-    const { credentials, clock } = this.#options;
-    const nowMs = clock.monotonicMs();
-    if (this.#credentials === undefined || nowMs - this.#readMs > CREDENTIALS_MS) {
-      this.#readMs = nowMs;
-      try {
-        this.#credentials = credentials();
-      } catch (error) {
-        throw new S3Error((error as Error).message, 0);
+  /** Sends a request and reads the answer, for as long as bytes arrive. */
+  async #exchange(
+    url: URL,
+    init: RequestInit,
+    uploadMs: number,
+  ): Promise<{ readonly response: Response; readonly answer: Uint8Array }> {
+    const { clock, timeoutMs = SILENCE_MS } = this.#options;
+    const abort = new AbortController();
+    const watch = (ms: number) => clock.after(Math.ceil(ms), () => abort.abort());
+    let timer = watch(timeoutMs + uploadMs);
+    try {
+      const response = await fetch(url, { ...init, redirect: "manual", signal: abort.signal });
+      const reader = response.body?.getReader();
+      const chunks: Uint8Array[] = [];
+      for (;;) {
+        timer.cancel();
+        timer = watch(timeoutMs);
+        const { value } = await reader?.read() ?? {};
+        if (value === undefined) return { response, answer: Buffer.concat(chunks) };
+        chunks.push(value);
       }
+    } catch (error) {
+      throw abort.signal.aborted ? new Error("no answer in time") : error;
+    } finally {
+      timer.cancel();
     }
-    return this.#credentials;
   }
 }
 
@@ -179,34 +199,8 @@ function isPassing(status: number, reason: string): boolean {
     (status >= 500 && status !== 501) || reason.includes("RequestTimeout:");
 }
 
-/** `403 AccessDenied: …`. The rest of the answer may hold what must not be logged. */
-function reasonOf(status: number, answer: Uint8Array): string {
-  const text = new TextDecoder().decode(answer.subarray(0, 4096));
-  const code = /<Code>([^<]{1,100})/.exec(text)?.[1];
-  const message = /<Message>([^<]{1,200})/.exec(text)?.[1] ?? "";
-  return code === undefined ? `status ${status}` : `${status} ${code}: ${unescape(message)}`;
-}
-
-/** Says what happened in words for the user. */
+/** Adds the system's error code, which `fetch` hides in the cause. */
 function named(error: unknown): Error {
-  if (error instanceof S3Error) return error;
-  const { name, message } = error as Error;
-  const cause = (error as { cause?: { message?: string; code?: string } }).cause;
-  const why = name === "TimeoutError" ? "no answer in time" : message;
-  return new Error(`${why}${cause?.code === undefined ? "" : ` (${cause.code})`}`, { cause });
-}
-
-const ENTITIES: Readonly<Record<string, string>> = {
-  amp: "&",
-  lt: "<",
-  gt: ">",
-  quot: '"',
-  apos: "'",
-};
-
-function unescape(text: string): string {
-  return text.replace(/&(?:#x([0-9a-f]+)|#(\d+)|(\w+));/gi, (whole, hex, decimal, name) => {
-    if (name !== undefined) return ENTITIES[name] ?? whole;
-    return String.fromCodePoint(hex === undefined ? Number(decimal) : Number.parseInt(hex, 16));
-  });
+  const { message, cause } = error as Error & { cause?: { code?: string } };
+  return cause?.code === undefined ? error as Error : new Error(`${message} (${cause.code})`);
 }

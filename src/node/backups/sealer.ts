@@ -6,13 +6,20 @@ import * as zlib from "node:zlib";
 import { BackupError } from "./copy_file.ts";
 
 /** How the content of an object is compressed. */
-export type Packing = "gzip" | "zstd";
+type Packing = "gzip" | "zstd";
 
 /** Turns content into the bytes of an object, and back. */
 export interface Sealer {
-  seal(content: Uint8Array, packing: Packing): Promise<Uint8Array>;
-  /** Throws BackupError. */
+  seal(content: Uint8Array): Promise<Uint8Array>;
+  /** Throws KeyError or another BackupError. */
   open(bytes: Uint8Array): Promise<Uint8Array>;
+  /** Whether `seal` would encrypt these bytes in the same way. */
+  isCurrent(bytes: Uint8Array): Promise<boolean>;
+}
+
+/** None of the given keys opens an object. */
+export class KeyError extends BackupError {
+  override name = "KeyError";
 }
 
 /** The first bytes of an object: how it is compressed, and whether it is encrypted. */
@@ -57,38 +64,42 @@ const expand = {
   zstd: HAS_ZSTD ? promisify(zlib.zstdDecompress) : undefined,
 };
 
-/** Compresses objects, and encrypts them with AES-256-GCM if there is a key of 32 bytes. */
-export function makeSealer(secret?: Uint8Array): Sealer {
-  const key = secret === undefined ? undefined : crypto.subtle.importKey(
-    "raw",
-    new Uint8Array(secret),
-    "AES-GCM",
-    false,
-    ["encrypt", "decrypt"],
+/**
+ * Compresses objects. With keys of 32 bytes, it encrypts them with AES-256-GCM and the first key,
+ * and decrypts them with any.
+ */
+export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
+  const keys = secrets.map((secret) =>
+    crypto.subtle.importKey("raw", new Uint8Array(secret), "AES-GCM", false, ["encrypt", "decrypt"])
   );
+  const isEncrypted = keys.length > 0;
   return {
-    async seal(content, wanted) {
-      const packing = HAS_ZSTD ? wanted : "gzip";
+    async seal(content) {
+      const packing = HAS_ZSTD ? "zstd" : "gzip";
       const packed = await pack(content, packing);
-      const isEncrypted = key !== undefined;
       const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === isEncrypted)!;
       const head = Buffer.from(text);
-      if (key === undefined) return Buffer.concat([head, packed]);
+      if (!isEncrypted) return Buffer.concat([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-      const secret = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await key, packed);
+      const secret = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await keys[0], packed);
       return Buffer.concat([head, iv, new Uint8Array(secret)]);
     },
+    async isCurrent(bytes) {
+      if (headOf(bytes)?.isEncrypted !== isEncrypted) return false;
+      return !isEncrypted || await decrypt(keys.slice(0, 1), bytes) !== undefined;
+    },
     async open(bytes) {
-      const start = Buffer.from(bytes.subarray(0, HEAD_BYTES)).toString("latin1");
-      const head = HEADS.find(({ text }) => text === start);
+      const head = headOf(bytes);
       if (head === undefined) {
         throw new BackupError("an object is not Balsa's, or of a newer release");
       }
-      if (head.isEncrypted && key === undefined) {
-        throw new BackupError("it is encrypted: name its key with --backup-key-file");
+      if (head.isEncrypted && !isEncrypted) {
+        throw new KeyError("it is encrypted: name its key with --backup-key-file");
       }
-      const body = new Uint8Array(bytes.subarray(HEAD_BYTES));
-      const packed = head.isEncrypted ? await decrypt(await key!, body) : body;
+      const packed = head.isEncrypted ? await decrypt(keys, bytes) : bytes.subarray(HEAD_BYTES);
+      if (packed === undefined) {
+        throw new KeyError("the key of --backup-key-file is not the one of this backup");
+      }
       const unpack = expand[head.packing];
       if (unpack === undefined) {
         throw new BackupError("it is compressed with zstd, which Node.js has since 22.15");
@@ -111,18 +122,24 @@ async function pack(content: Uint8Array, packing: Packing): ReturnType<typeof co
     : await compress.zstd(content, { params: ZSTD, chunkSize });
 }
 
-async function decrypt(key: CryptoKey, body: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
-  const iv = body.subarray(0, NONCE_BYTES);
-  try {
-    const packed = await crypto.subtle.decrypt(
-      { name: "AES-GCM", iv },
-      key,
-      body.subarray(NONCE_BYTES),
-    );
-    return new Uint8Array(packed);
-  } catch (cause) {
-    throw new BackupError("the key of --backup-key-file is not the one of this backup", { cause });
+function headOf(bytes: Uint8Array): typeof HEADS[number] | undefined {
+  const start = Buffer.from(bytes.subarray(0, HEAD_BYTES)).toString("latin1");
+  return HEADS.find(({ text }) => text === start);
+}
+
+/** Decrypts an object. Undefined if none of the keys fits. */
+async function decrypt(
+  keys: readonly Promise<CryptoKey>[],
+  bytes: Uint8Array,
+): Promise<Uint8Array | undefined> {
+  const body = new Uint8Array(bytes.subarray(HEAD_BYTES));
+  const algorithm = { name: "AES-GCM", iv: body.subarray(0, NONCE_BYTES) };
+  for (const key of keys) {
+    const packed = await crypto.subtle.decrypt(algorithm, await key, body.subarray(NONCE_BYTES))
+      .catch(() => undefined);
+    if (packed !== undefined) return new Uint8Array(packed);
   }
+  return undefined;
 }
 
 /** The last part of an object's name. It tells whether the object is damaged. */

@@ -1,89 +1,77 @@
 import type { Entry } from "../../raft/types.ts";
-import { type BatchTime, batchTime } from "../../server/writes/batch.ts";
-import type { NodeStorage } from "../../server/node_storage.ts";
-import type { Catalog } from "./catalog.ts";
-import {
-  type BackupObjects,
-  logDirectory,
-  type Piece,
-  type SealedObject,
-  SegmentEncoder,
-} from "./objects.ts";
+import { type Author, type Chain, segmentName, wholeMs } from "./layout.ts";
+import { type BackupObjects, type SealedObject, SegmentEncoder } from "./objects.ts";
+import { type BackupSource, entryTimeMs } from "./source.ts";
 
 /** The entries of one segment have about so many bytes at most. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
 
-/** Writes the committed log behind a position into a backup, one segment after the other. */
+/** Where a chain's log ends. */
+export interface LogEnd {
+  readonly index: number;
+  /** In whole Unix milliseconds. */
+  readonly timeMs: number;
+}
+
+/** Appends the committed log to a chain, with one write for each segment. */
 export class Shipper {
+  readonly chain: Chain;
   readonly #objects: BackupObjects;
-  readonly #storage: NodeStorage;
-  readonly #catalog: Catalog;
-  readonly #cluster: string;
+  readonly #source: BackupSource;
+  readonly #author: Author;
   readonly #encoder = new SegmentEncoder();
+  #end: LogEnd;
   /** A segment that may have been written: it is written again under the same name. */
-  #pending: { readonly sealed: SealedObject; readonly piece: Piece } | undefined;
-  #endMs = 0;
-  /**
-   * The last index in the backup. Undefined if this node does not have the entries that follow:
-   * then only a new snapshot goes on.
-   */
-  position: number | undefined;
+  #pending: { readonly sealed: SealedObject; readonly end: LogEnd } | undefined;
+  #idleMarker: string | undefined;
 
-  constructor(objects: BackupObjects, storage: NodeStorage, catalog: Catalog, cluster: string) {
+  constructor(
+    objects: BackupObjects,
+    source: BackupSource,
+    { chain, author, end }: {
+      readonly chain: Chain;
+      readonly author: Author;
+      readonly end: LogEnd;
+    },
+  ) {
+    this.chain = chain;
     this.#objects = objects;
-    this.#storage = storage;
-    this.#catalog = catalog;
-    this.#cluster = cluster;
-    const last = catalog.snapshots.at(-1);
-    const end = Math.max(catalog.lastIndex ?? 0, last?.index ?? 0);
-    this.position = last !== undefined && this.#has(end) ? end : undefined;
+    this.#source = source;
+    this.#author = author;
+    this.#end = end;
   }
 
-  /** Whether all applied entries are in the backup, and can be restored. */
-  get isDone(): boolean {
-    return this.position === this.#storage.ops.applied.index && this.#catalog.isWhole;
+  /** The last index in the chain's log. */
+  get position(): number {
+    return this.#end.index;
   }
 
-  /** Whether the backup's log has the entry with this index. */
-  reaches(index: number): boolean {
-    return this.position !== undefined && this.position >= index;
-  }
-
-  /** Goes on behind a snapshot, if this node lacks the entries before it. */
-  resume(index: number): void {
-    if (this.position !== undefined) return;
-    this.position = index;
-    this.#catalog.resumes(index);
-  }
-
-  /** Writes the next segment. Returns false if there is nothing to write. */
+  /** Writes the next segment of applied entries. Returns false if they were compacted. */
   async ship(): Promise<boolean> {
     this.#pending ??= await this.#next();
     if (this.#pending === undefined) return false;
-    const { sealed, piece } = this.#pending;
+    const { sealed, end } = this.#pending;
     await this.#objects.store.put(sealed.name, sealed.bytes);
     this.#pending = undefined;
-    this.#catalog.add({ ...piece, name: sealed.name, bytes: sealed.bytes.length });
-    this.position = piece.last;
+    this.#end = end;
     return true;
   }
 
-  /** Whether the log goes on behind this index. */
-  #has(index: number): boolean {
-    const { log, ops } = this.#storage;
-    return index >= log.snapshot.index && index <= ops.applied.index;
+  /** Records that the cluster has committed nothing after `position` until this time of day. */
+  async markIdle(timeMs: number): Promise<void> {
+    const last = this.position;
+    const segment = { first: last + 1, last, author: this.#author, endMs: wholeMs(timeMs) };
+    const former = this.#idleMarker;
+    const name = await this.#objects.write(segmentName(this.chain, segment), new Uint8Array());
+    this.#idleMarker = name;
+    // A marker that stays does no harm, and is pruned with the log.
+    if (former !== undefined) await this.#objects.store.remove(former).catch(() => {});
   }
 
-  async #next(): Promise<{ sealed: SealedObject; piece: Piece } | undefined> {
-    if (this.position === undefined) return undefined;
-    const { log, ops } = this.#storage;
-    const { index, version, digest } = ops.applied;
-    if (index <= this.position) return undefined;
-    const entries = log.entries(this.position + 1, index + 1, SEGMENT_BYTES);
-    if (entries === undefined || entries.length === 0) {
-      this.position = undefined;
-      return undefined;
-    }
+  async #next(): Promise<{ sealed: SealedObject; end: LogEnd } | undefined> {
+    const { index, version, digest } = this.#source.applied();
+    const entries = this.#source.log.entries(this.position + 1, index + 1, SEGMENT_BYTES);
+    if (entries === undefined || entries.length === 0) return undefined;
     const { index: first, term: firstTerm } = entries[0];
     const { index: last, term: lastTerm } = entries[entries.length - 1];
     const content = this.#encoder.encode({
@@ -95,20 +83,14 @@ export class Shipper {
       digest: last === index ? digest : undefined,
       entries,
     });
-    const endMs = this.#endMs = lastTimeMs(entries) ?? this.#endMs;
-    const name = `${logDirectory(this.#cluster, endMs)}${lastTerm}-${first}-${last}`;
-    const sealed = await this.#objects.seal(name, content);
-    return { sealed, piece: { name, level: 0, first, last, endMs, bytes: 0 } };
+    const endMs = lastTimeMs(entries) ?? this.#end.timeMs;
+    const name = segmentName(this.chain, { first, last, author: this.#author, endMs });
+    return { sealed: await this.#objects.seal(name, content), end: { index: last, timeMs: endMs } };
   }
 }
 
-/** The time of day of the last entry that has one, in Unix milliseconds. */
-function lastTimeMs(entries: readonly Entry[]): number | undefined {
+/** The time of day of the last entry that has one, in whole Unix milliseconds. */
+export function lastTimeMs(entries: readonly Entry[]): number | undefined {
   const last = entries.findLast(({ kind }) => kind === "normal");
-  return last === undefined ? undefined : wallMsOf(batchTime(last.data));
-}
-
-/** The time of day of an entry. */
-export function wallMsOf({ timeMs, wallAheadMs = 0 }: BatchTime): number {
-  return timeMs + wallAheadMs;
+  return last && entryTimeMs(last);
 }

@@ -1,19 +1,24 @@
+/** An object as a listing shows it. */
+export interface StoredObject {
+  readonly name: string;
+  readonly bytes: number;
+}
+
 /**
- * A place for backups: a directory or a bucket. An object is written once and never changed. All
+ * A backup location: a directory or a bucket. An object is written once and never changed. All
  * methods reject with an error whose message is one line and holds no secret.
  */
 export interface BackupStore {
-  /** The place as the user names it. */
+  /** The location as the user names it. */
   readonly place: string;
-  /**
-   * Writes an object, for good when this resolves. A second write of the same name has the same
-   * bytes.
-   */
+  /** Writes an object durably. A second write of the same name has the same bytes. */
   put(name: string, bytes: Uint8Array): Promise<void>;
   /** Undefined if there is no such object. */
   get(name: string): Promise<Uint8Array | undefined>;
   /** Does nothing if there is no such object. */
   remove(name: string): Promise<void>;
-  /** The names that begin with `prefix`, whose last "/" ends a directory. */
-  list(prefix: string): Promise<string[]>;
+  /** The objects below a directory (with its "/") whose names sort after `after`, in that order. */
+  list(directory: string, after?: string): AsyncIterable<StoredObject>;
+  /** The top-level directories that hold objects and begin with `prefix`, without their "/". */
+  directories(prefix: string): Promise<string[]>;
 }

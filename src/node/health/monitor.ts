@@ -29,6 +29,8 @@ export interface HealthMonitorOptions {
   readonly status: () => ClusterStatus;
   /** The state of this node's backup writer; undefined without --backup-to. */
   readonly backup: () => BackupStatus | undefined;
+  /** Called with the last index that the leader has backed up. */
+  readonly onBackupIndex: (index: number) => void;
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "stateBytes", number>>;
   readonly certificateExpiresMs: () => number | undefined;
   readonly apart: () => string | undefined;
@@ -117,6 +119,9 @@ export class HealthMonitor {
     const report = parseReport(utf8Decode(json));
     if (report === undefined) return;
     this.#reports.set(from, { ...report, receivedMs: server.monotonicMs() });
+    // 0 may also mean that the leader does not know it yet.
+    const backedUp = report.verdict?.backup?.index ?? 0;
+    if (backedUp > 0 && from === server.leadership.leader) this.#options.onBackupIndex(backedUp);
     const { applied, digest } = report.facts;
     if (server.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);

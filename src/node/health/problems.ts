@@ -240,7 +240,7 @@ function* backups(facts: HealthFacts): Problems {
     }
   }
   if (backup?.index === undefined) return;
-  const { place, snapshotIndex = 0, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
+  const { place, snapshotIndex, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
   const reason = error === "" ? "" : `: ${error}`;
   const check = "that the leader can write to the backup location, and read its log.";
   if (snapshotIndex === 0) {

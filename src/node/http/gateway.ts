@@ -138,6 +138,7 @@ function restoresOf(
   return new KeyRestorer({
     program,
     place: backup,
+    clusterId: () => storage.log.identity?.clusterId,
     data,
     driver,
     logger,

@@ -57,6 +57,8 @@ export interface ClusterNodeOptions {
   readonly stateVersion?: number;
   /** Adds the backup and the problems to a status. */
   readonly withHealth: (status: ClusterStatus) => ClusterStatus;
+  /** The backup needs the log after this index. */
+  readonly backupHold?: () => number;
   /** Stops the node, so that it joins the cluster of these members as a new node. */
   readonly beginAnew: (addresses: readonly string[]) => void;
 }

@@ -29,6 +29,8 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
   /** How to start this program. */
   readonly program: SelfCommand;
   readonly place: BackupPlace;
+  /** The id of this node's cluster, whose backup is the default. */
+  readonly clusterId: () => string | undefined;
   /** The node's data directory. */
   readonly data: string;
   readonly driver: ServeConfig["sqliteDriver"];
@@ -57,7 +59,7 @@ export class KeyRestorer implements KeyRestores {
     return this.#state;
   }
 
-  find({ key, db, at, cluster }: KeyChoice, access: Access): HttpProblem | undefined {
+  find({ key, db, at, cluster, chain }: KeyChoice, access: Access): HttpProblem | undefined {
     const { services } = this.#options;
     if (services.isStopped(SERVICE)) return STOPPED;
     if (this.#isActive) return new HttpProblem(409, "ERR another restore is under way");
@@ -67,13 +69,12 @@ export class KeyRestorer implements KeyRestores {
     const begun = new Date(SYSTEM_CLOCK.wallMs()).toISOString();
     this.#state = { id, phase: "reading", begun, key: utf8Decode(key), db, at, cluster, share: 0 };
     this.#access = access;
-    const { place: { key: secret, ...place }, data, driver } = this.#options;
+    const { place: { keys = [], ...place }, data, driver, clusterId } = this.#options;
     void services.runAsync(SERVICE, () =>
       this.#run({
         place,
-        secret: secret && Buffer.from(secret).toString("hex"),
-        until,
-        cluster: cluster ?? "",
+        secrets: keys.map((each) => Buffer.from(each).toString("hex")),
+        selection: { until, cluster, chain, target: clusterId() },
         pattern: key,
         db,
         path: join(data, DIRECTORY + id),

@@ -48,15 +48,14 @@ export async function readForNode(): Promise<number> {
 }
 
 async function restore(task: RestoreTask, orders: Orders): Promise<void> {
-  const { secret, path, until, cluster, driver } = task;
-  const key = secret === undefined ? undefined : Buffer.from(secret, "hex");
+  const { secrets, path, selection, driver } = task;
+  const keys = secrets.map((secret) => Buffer.from(secret, "hex"));
   let copied = 0;
   await restoreMoment({
-    objects: openBackups({ ...task.place, key }),
+    ...selection,
+    objects: openBackups({ ...task.place, keys }),
     path,
     driver,
-    until,
-    cluster,
     cacheBytes: KEYS_CACHE_BYTES,
     logger: LOGGER,
     needs: (bytes) => checkRoom(path, bytes),

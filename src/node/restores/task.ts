@@ -1,19 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { BackupPlace } from "../../server/config.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
-import type { Moment } from "../backups/replay.ts";
+import type { Selection } from "../backups/selection.ts";
 
 /**
  * What a node asks of the process that reads a backup. It goes through a pipe, where no list of
  * processes shows the key.
  */
 export interface RestoreTask {
-  readonly place: Omit<BackupPlace, "key">;
-  /** The key of encrypted backups, in hex. */
-  readonly secret: string | undefined;
-  readonly until: Moment;
-  /** The beginning of a cluster's id; "" if the place has one cluster only. */
-  readonly cluster: string;
+  readonly place: Omit<BackupPlace, "keys">;
+  /** The keys of encrypted backups, in hex. */
+  readonly secrets: readonly string[];
+  readonly selection: Selection;
   readonly pattern: Bytes;
   /** Absent: all databases. */
   readonly db?: number;

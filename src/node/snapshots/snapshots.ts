@@ -31,6 +31,8 @@ export interface SnapshotsOptions {
   readonly fatal: (error: unknown) => void;
   /** How long an unused snapshot is kept. */
   readonly snapshotIdleMs?: number;
+  /** The backup needs the log after this index. */
+  readonly backupHold?: () => number;
 }
 
 /** The snapshot transfer to one peer. */
@@ -184,12 +186,13 @@ export class Snapshots implements SnapshotService {
     }
   }
 
-  /** Whether a transfer, or a follower that lags behind, needs log entries before `index`. */
+  /** Whether a transfer, the backup or a lagging follower needs log entries before `index`. */
   #isNeededBefore(index: number): boolean {
     const { peers, configuration } = this.#server!.driver.raft.status();
     const lacks = ({ id, active, state, match }: PeerStatus) =>
       active && state !== "snapshot" && match < index && !isReplica(configuration, id);
-    return this.hold() < index || peers.some(lacks);
+    const hold = Math.min(this.hold(), this.#options.backupHold?.() ?? Infinity);
+    return hold < index || peers.some(lacks);
   }
 
   stop(): void {

@@ -114,9 +114,9 @@ test("a cluster is backed up all the time, and restored to any moment", async ()
   expect((await runBalsa(["backup-check", place, ...secret])).stdout).toContain("2 keys as of ");
 
   // A damaged object is found.
-  const log = join(directory, "place", archive.cluster, "log");
+  const log = join(directory, "place", `${archive.cluster}-1`, "log");
   const day = join(log, readdirSync(log)[0]);
-  const victim = join(day, readdirSync(day)[0]);
+  const victim = join(day, readdirSync(day).sort().at(-1)!);
   const bytes = readFileSync(victim);
   bytes[bytes.length - 1] ^= 1;
   writeFileSync(victim, bytes);

@@ -12,6 +12,7 @@ test("a moment is an index, a date, a Unix time or a time ago", () => {
     ["2026-05-04 10:00", new Date(2026, 4, 4, 10).getTime()],
     ["2026-05-04", new Date(2026, 4, 4).getTime()],
     ["@1777888800", 1_777_888_800_000],
+    ["2024-02-29 10:00Z", Date.UTC(2024, 1, 29, 10)],
     ["15m", NOW - 900_000],
     ["2h ago", NOW - 7_200_000],
   ];
@@ -19,7 +20,20 @@ test("a moment is an index, a date, a Unix time or a time ago", () => {
     expect([text, parseMoment(text, NOW)]).toEqual([text, { timeMs }]);
   }
   expect(parseMoment("1234", NOW)).toEqual({ index: 1234 });
-  for (const text of ["", "yesterday", "2026-13-04", "2026-05-04T25:00", "-5", "1.5", "10:00"]) {
+  for (
+    const text of [
+      "",
+      "yesterday",
+      "2026-02-30",
+      "2026-02-29 10:00",
+      "2026-04-31T10:00Z",
+      "2026-13-04",
+      "2026-05-04T25:00",
+      "-5",
+      "1.5",
+      "10:00",
+    ]
+  ) {
     expect([text, parseMoment(text, NOW)]).toEqual([text, undefined]);
   }
 });

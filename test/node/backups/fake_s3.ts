@@ -1,28 +1,33 @@
+import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { AwsV4Signer } from "aws4fetch";
 
 export const BUCKET = "bucket";
 export const CREDENTIALS = { accessKeyId: "someone", secretAccessKey: "secret/+" };
+export const SLOW_PAUSE_MS = 50;
 const PAGE_KEYS = 2;
 
 /** What a request meets instead of its usual answer. */
 export type Fault =
   /** It is refused with this status. */
-  | { readonly status: number; readonly code: string }
+  | { readonly status: number; readonly code: string; readonly region?: string }
   /** The connection ends without an answer. */
   | "cut"
   /** It is carried out, and nobody gets an answer. */
-  | "silent";
+  | "silent"
+  /** The answer comes a byte at a time, with pauses, or stops after its first byte. */
+  | "slow"
+  | "stalled";
 
-/** A server for S3 on this machine, with one bucket. It checks signatures. */
+/** A server for S3 on this machine, with one bucket. It checks signatures and checksums. */
 export class FakeS3 {
   readonly objects = new Map<string, Uint8Array>();
   /** `PUT name`, for each request that arrived. */
   readonly requests: string[] = [];
   /** Called for each request. */
   fault: (request: string) => Fault | undefined = () => undefined;
-  isConditional = true;
+  credentials: typeof CREDENTIALS & { readonly sessionToken?: string } = CREDENTIALS;
   readonly #server = createServer((request, response) => void this.#answer(request, response));
 
   static async start(): Promise<FakeS3> {
@@ -47,15 +52,28 @@ export class FakeS3 {
     const fault = this.fault(`${request.method} ${name}`);
     this.requests.push(`${request.method} ${name}`);
     if (fault === "cut") return void request.socket.destroy();
-    if (typeof fault === "object") return refuse(response, fault.status, fault.code);
-    if (!await isSigned(request, url, body)) return refuse(response, 403, "SignatureDoesNotMatch");
-    const isNew = request.headers["if-none-match"] === "*";
-    if (isNew && !this.isConditional) return refuse(response, 501, "NotImplemented");
-    if (isNew && this.objects.has(name)) return refuse(response, 412, "PreconditionFailed");
+    if (typeof fault === "object") {
+      if (fault.region !== undefined) response.setHeader("x-amz-bucket-region", fault.region);
+      return refuse(response, fault.status, fault.code);
+    }
+    if (!await isSigned(request, url, body, this.credentials)) {
+      return refuse(response, 403, "SignatureDoesNotMatch");
+    }
+    // As a bucket with Object Lock does.
+    const checksum = createHash("md5").update(body).digest("base64");
+    if (request.method === "PUT" && request.headers["content-md5"] !== checksum) {
+      return refuse(response, 400, "InvalidRequest");
+    }
     const answer = this.#run(request.method!, name, url, body);
     if (fault === "silent") return;
     if (answer === undefined) return refuse(response, 404, "NoSuchKey");
-    response.end(answer);
+    if (fault === undefined) return void response.end(answer);
+    for (const byte of Buffer.from(answer)) {
+      response.write(Uint8Array.of(byte));
+      if (fault === "stalled") return;
+      await Bun.sleep(SLOW_PAUSE_MS);
+    }
+    response.end();
   }
 
   #run(method: string, name: string, url: URL, body: Uint8Array): Uint8Array | string | undefined {
@@ -66,15 +84,27 @@ export class FakeS3 {
   }
 
   #page(query: URLSearchParams): string {
-    const after = query.get("continuation-token") ?? "";
-    const names = [...this.objects.keys()].sort()
-      .filter((name) => name.startsWith(query.get("prefix") ?? "") && name > after);
+    const after = query.get("continuation-token") ?? query.get("start-after") ?? "";
+    const prefix = query.get("prefix") ?? "";
+    const grouped = (name: string) => {
+      const end = query.has("delimiter") ? name.indexOf("/", prefix.length) : -1;
+      return end < 0 ? name : name.slice(0, end + 1);
+    };
+    const below = [...this.objects.keys()].filter((name) => name.startsWith(prefix));
+    const names = [...new Set(below.map(grouped))].sort().filter((name) => name > after);
     const page = names.slice(0, PAGE_KEYS);
     const isCut = names.length > page.length;
     const escaped = (text: string) => text.replaceAll("&", "&amp;");
     return `<?xml version="1.0"?><ListBucketResult><IsTruncated>${isCut}</IsTruncated>` +
       (isCut ? `<NextContinuationToken>${escaped(page.at(-1)!)}</NextContinuationToken>` : "") +
-      page.map((name) => `<Contents><Key>${escaped(name)}</Key></Contents>`).join("") +
+      `<Prefix>${escaped(prefix)}</Prefix>` +
+      page.map((name) =>
+        name.endsWith("/")
+          ? `<CommonPrefixes><Prefix>${escaped(name)}</Prefix></CommonPrefixes>`
+          : `<Contents><Key>${escaped(name)}</Key><Size>${
+            this.objects.get(name)!.length
+          }</Size></Contents>`
+      ).join("") +
       "</ListBucketResult>";
   }
 }
@@ -85,7 +115,12 @@ function refuse(response: ServerResponse, status: number, code: string): void {
 }
 
 /** Signs the request once more, and compares. */
-async function isSigned(request: IncomingMessage, url: URL, body: Uint8Array): Promise<boolean> {
+async function isSigned(
+  request: IncomingMessage,
+  url: URL,
+  body: Uint8Array,
+  credentials: FakeS3["credentials"],
+): Promise<boolean> {
   const header = request.headers.authorization ?? "";
   const names = /SignedHeaders=([^,]+)/.exec(header)?.[1].split(";") ?? [];
   const headers = names.filter((name) => name !== "host").map((name) =>
@@ -94,7 +129,7 @@ async function isSigned(request: IncomingMessage, url: URL, body: Uint8Array): P
   const hash = new Bun.CryptoHasher("sha256").update(body).digest("hex");
   if (request.headers["x-amz-content-sha256"] !== hash) return false;
   const again = await new AwsV4Signer({
-    ...CREDENTIALS,
+    ...credentials,
     method: request.method,
     url: String(url),
     headers,

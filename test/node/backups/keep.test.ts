@@ -1,36 +1,34 @@
 import { expect, test } from "bun:test";
 import { kept } from "../../../src/node/backups/keep.ts";
-import type { SnapshotRef } from "../../../src/node/backups/objects.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 const WEEK = 7 * DAY;
 const RULES = [{ count: 7, periodMs: DAY }, { count: 4, periodMs: WEEK }];
 
-function snapshotAt(timeMs: number): SnapshotRef {
-  const sizes = { bytes: 1, storedBytes: 1 };
-  return { name: "s", index: timeMs / HOUR, term: 1, timeMs, logTimeMs: timeMs, ...sizes };
+function snapshotAt(logTimeMs: number) {
+  return { logTimeMs };
 }
 
 test("7d,4w keeps any moment of a week, and one snapshot a week for four weeks", () => {
-  let snapshots: readonly SnapshotRef[] = [];
-  let logFrom = 0;
+  let snapshots: readonly { logTimeMs: number }[] = [];
+  let base;
   const endMs = 100 * DAY;
   for (let nowMs = 0; nowMs <= endMs; nowMs += 6 * HOUR) {
-    ({ snapshots, logFrom } = kept([...snapshots, snapshotAt(nowMs)], RULES, nowMs));
+    ({ snapshots, base } = kept([...snapshots, snapshotAt(nowMs)], RULES, nowMs));
   }
-  const days = snapshots.map(({ timeMs }) => timeMs / DAY);
+  const days = snapshots.map(({ logTimeMs }) => logTimeMs / DAY);
   // The whole last week, from the snapshot before it on.
   expect(days.filter((day) => day >= 93)).toHaveLength(29);
-  expect(logFrom).toBe(93 * 24);
+  expect(base).toEqual(snapshotAt(93 * DAY));
   // The first snapshot of each week before that.
   expect(days.filter((day) => day < 93)).toEqual([70, 77, 84, 91]);
 });
 
 test("the only snapshot stays, however old it is", () => {
   const only = [snapshotAt(DAY)];
-  expect(kept(only, RULES, 1000 * DAY)).toEqual({ snapshots: only, logFrom: 24 });
-  expect(kept([], RULES, DAY)).toEqual({ snapshots: [], logFrom: 0 });
+  expect(kept(only, RULES, 1000 * DAY)).toEqual({ snapshots: only, base: only[0] });
+  expect(kept([], RULES, DAY)).toEqual({ snapshots: [], base: undefined });
 });
 
 test("without further rules nothing older is kept", () => {

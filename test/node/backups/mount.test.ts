@@ -1,5 +1,13 @@
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FolderStore } from "../../../src/node/backups/folder_store.ts";
@@ -18,22 +26,44 @@ function storeOf(node: string): FolderStore {
 
 test("nothing is written to the disk below a share that is not mounted", async () => {
   // A look leaves no mark.
-  expect(await storeOf("a").list("log/")).toEqual([]);
+  expect(await storeOf("a").directories("")).toEqual([]);
   expect(existsSync(share)).toBe(false);
   await storeOf("a").put("log/1", BYTES);
   // A node that has only seen the share knows it too.
   const other = storeOf("b");
   while (!existsSync(join(directory, "b", "backups"))) await Bun.sleep(5);
 
-  rmSync(share, { recursive: true });
+  renameSync(share, `${share}-away`);
   mkdirSync(share);
   for (const store of [storeOf("a"), other, storeOf("b")]) {
-    expect(store.put("log/2", BYTES)).rejects.toThrow("has lost its file balsa-backups: mount");
-    expect(store.list("log/")).rejects.toThrow("balsa-backups");
+    await expect(store.put("log/2", BYTES)).rejects.toThrow(
+      "has lost its file balsa-backups: mount",
+    );
+    await expect(store.directories("")).rejects.toThrow("balsa-backups");
   }
   expect(readdirSync(share)).toEqual([]);
 
   writeFileSync(join(share, "balsa-backups"), "");
   await storeOf("a").put("log/2", BYTES);
-  expect(await other.list("log/")).toEqual(["log/2"]);
+  expect(await Array.fromAsync(other.list("log/"))).toEqual([{ name: "log/2", bytes: 1 }]);
+
+  // The same directory without its files was emptied, and is used again.
+  for (const name of readdirSync(share)) rmSync(join(share, name), { recursive: true });
+  await storeOf("a").put("log/3", BYTES);
+  expect(readdirSync(share).sort()).toEqual(["balsa-backups", "log"]);
+});
+
+test("a listing is in the order of the names, and leaves out empty directories", async () => {
+  const path = join(directory, "listed");
+  const store = new FolderStore(path);
+  const names = ["a1/log/1/1", "a1/log/1/2", "a1/log/2/1", "b2/log/1/1"];
+  for (const name of names.toReversed()) await store.put(name, BYTES);
+  mkdirSync(join(path, "c3", "log"), { recursive: true });
+  const listed = async (after?: string) =>
+    (await Array.fromAsync(store.list("a1/", after))).map(({ name }) => name);
+  expect(await listed()).toEqual(names.slice(0, 3));
+  expect(await listed("a1/log/1/1")).toEqual(names.slice(1, 3));
+  expect(await store.directories("")).toEqual(["a1", "b2"]);
+  await store.remove("b2/log/1/1");
+  expect(existsSync(join(path, "b2"))).toBe(false);
 });

@@ -1,52 +1,54 @@
 import { expect, test } from "bun:test";
-import { Catalog } from "../../../src/node/backups/catalog.ts";
+import { Prng } from "../../../src/base/prng.ts";
 import { BackupOverview } from "../../../src/node/backups/overview.ts";
-import { MemoryStore, plainObjects } from "../../simulator/nodes/backup_store.ts";
+import { keyedObjects } from "../../simulator/nodes/backup_store.ts";
+import { Site } from "./model_cluster.ts";
 
 const READING = { endpoint: "https://s3.example.com", urlStyle: "path" } as const;
-const PLACE = { url: "s3://bucket/balsa", key: new Uint8Array(32), ...READING };
+const PLACE = { url: "s3://bucket/balsa", keys: [new Uint8Array(32)], ...READING };
 
 test("the overview has all clusters of a place, and reads it at most every few seconds", async () => {
-  const store = new MemoryStore();
-  const objects = plainObjects(store);
+  const site = new Site(new Prng(1));
+  const store = site.store.through((run) => run());
+  const objects = keyedObjects(store, [1]);
   let looks = 0;
-  const list = store.list.bind(store);
-  store.list = (prefix) => {
+  const directories = store.directories.bind(store);
+  store.directories = (prefix) => {
     looks++;
-    return list(prefix);
+    return directories(prefix);
   };
   let nowMs = 0;
   const overview = new BackupOverview(PLACE, objects, () => nowMs);
   const read = async () => JSON.parse(await overview.json());
   expect(await read()).toEqual({ place: PLACE.url, ...READING, isEncrypted: true, backups: [] });
 
-  const catalog = await Catalog.open(objects, "c1", 1);
-  const sizes = { bytes: 100, storedBytes: 40 };
-  const snapshot = { name: "c1/snapshots/1-7/parts", index: 7, term: 1, logTimeMs: 0, ...sizes };
-  catalog.addSnapshot({ ...snapshot, timeMs: Date.parse("2026-05-04T13:07:09.000Z") });
-  await catalog.save();
+  const cluster = site.addCluster();
+  cluster.write(6);
+  await site.wait(2000);
   looks = 0;
   expect((await read()).backups).toEqual([]);
   nowMs += 10_000;
   const [first, second] = await Promise.all([read(), read()]);
-  const moment = { index: 7, time: "2026-05-04T13:07:09.000Z" };
+  const moment = { index: 7, time: "2026-05-04T00:00:00.000Z" };
   expect(first.backups).toEqual([
     {
-      cluster: "c1",
+      cluster: cluster.id,
+      chain: 1,
       from: moment,
       to: moment,
-      storedBytes: 40,
-      snapshots: [{ ...moment, ...sizes }],
+      ranges: [{ from: moment, to: moment }],
+      storedBytes: expect.any(Number),
+      snapshots: [{ ...moment, bytes: 189, storedBytes: 190 }],
     },
   ]);
   expect(second).toEqual(first);
   expect(looks).toBe(1);
 
   // The place fails, and is asked again later.
-  store.list = () => Promise.reject(new Error("no answer in time"));
+  store.directories = () => Promise.reject(new Error("no answer in time"));
   nowMs += 10_000;
   await expect(read()).rejects.toThrow("no answer in time");
-  store.list = list;
+  store.directories = directories;
   nowMs += 10_000;
   expect(await read()).toEqual(first);
 });

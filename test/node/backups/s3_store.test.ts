@@ -1,11 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
-import { s3Credentials, s3Place } from "../../../src/node/backups/s3_settings.ts";
+import { s3Place } from "../../../src/node/backups/s3_settings.ts";
 import { S3Store } from "../../../src/node/backups/s3_store.ts";
-import { BUCKET, CREDENTIALS, FakeS3 } from "./fake_s3.ts";
+import { BUCKET, CREDENTIALS, FakeS3, SLOW_PAUSE_MS } from "./fake_s3.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
@@ -16,14 +13,14 @@ describe("S3Store", () => {
   });
   afterEach(() => s3.stop());
 
-  const storeAt = (prefix: string, credentials = CREDENTIALS) => {
+  const storeAt = (prefix: string, credentials = CREDENTIALS, timeoutMs = 30_000) => {
     const place = `s3://${BUCKET}/${prefix}`;
     return new S3Store({
       place,
       at: s3Place({ url: place, endpoint: s3.url, region: "here" }, {}),
-      credentials: () => credentials,
+      credentials: () => Promise.resolve(credentials),
       clock: SYSTEM_CLOCK,
-      timeoutMs: 300,
+      timeoutMs,
     });
   };
 
@@ -34,8 +31,12 @@ describe("S3Store", () => {
       const names = ["x/1", "x/2", "x/3", "x/4", "x/5", "y"];
       for (const name of names) await store.put(name, bytes(name));
       expect([...s3.objects.keys()][0]).toBe(`${prefix}${/^$|\/$/.test(prefix) ? "" : "/"}x/1`);
-      expect((await store.list("x/")).sort()).toEqual(names.slice(0, 5));
-      expect(await store.list("none")).toEqual([]);
+      const listed = names.slice(0, 5).map((name) => ({ name, bytes: 3 }));
+      expect(await Array.fromAsync(store.list("x/"))).toEqual(listed);
+      expect(await Array.fromAsync(store.list("x/", "x/2"))).toEqual(listed.slice(2));
+      expect(await Array.fromAsync(store.list("none/"))).toEqual([]);
+      expect(await store.directories("")).toEqual(["x"]);
+      expect(await store.directories("y")).toEqual([]);
       expect(await store.get("x/2")).toEqual(bytes("x/2"));
       await store.remove("x/2");
       await store.remove("x/2");
@@ -44,7 +45,7 @@ describe("S3Store", () => {
   });
 
   test("tries again while the server fails, hangs up or says nothing", async () => {
-    const store = storeAt("p");
+    const store = storeAt("p", CREDENTIALS, 2000);
     const faults = [{ status: 503, code: "SlowDown" }, "cut", "silent"] as const;
     let at = 0;
     s3.fault = () => faults[at++];
@@ -54,13 +55,40 @@ describe("S3Store", () => {
     expect(await store.get("name")).toEqual(bytes("content"));
   }, 20_000);
 
-  test("does without conditional writes where there are none", async () => {
-    s3.isConditional = false;
-    const store = storeAt("p");
-    await store.put("one", bytes("1"));
-    await store.put("two", bytes("2"));
-    expect(s3.requests).toEqual(["PUT p/one", "PUT p/one", "PUT p/two"]);
-    expect((await store.list("")).sort()).toEqual(["one", "two"]);
+  test("a download may take any time while bytes arrive, and ends on silence", async () => {
+    const silenceMs = 2000;
+    const store = storeAt("p", CREDENTIALS, silenceMs);
+    const content = bytes("x".repeat(1.5 * silenceMs / SLOW_PAUSE_MS));
+    s3.objects.set("p/name", content);
+    const faults = ["stalled", "slow"] as const;
+    let at = 0;
+    s3.fault = () => faults[at++];
+    expect(await store.get("name")).toEqual(content);
+    expect(s3.requests).toHaveLength(2);
+  }, 60_000);
+
+  test("names the region of a bucket that is elsewhere", async () => {
+    s3.fault = () => ({ status: 301, code: "PermanentRedirect", region: "eu-west-2" });
+    await expect(storeAt("p").put("name", bytes("1"))).rejects.toThrow(
+      "the bucket is in eu-west-2, not in here: set --backup-region eu-west-2",
+    );
+  });
+
+  test("gets new credentials when temporary ones are refused", async () => {
+    const issued = { ...CREDENTIALS, sessionToken: "token", expiresMs: Date.now() + 3_600_000 };
+    const renewed = { ...issued, secretAccessKey: "renewed" };
+    const all = [issued, renewed];
+    const store = new S3Store({
+      place: "",
+      at: s3Place({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
+      credentials: () => Promise.resolve(all.shift()!),
+      clock: SYSTEM_CLOCK,
+    });
+    for (const credentials of [issued, renewed]) {
+      s3.credentials = credentials;
+      await store.put(credentials.secretAccessKey, bytes("1"));
+    }
+    expect(s3.objects.size).toBe(2);
   });
 
   test("says why it is refused, once", async () => {
@@ -93,32 +121,5 @@ describe("the place of a bucket", () => {
     expect(at("s3://b/p", {}, minio)).toEqual(["http://127.0.0.1:9000/b/", "p/", "auto"]);
     const host = { endpoint: "https://fly.example:444/", urlStyle: "host" };
     expect(at("s3://b/p", host, minio)).toEqual(["https://b.fly.example:444/", "p/", "auto"]);
-  });
-
-  test("credentials come from the environment or a file", () => {
-    const directory = mkdtempSync(join(tmpdir(), "balsa-aws-"));
-    const file = join(directory, "credentials");
-    writeFileSync(
-      file,
-      "[default]\naws_access_key_id = a\naws_secret_access_key = b==\n\n" +
-        "[other]\naws_access_key_id=c\naws_secret_access_key=d\naws_session_token=e\n",
-    );
-    const environment = { AWS_SHARED_CREDENTIALS_FILE: file };
-    expect(s3Credentials(environment)).toEqual({
-      accessKeyId: "a",
-      secretAccessKey: "b==",
-      sessionToken: undefined,
-    });
-    expect(s3Credentials({ ...environment, AWS_PROFILE: "other" })).toEqual({
-      accessKeyId: "c",
-      secretAccessKey: "d",
-      sessionToken: "e",
-    });
-    const own = { AWS_ACCESS_KEY_ID: "x", AWS_SECRET_ACCESS_KEY: "y", ...environment };
-    expect(s3Credentials(own).accessKeyId).toBe("x");
-    expect(() => s3Credentials({ ...environment, AWS_PROFILE: "none" })).toThrow(
-      "no credentials for S3: set AWS_ACCESS_KEY_ID",
-    );
-    rmSync(directory, { recursive: true });
   });
 });

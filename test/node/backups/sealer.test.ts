@@ -5,17 +5,27 @@ import { makeSealer } from "../../../src/node/backups/sealer.ts";
 
 test("content comes back as it was, and shrinks", async () => {
   const text = new TextEncoder().encode("a line like many others\n".repeat(10_000));
-  for (const secret of [undefined, randomBytes(32)]) {
-    const sealer = makeSealer(secret);
-    for (const packing of ["gzip", "zstd"] as const) {
-      for (const content of [text, randomBytes(200_000), text.subarray(0, 100), new Uint8Array()]) {
-        const sealed = await sealer.seal(content, packing);
-        expect(Buffer.compare(await sealer.open(sealed), content)).toBe(0);
-        if (packing === "gzip" && content.length === 200_000) continue; // It is for JSON.
-        expect(sealed.length).toBeLessThan(content === text ? 10_000 : content.length + 200);
-      }
+  for (const keys of [[], [randomBytes(32)]]) {
+    const sealer = makeSealer(keys);
+    for (const content of [text, randomBytes(200_000), text.subarray(0, 100), new Uint8Array()]) {
+      const sealed = await sealer.seal(content);
+      expect(Buffer.compare(await sealer.open(sealed), content)).toBe(0);
+      expect(sealed.length).toBeLessThan(content === text ? 10_000 : content.length + 200);
     }
   }
+});
+
+test("the first key encrypts, and each key decrypts", async () => {
+  const [older, newer] = [randomBytes(32), randomBytes(32)];
+  const sealers = [[], [older], [newer, older]].map((keys) => makeSealer(keys));
+  const sealed = await Promise.all(sealers.map((sealer) => sealer.seal(Buffer.from("content"))));
+  for (const [at, sealer] of sealers.entries()) {
+    const areCurrent = await Promise.all(sealed.map((bytes) => sealer.isCurrent(bytes)));
+    expect(areCurrent).toEqual(sealed.map((_, each) => each === at));
+  }
+  for (const bytes of sealed) expect(String(await sealers[2].open(bytes))).toBe("content");
+  await expect(sealers[1].open(sealed[2])).rejects.toThrow("is not the one of this backup");
+  await expect(sealers[0].open(sealed[2])).rejects.toThrow("it is encrypted");
 });
 
 test("objects of the first releases can be read, and unknown ones are refused", async () => {

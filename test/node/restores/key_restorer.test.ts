@@ -31,6 +31,7 @@ function restorerWith(script: string) {
   const make = () =>
     new KeyRestorer({
       program: { program: process.execPath, args: ["-e", script] },
+      clusterId: () => undefined,
       place: { url: "file:///nowhere" },
       data,
       driver: "auto",

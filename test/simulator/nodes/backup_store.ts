@@ -1,45 +1,82 @@
 import { BackupObjects } from "../../../src/node/backups/objects.ts";
-import type { Sealer } from "../../../src/node/backups/sealer.ts";
-import type { BackupStore } from "../../../src/node/backups/store.ts";
+import { KeyError, type Sealer } from "../../../src/node/backups/sealer.ts";
+import type { BackupStore, StoredObject } from "../../../src/node/backups/store.ts";
 
-/** A place for backups in memory. `before` runs ahead of each call, and may delay or fail it. */
+/** Carries out a request to a store, or delays or fails it. */
+export type Transport = <T>(run: () => Promise<T>) => Promise<T>;
+
+/** A backup location in memory. A request takes effect at once, when its transport runs it. */
 export class MemoryStore implements BackupStore {
   readonly place = "memory";
-  readonly objects = new Map<string, Uint8Array>();
-  readonly #before: (call: "put" | "get" | "remove" | "list", name: string) => Promise<void>;
+  readonly objects: Map<string, Uint8Array>;
+  readonly #transport: Transport;
 
-  constructor(before: (call: string, name: string) => Promise<void> = () => Promise.resolve()) {
-    this.#before = before;
+  constructor(objects = new Map<string, Uint8Array>(), transport: Transport = (run) => run()) {
+    this.objects = objects;
+    this.#transport = transport;
   }
 
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  /** The same objects, reached by another transport. */
+  through(transport: Transport): MemoryStore {
+    return new MemoryStore(this.objects, transport);
+  }
+
+  /** The objects as they are now. */
+  copy(): MemoryStore {
+    return new MemoryStore(new Map(this.objects));
+  }
+
+  put(name: string, bytes: Uint8Array): Promise<void> {
     const copy = new Uint8Array(bytes);
-    await this.#before("put", name);
-    this.objects.set(name, copy);
+    return this.#request(() => void this.objects.set(name, copy));
   }
 
-  async get(name: string): Promise<Uint8Array | undefined> {
-    await this.#before("get", name);
-    return this.objects.get(name);
+  get(name: string): Promise<Uint8Array | undefined> {
+    return this.#request(() => this.objects.get(name));
   }
 
-  async remove(name: string): Promise<void> {
-    await this.#before("remove", name);
-    this.objects.delete(name);
+  remove(name: string): Promise<void> {
+    return this.#request(() => void this.objects.delete(name));
   }
 
-  async list(prefix: string): Promise<string[]> {
-    await this.#before("list", prefix);
-    return [...this.objects.keys()].filter((name) => name.startsWith(prefix));
+  async *list(directory: string, after = ""): AsyncGenerator<StoredObject> {
+    yield* await this.#request(() =>
+      [...this.objects.keys()].filter((name) => name.startsWith(directory) && name > after).sort()
+        .map((name) => ({ name, bytes: this.objects.get(name)!.length }))
+    );
+  }
+
+  directories(prefix: string): Promise<string[]> {
+    return this.#request(() => this.topLevel(prefix));
+  }
+
+  topLevel(prefix: string): string[] {
+    const names = [...this.objects.keys()].filter((name) => name.startsWith(prefix));
+    return [...new Set(names.map((name) => name.split("/")[0]))];
+  }
+
+  #request<T>(run: () => T): Promise<T> {
+    return this.#transport(() => Promise.resolve(run()));
   }
 }
 
-/** Neither compresses nor encrypts: threads would make a simulation differ each time. */
-const PLAIN: Sealer = {
-  seal: (content) => Promise.resolve(new Uint8Array(content)),
-  open: (bytes) => Promise.resolve(bytes),
-};
-
-export function plainObjects(store: BackupStore): BackupObjects {
-  return new BackupObjects(store, PLAIN);
+/**
+ * Objects whose first byte stands for their key. They are neither compressed nor encrypted: threads
+ * would make a simulation differ each time.
+ */
+export function keyedObjects(store: BackupStore, keys: readonly number[]): BackupObjects {
+  const sealer: Sealer = {
+    seal(content) {
+      const bytes = new Uint8Array(1 + content.length);
+      bytes[0] = keys[0];
+      bytes.set(content, 1);
+      return Promise.resolve(bytes);
+    },
+    open: (bytes) =>
+      keys.includes(bytes[0])
+        ? Promise.resolve(bytes.subarray(1))
+        : Promise.reject(new KeyError("it has another key")),
+    isCurrent: (bytes) => Promise.resolve(bytes[0] === keys[0]),
+  };
+  return new BackupObjects(store, sealer);
 }

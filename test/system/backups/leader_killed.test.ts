@@ -1,11 +1,9 @@
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { openBackups } from "../../../src/node/backups/open_store.ts";
-import { restoreMoment } from "../../../src/node/backups/restore.ts";
-import { savedKeys } from "../../../src/node/backups/saved_keys.ts";
 import { cleanupAll, scratchDirectory, sleep, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
+import { restoredKeys } from "./backed_up.ts";
 
 const LONG = 240_000;
 const WRITERS = 4;
@@ -81,26 +79,15 @@ test("with its leader killed, a backup gives each moment as the clients saw it",
   await sleep(1000);
   isOver = true;
   const writes = (await writing).flat();
-  const endMs = Date.now();
+  const lastMs = writes.reduce((ms, { sentMs }) => Math.max(ms, sentMs), 0) - EXACT_MS;
   await until(backedUp, "all writes in the backup");
   await cluster.stop();
   expect(writes.length).toBeGreaterThan(100);
 
-  const objects = openBackups({ url });
   for (let i = 0; i <= MOMENTS; i++) {
-    const timeMs = i === MOMENTS ? endMs + 1000 : firstMs + Math.random() * (endMs - firstMs);
-    const keys = new Set<string>();
-    await restoreMoment({
-      objects,
-      path: join(scratchDirectory(), "restored"),
-      driver: "auto",
-      until: { timeMs },
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
-      look: ({ storage }) => {
-        for (const { key } of savedKeys(storage, "*", undefined)) keys.add(key);
-        return Promise.resolve();
-      },
-    });
+    const timeMs = i === MOMENTS ? Infinity : firstMs + (i + 0.5) / MOMENTS * (lastMs - firstMs);
+    const until = timeMs === Infinity ? "latest" : { timeMs };
+    const keys = new Set(await restoredKeys(url, { until }));
     const moment = `${timeMs - startMs} ms after the start`;
     const lost = writes.filter(({ key, ackedMs }) => ackedMs < timeMs - EXACT_MS && !keys.has(key));
     const early = writes.filter(({ key, sentMs }) => sentMs > timeMs + EXACT_MS && keys.has(key));

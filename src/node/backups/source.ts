@@ -1,0 +1,32 @@
+import type { Entry, LogReader } from "../../raft/types.ts";
+import { batchTime } from "../../server/writes/batch.ts";
+import type { AppliedState } from "../../storage/redis_operations.ts";
+import type { SnapshotReader } from "../../storage/snapshots/store.ts";
+import type { CopyInfo } from "./copy_file.ts";
+import { wholeMs } from "./layout.ts";
+
+/** What a backup reads of its node. */
+export interface BackupSource {
+  cluster(): string;
+  readonly log: LogReader;
+  applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
+  /** Log time now, in milliseconds. */
+  logTimeMs(): number;
+  /** Whether no other node can lead now, and this one has applied all committed entries. */
+  isConfirmedLeader(): boolean;
+  /** Opens a snapshot with all that is applied by now. */
+  snapshot(): Promise<SourceSnapshot>;
+}
+
+/** An open snapshot of the node. */
+export interface SourceSnapshot {
+  readonly copy: CopyInfo;
+  readonly reader: Pick<SnapshotReader, "fill" | "verify" | "close">;
+}
+
+/** The time of day of an entry, in whole Unix milliseconds. Only entries with commands have one. */
+export function entryTimeMs({ kind, data }: Entry): number | undefined {
+  if (kind !== "normal") return undefined;
+  const { timeMs, wallAheadMs = 0 } = batchTime(data);
+  return wholeMs(timeMs + wallAheadMs);
+}

@@ -1,0 +1,155 @@
+import {
+  type Author,
+  type Chain,
+  compareAuthors,
+  listSegments,
+  type SegmentRef,
+} from "./layout.ts";
+import type { BackupStore } from "./store.ts";
+
+/** Consecutive entries that one author has stored. */
+interface Run {
+  readonly author: Author;
+  readonly first: number;
+  readonly last: number;
+  /** The segment with the last entry. */
+  readonly end: SegmentRef;
+}
+
+/** The entries from `first` to `last`. */
+export interface Span {
+  readonly first: number;
+  readonly last: number;
+}
+
+/**
+ * The entries that a chain's log has, found by listing its segments. It takes memory for each
+ * change of leader, not for each segment.
+ */
+export class StoredLog {
+  /** The size of the segments, as stored. */
+  readonly bytes: number;
+  /** The number of objects that were listed. */
+  readonly objectCount: number;
+  /** In the order of their indexes, without overlap. */
+  readonly #runs: readonly Run[];
+  /** For an index: until when no later entry was written, by the idle markers. */
+  readonly #idleMs: ReadonlyMap<number, number>;
+  readonly #list: (from: number) => AsyncIterable<SegmentRef>;
+
+  private constructor(found: Listing, list: (from: number) => AsyncIterable<SegmentRef>) {
+    this.bytes = found.bytes;
+    this.objectCount = found.objectCount;
+    this.#runs = oneHistory(found.runs);
+    this.#idleMs = found.idleMs;
+    this.#list = list;
+  }
+
+  /** Lists the log from the segment that has the entry `from`. */
+  static async read(store: BackupStore, chain: Chain, from = 0): Promise<StoredLog> {
+    const listing = new Listing();
+    for await (const segment of listSegments(store, chain, from)) listing.add(segment);
+    return new StoredLog(listing, (index) => listSegments(store, chain, index));
+  }
+
+  /** The index of the last entry; 0 if there is none. */
+  get last(): number {
+    return this.#runs.at(-1)?.last ?? 0;
+  }
+
+  /** The latest of the authors. */
+  get author(): Author | undefined {
+    return this.#runs.at(-1)?.author;
+  }
+
+  /** The entries that are missing between others. */
+  get gaps(): Span[] {
+    return this.#runs.slice(1)
+      .map(({ first }, before) => ({ first: this.#runs[before].last + 1, last: first - 1 }))
+      .filter(({ first, last }) => first <= last);
+  }
+
+  /** The last index that the log reaches without a gap from the state at `index`. */
+  reach(index: number): number {
+    for (const { first, last } of this.#runs) if (first <= index + 1 && last > index) index = last;
+    return index;
+  }
+
+  /** The segment that ends with this index, if the log has a gap or its end there. */
+  endingAt(index: number): SegmentRef | undefined {
+    return this.#runs.find(({ last }) => last === index)?.end;
+  }
+
+  /** Until when no entry after this index was written, in Unix milliseconds; 0: not known. */
+  idleMs(index: number): number {
+    return this.#idleMs.get(index) ?? 0;
+  }
+
+  /**
+   * The segments with the entries of a span, in order. The `last` of each is the last entry that
+   * counts, which may be before the end of the object.
+   */
+  async segments({ first, last }: Span): Promise<SegmentRef[]> {
+    const found: SegmentRef[] = [];
+    for await (const segment of this.#list(first)) {
+      const run = this.#runs.find((each) =>
+        each.first <= segment.first && segment.first <= each.last &&
+        compareAuthors(each.author, segment.author) === 0
+      );
+      if (run === undefined || segment.first > Math.min(last, segment.last)) continue;
+      if (run.last >= first) found.push({ ...segment, last: Math.min(segment.last, run.last) });
+    }
+    return found.sort((a, b) => a.first - b.first);
+  }
+}
+
+/** Joins segments to runs, in whatever order they come. */
+class Listing {
+  bytes = 0;
+  objectCount = 0;
+  readonly idleMs = new Map<number, number>();
+  readonly #byFirst = new Map<string, Run>();
+  readonly #byLast = new Map<string, Run>();
+
+  get runs(): Run[] {
+    return [...new Set([...this.#byFirst.values(), ...this.#byLast.values()])];
+  }
+
+  add(segment: SegmentRef): void {
+    const { author, first, last, endMs = 0 } = segment;
+    this.bytes += segment.bytes;
+    this.objectCount++;
+    if (first > last) {
+      this.idleMs.set(last, Math.max(endMs, this.idleMs.get(last) ?? 0));
+      return;
+    }
+    const key = (index: number) => `${author.term}-${author.id}-${index}`;
+    const before = this.#byLast.get(key(first - 1));
+    const after = this.#byFirst.get(key(last + 1));
+    this.#byLast.delete(key(first - 1));
+    this.#byFirst.delete(key(last + 1));
+    const end = after?.end ?? segment;
+    const run = { author, first: before?.first ?? first, last: end.last, end };
+    this.#byFirst.set(key(run.first), run);
+    this.#byLast.set(key(run.last), run);
+  }
+}
+
+/**
+ * Leaves out what an author wrote beyond the index at which a later one took over. After a change
+ * of leader those are the same entries, but a copy of a node may have written others.
+ */
+function oneHistory(runs: readonly Run[]): Run[] {
+  const history: Run[] = [];
+  let left = runs.toSorted((a, b) => compareAuthors(b.author, a.author) || b.last - a.last);
+  let next: Run | undefined = left[0];
+  while (next !== undefined) {
+    const { author, first }: Run = next;
+    history.push(next);
+    left = left.filter((run) => run.first < first && compareAuthors(run.author, author) <= 0)
+      .map((run) => ({ ...run, last: Math.min(run.last, first - 1) }));
+    // Not simply the next author: a deposed leader's segment may have arrived too late to be seen.
+    next = left.toSorted((a, b) => b.last - a.last)[0];
+  }
+  return history.reverse();
+}

@@ -1,0 +1,141 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
+import { CredentialCache, loadCredentials } from "../../../src/node/backups/s3_credentials.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "balsa-aws-"));
+const EXPIRATION = "2030-01-02T03:04:05Z";
+const ISSUED = {
+  accessKeyId: "id",
+  secretAccessKey: "a+b/c",
+  sessionToken: "t&u",
+  expiresMs: Date.parse(EXPIRATION),
+};
+
+/** Plays STS at /sts, and a container's endpoint elsewhere. Both want the token "right". */
+const issuer = Bun.serve({
+  hostname: "127.0.0.1",
+  port: 0,
+  async fetch(request) {
+    if (new URL(request.url).pathname !== "/sts") {
+      if (request.headers.get("authorization") !== "right") {
+        return new Response("", { status: 401 });
+      }
+      const answer = { AccessKeyId: "id", SecretAccessKey: "a+b/c", Token: "t&u" };
+      return Response.json({ ...answer, Expiration: EXPIRATION });
+    }
+    const form = Object.fromEntries(new URLSearchParams(await request.text()));
+    const isRight = form.Action === "AssumeRoleWithWebIdentity" && form.RoleArn === "arn:role" &&
+      form.WebIdentityToken === "right";
+    if (!isRight) {
+      return new Response("<Code>InvalidIdentityToken</Code><Message>no</Message>", {
+        status: 400,
+      });
+    }
+    return new Response(
+      "<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a+b/c</SecretAccessKey>" +
+        `<SessionToken>t&amp;u</SessionToken><Expiration>${EXPIRATION}</Expiration></Credentials>`,
+    );
+  },
+});
+afterAll(async () => {
+  await issuer.stop();
+  rmSync(directory, { recursive: true });
+});
+
+function file(name: string, content: string | Uint8Array): string {
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
+}
+
+function load(environment: Record<string, string>) {
+  const none = join(directory, "none");
+  const files = { AWS_SHARED_CREDENTIALS_FILE: none, AWS_CONFIG_FILE: none };
+  return loadCredentials(
+    { ...files, AWS_ENDPOINT_URL_STS: `${issuer.url}sts`, ...environment },
+    "r",
+  );
+}
+
+test("credentials come from the environment or a file, as any editor saves it", async () => {
+  const text = "[default]\naws_access_key_id = a\naws_secret_access_key = b==\n\n" +
+    "[other]\naws_access_key_id=c\naws_secret_access_key=d\naws_session_token=e\n";
+  const windows = `\ufeff${text.replaceAll("\n", "\r\n")}`;
+  for (const content of [text, windows, Buffer.from(windows, "utf16le")]) {
+    const environment = { AWS_SHARED_CREDENTIALS_FILE: file("credentials", content) };
+    expect(await load(environment)).toEqual({ accessKeyId: "a", secretAccessKey: "b==" });
+    expect(await load({ ...environment, AWS_PROFILE: "other" }))
+      .toEqual({ accessKeyId: "c", secretAccessKey: "d", sessionToken: "e" });
+    const own = { AWS_ACCESS_KEY_ID: "x", AWS_SECRET_ACCESS_KEY: "y", ...environment };
+    expect((await load(own)).accessKeyId).toBe("x");
+    await expect(load({ ...environment, AWS_PROFILE: "none" }))
+      .rejects.toThrow("no credentials for S3: set AWS_ACCESS_KEY_ID");
+  }
+});
+
+test("a web identity token is exchanged, and read anew each time", async () => {
+  const token = file("token", "right\n");
+  const environment = { AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: "arn:role" };
+  expect(await load(environment)).toEqual(ISSUED);
+  const config = file(
+    "config",
+    `[default]\nrole_arn = arn:role\nweb_identity_token_file = ${token}`,
+  );
+  expect(await load({ AWS_CONFIG_FILE: config })).toEqual(ISSUED);
+  file("token", "wrong");
+  await expect(load(environment)).rejects.toThrow(
+    "from web identity: 400 InvalidIdentityToken: no",
+  );
+});
+
+test("a container's endpoint is asked with its token", async () => {
+  const url = { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${issuer.url}credentials` };
+  expect(await load({ ...url, AWS_CONTAINER_AUTHORIZATION_TOKEN: "right" })).toEqual(ISSUED);
+  const token = { AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file("pod-token", "right\n") };
+  expect(await load({ ...url, ...token })).toEqual(ISSUED);
+  await expect(load(url)).rejects.toThrow("AWS_CONTAINER_CREDENTIALS_FULL_URI: status 401");
+});
+
+test("credential_process is run, and its errors show no secret", async () => {
+  const run = (script: string) => {
+    const command = `"${process.execPath}" "${file("process.js", script)}" hunter2`;
+    const config = file("config", `[profile p]\ncredential_process = ${command}\n`);
+    return load({ AWS_CONFIG_FILE: config, AWS_PROFILE: "p" });
+  };
+  const answer = { Version: 1, AccessKeyId: "id", SecretAccessKey: "a+b/c", SessionToken: "t&u" };
+  const json = JSON.stringify({ ...answer, Expiration: EXPIRATION });
+  expect(await run(`console.log(${JSON.stringify(json)})`)).toEqual(ISSUED);
+  const prefix = "Error: no credentials for S3 from credential_process: ";
+  expect(await run("console.error('hunter2'); process.exit(3)").catch(String))
+    .toBe(`${prefix}it ended with exit code 3`);
+  expect(await run("console.log('hunter2')").catch(String))
+    .toBe(`${prefix}the answer has no AccessKeyId and SecretAccessKey`);
+});
+
+test("credentials are renewed before they expire, and used while a renewal fails", async () => {
+  const MINUTE = 60_000;
+  let nowMs = 0;
+  let loads = 0;
+  let isDown = false;
+  const cache = new CredentialCache(() => {
+    if (isDown) return Promise.reject(new Error("down"));
+    return Promise.resolve({
+      ...ISSUED,
+      accessKeyId: `${++loads}`,
+      expiresMs: nowMs + 60 * MINUTE,
+    });
+  }, { ...SYSTEM_CLOCK, wallMs: () => nowMs });
+  const idAt = async (minutes: number) => {
+    nowMs = minutes * MINUTE;
+    return (await cache.get()).accessKeyId;
+  };
+  expect(await Promise.all([idAt(0), idAt(0)])).toEqual(["1", "1"]);
+  expect(await idAt(54)).toBe("1");
+  expect(await idAt(56)).toBe("2");
+  isDown = true;
+  expect(await idAt(115)).toBe("2");
+  await expect(idAt(117)).rejects.toThrow("down");
+});
