@@ -1,3 +1,4 @@
+import { maxOf } from "../src/base/arrays.ts";
 import { checkedValue } from "./checked_value.ts";
 import { readConfigFile } from "./config_file.ts";
 import type { Flag, FlagTable } from "./flag.ts";
@@ -104,7 +105,7 @@ export function flagHelp(table: FlagTable): string {
   });
   const helpLetter = Object.values(table).some((flag) => flag.short === "h") ? "    " : "-h, ";
   rows.push([`  ${helpLetter}--help`, "this text"]);
-  const width = Math.min(32, Math.max(...rows.map(([left]) => left.length)));
+  const width = Math.min(32, maxOf(rows.map(([left]) => left.length)));
   const indent = "\n" + " ".repeat(width + 2);
   return rows
     .map(([left, right]) =>

@@ -1,6 +1,8 @@
+import { maxOf } from "../src/base/arrays.ts";
+
 /** Formats rows as aligned columns, numbers to the right, without trailing spaces. */
 export function formatTable(rows: readonly (readonly string[])[]): string {
-  const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)));
+  const widths = rows[0].map((_, column) => maxOf(rows.map((row) => row[column].length)));
   const isNumeric = rows[0].map((_, column) =>
     rows.slice(1).every((row) => /^(?:\d+|-)$/.test(row[column]))
   );

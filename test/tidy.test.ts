@@ -213,6 +213,19 @@ describe("files", () => {
     expect(linesThat(PROGRAM, /\bLIMIT \?/, true)).toEqual([]);
   });
 
+  // The arguments of a call are on the stack. Types allow spreading an array of any length only into
+  // a rest parameter, so these two rules cover all such calls.
+  const SHIPPED = SOURCES.filter((path) => /^(src|cli)\//.test(path));
+  test("spread no array into a built-in function: use src/base/arrays.ts", () => {
+    expect(SHIPPED.flatMap(spreadsIntoBuiltIns)).toEqual([]);
+    expect(linesThat(SHIPPED, /\.apply\((null|undefined|this)\b/)).toEqual([]);
+  });
+
+  test("have rest parameters only for lists whose length the program sets", () => {
+    const others = SHIPPED.filter((path) => !FEW_ARGUMENTS.some((start) => path.startsWith(start)));
+    expect(linesThat(others, /\.\.\.\w+: (readonly )?[\w<>(| )]+\[\]/)).toEqual([]);
+  });
+
   test("leave nothing to do", () => {
     expect(linesThat(SOURCES, /\b(TODO|FIXME|XXX)\b/, true).filter(isNotHere)).toEqual([]);
   });
@@ -222,6 +235,40 @@ describe("files", () => {
     expect(linesThat(texts, /\/(home|Users|root|work)\/\w/, true).filter(isNotHere)).toEqual([]);
   });
 });
+
+/** Where functions take any number of arguments, and callers pass a fixed number or one page. */
+const FEW_ARGUMENTS = [
+  "cli/admin/cluster_client.ts",
+  "cli/certs/der.ts",
+  "cli/client/resp_client.ts",
+  "cli/client/session.ts",
+  "src/commands/config/types.ts",
+  "src/commands/server/debug_value.ts",
+  "src/node/peers/link.ts",
+  "src/node/restores/reader.ts",
+  "src/runtime/c_library.ts",
+  "src/scripting/lua_instance.ts",
+  "src/storage/flush/",
+  "src/storage/sqlite/",
+];
+
+const VARIADIC_BUILT_IN =
+  /\.(push|unshift|splice|toSpliced|concat|max|min|hypot|fromCharCode|fromCodePoint|of|assign)\(/g;
+
+/** Returns `path:number` for each call such as `push(...items)`, also over several lines. */
+function spreadsIntoBuiltIns(path: string): string[] {
+  const code = read(path).split("\n").map(codeOf).join("\n");
+  return [...code.matchAll(VARIADIC_BUILT_IN)].flatMap(({ 0: call, index }) => {
+    for (let at = index + call.length, depth = 1; depth > 0 && at < code.length; at++) {
+      if ("([{".includes(code[at])) depth++;
+      else if (")]}".includes(code[at])) depth--;
+      else if (depth === 1 && code.startsWith("...", at)) {
+        return [`${path}:${code.slice(0, at).split("\n").length}`];
+      }
+    }
+    return [];
+  });
+}
 
 function isNotHere(place: string): boolean {
   return !place.startsWith("test/tidy.test.ts:");

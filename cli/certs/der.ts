@@ -1,3 +1,5 @@
+import { pushAll } from "../../src/base/arrays.ts";
+
 /** ASN.1 values in DER: the part that certificates need (ITU-T X.690). */
 
 /** The tag of each type, its first byte. */
@@ -44,7 +46,7 @@ export function oid(name: string): Uint8Array {
   for (const number of rest) {
     const digits = [number & 0x7f];
     for (let left = number >>> 7; left > 0; left >>>= 7) digits.unshift(left & 0x7f | 0x80);
-    bytes.push(...digits);
+    pushAll(bytes, digits);
   }
   return der(TAG.oid, Uint8Array.from(bytes));
 }

@@ -1,3 +1,4 @@
+import { pushAll } from "../../src/base/arrays.ts";
 import { explain, type Verdict } from "../../test/checker/check.ts";
 import type { Recorder } from "../../test/checker/recorder.ts";
 
@@ -46,7 +47,7 @@ export function checkSummary(
     `verdict           ${word}`,
   ];
   if (why !== undefined) lines.push("", why);
-  if (complaints.length > 0) lines.push("", "errors that were not expected:", ...complaints);
+  if (complaints.length > 0) pushAll(lines, ["", "errors that were not expected:", ...complaints]);
   return { text: lines.join("\n"), isGood };
 }
 

@@ -1,3 +1,4 @@
+import { pushAll } from "../../src/base/arrays.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { MapReply, type Reply } from "../../src/resp/reply.ts";
 import type { CliSession } from "./session.ts";
@@ -31,7 +32,7 @@ export async function commandHelp(session: CliSession, topic: readonly string[])
     if (typeof value === "string") lines.push(`${field}: ${value}`);
   }
   if (topic.length === 1 && subcommands.length > 0) {
-    lines.push(...subcommands.map(([key, value]) => `  ${syntaxLine(key, value)}`));
+    pushAll(lines, subcommands.map(([key, value]) => `  ${syntaxLine(key, value)}`));
   }
   return "\n" + lines.map((line) => `  ${line}\n`).join("") + "\n";
 }

@@ -107,7 +107,7 @@ export class CliSession {
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
     const client = await this.connect();
-    const reply = await client.call(...args);
+    const [reply] = await client.callAll([args]);
     this.#follow(args, reply);
     this.#options.write(this.#format(reply, showsText(args)));
     if (!streams(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);

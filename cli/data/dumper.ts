@@ -1,5 +1,5 @@
+import { pushAll } from "../../src/base/arrays.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { RDB_TYPE } from "../../src/commands/rdb/value.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
 
@@ -95,14 +95,17 @@ async function dumpKeys(
       ? results.find((result) => result instanceof ErrorReply)
       : results;
     if (error === undefined) {
-      dumped.push(...group.flatMap((key, i) => {
-        const [expireAtMs, payload] = (results as Reply[]).slice(2 * i, 2 * i + 2);
-        return payload === null ? [] : [keyOf(db, key, payload, expireAtMs)];
-      }));
+      pushAll(
+        dumped,
+        group.flatMap((key, i) => {
+          const [expireAtMs, payload] = (results as Reply[]).slice(2 * i, 2 * i + 2);
+          return payload === null ? [] : [keyOf(db, key, payload, expireAtMs)];
+        }),
+      );
     } else if (group.length === 1) throw refusal("DUMP", error);
     else {
       // Together the values may be longer than the server's limit for replies.
-      for (const key of group) dumped.push(...await dumpKeys(client, db, [key]));
+      for (const key of group) pushAll(dumped, await dumpKeys(client, db, [key]));
     }
   }
   return dumped;
@@ -112,16 +115,6 @@ function keyOf(db: number, key: Bytes, payload: Reply, expireAtMs: Reply): Dumpe
   if (typeof expireAtMs !== "number") throw refusal("PEXPIRETIME", expireAtMs);
   const expiry = expireAtMs < 0 ? undefined : expireAtMs;
   return { db, key, payload: textOf(payload, "DUMP"), expireAtMs: expiry };
-}
-
-/** Whether the value is a JSON document. */
-export function isDocument({ payload }: DumpedKey): boolean {
-  return payload.charCodeAt(0) === RDB_TYPE.module;
-}
-
-/** Whether only Redis 7.4 and later read the value: a hash whose fields expire. */
-export function hasExpiringFields({ payload }: DumpedKey): boolean {
-  return payload.charCodeAt(0) >= RDB_TYPE.hashWithTimes;
 }
 
 function textOf(reply: Reply, command: string): Bytes {

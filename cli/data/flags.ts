@@ -1,3 +1,4 @@
+import { RDB_TARGETS } from "../../src/commands/rdb/value.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
 import type { FlagTable } from "../flag.ts";
@@ -56,4 +57,11 @@ export const IMPORT_FLAGS = {
 } as const satisfies FlagTable;
 
 /** What `balsa export` takes. */
-export const EXPORT_FLAGS = SERVER_FLAGS;
+export const EXPORT_FLAGS = {
+  ...SERVER_FLAGS,
+  for: {
+    kind: kinds.choice(...RDB_TARGETS),
+    help: "the server that is to load the file; only needed when the command says so",
+    notInEnvironment: true,
+  },
+} as const satisfies FlagTable;

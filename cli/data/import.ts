@@ -10,6 +10,7 @@ import { UsageError } from "../usage_error.ts";
 import { IMPORT_FLAGS } from "./flags.ts";
 import { Progress } from "./progress.ts";
 import { ofFiles, openSource, type Source } from "./source.ts";
+import { refuseStaleLog } from "./stale_log.ts";
 import { keyCount, Tally } from "./tally.ts";
 import { Selection, transfer } from "./transfer.ts";
 
@@ -143,6 +144,7 @@ class Import {
           this.#tell(line);
         },
       });
+      if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
       return await this.read(ofFiles([path], false), driver);
     } catch (error) {
       if (!(error instanceof RdbFileError)) throw error;

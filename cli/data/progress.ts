@@ -3,21 +3,40 @@ import process from "node:process";
 const INTERVAL_MS = 200;
 /** An estimate from less would jump about. */
 const ESTIMATE_AFTER_MS = 1_000;
+const LOG_INTERVAL_MS = 10_000;
 
-/** A line on the terminal that says how far a long command is; nothing where there is none. */
+/** A line on the terminal that says how far a long command is. */
 export class Progress {
+  readonly #isLogged: boolean;
   readonly #startedAtMs = performance.now();
-  #shownAtMs = 0;
+  #shownAtMs = -Infinity;
   #isShown = false;
+  #loggedAtMs = this.#startedAtMs;
+  #phaseAtMs = this.#startedAtMs;
+
+  /** `isLogged`: without a terminal, a line goes to standard error every ten seconds. */
+  constructor({ isLogged = false } = {}) {
+    this.#isLogged = isLogged;
+  }
+
+  /** Shares count from 0 again, and so does the estimate. */
+  beginPhase(): void {
+    this.#phaseAtMs = performance.now();
+  }
 
   /** Shows the line, at most five times a second. `share` (0 to 1) is undefined when unknown. */
   update(share: number | undefined, text: string): void {
-    if (!process.stderr.isTTY) return;
     const nowMs = performance.now();
+    const line = () => progressLine(share, text, nowMs - this.#phaseAtMs);
+    if (!process.stderr.isTTY) {
+      if (!this.#isLogged || nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return;
+      this.#loggedAtMs = nowMs;
+      return void process.stderr.write(`${line()}\n`);
+    }
     if (nowMs - this.#shownAtMs < INTERVAL_MS) return;
     this.#shownAtMs = nowMs;
     this.#isShown = true;
-    process.stderr.write(`\r\x1b[K${progressLine(share, text, nowMs - this.#startedAtMs)}`);
+    process.stderr.write(`\r\x1b[K${line()}`);
   }
 
   /** Removes the line: other output may follow. */

@@ -3,12 +3,14 @@ import { giveWay } from "../../src/runtime/priority.ts";
 import { CopyError } from "../backups/read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
-import { parseCommandLine } from "../flags.ts";
+import { parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RefusedError } from "./dumper.ts";
-import { SERVER_FLAGS } from "./flags.ts";
+import { type EXPORT_FLAGS, SERVER_FLAGS } from "./flags.ts";
 import { Progress } from "./progress.ts";
 import { type GrowingFile, writeWhole } from "./write_whole.ts";
+
+export type SaveSettings = Settings<typeof SERVER_FLAGS> & Partial<Settings<typeof EXPORT_FLAGS>>;
 
 /** A command that saves the data of a running server to one file. */
 export interface SaveCommand<Summary> {
@@ -16,19 +18,28 @@ export interface SaveCommand<Summary> {
   /** The file in the usage line. */
   readonly operand: string;
   readonly help: () => string;
+  /** SERVER_FLAGS by default. */
+  readonly flags?: typeof SERVER_FLAGS;
   /** Why an address may not name a database. */
   readonly allDatabases: string;
-  readonly write: (client: RespClient, file: GrowingFile, progress: Progress) => Promise<Summary>;
+  readonly write: (
+    client: RespClient,
+    file: GrowingFile,
+    progress: Progress,
+    settings: SaveSettings,
+  ) => Promise<Summary>;
   /** Tells what was saved. */
   readonly tell: (summary: Summary, path: string, seconds: string) => void;
 }
 
 /** Runs such a command. Returns the exit code. The file is there when it is whole, or not at all. */
 export async function saveToFile<Summary>(
-  { name, operand, help: helpText, allDatabases, write, tell }: SaveCommand<Summary>,
+  { name, operand, help: helpText, flags = SERVER_FLAGS, allDatabases, write, tell }: SaveCommand<
+    Summary
+  >,
   args: readonly string[],
 ): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(SERVER_FLAGS, {
+  const { settings, positionals, help } = parseCommandLine(flags, {
     args,
     environment: process.env,
     mixed: true,
@@ -44,11 +55,11 @@ export async function saveToFile<Summary>(
   const address = serverAddress(settings);
   if (address.db !== undefined) throw new UsageError(`--uri: ${allDatabases}`);
   giveWay();
-  const progress = new Progress();
+  const progress = new Progress({ isLogged: true });
   let client: RespClient | undefined;
   try {
     client = await connectTo(address);
-    const summary = await writeWhole(path, (file) => write(client!, file, progress));
+    const summary = await writeWhole(path, (file) => write(client!, file, progress, settings));
     progress.clear();
     tell(summary, path, progress.seconds);
     return 0;

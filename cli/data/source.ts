@@ -4,8 +4,10 @@ import { readFileSync, readSync, type Stats, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import { setImmediate } from "node:timers/promises";
+import { maxOf, pushAll } from "../../src/base/arrays.ts";
 import { fromUint8Array, utf8Decode } from "../../src/base/bytes.ts";
 import { isAof } from "../../src/commands/rdb/aof_file_reader.ts";
+import { RdbFileError, RdbFileReader } from "../../src/commands/rdb/file_reader.ts";
 import { splitArguments } from "../client/split_arguments.ts";
 import { UsageError } from "../usage_error.ts";
 import { peek, refuseOthers, unpacked } from "./packed.ts";
@@ -21,6 +23,8 @@ export interface Source {
   readonly bytes: number | undefined;
   /** Which file of a directory it is. */
   readonly note?: string;
+  /** A dump beside the log that was made after its last write: the log may be out of use. */
+  readonly laterDump?: string;
 }
 
 export interface SourceFile {
@@ -121,19 +125,21 @@ function startOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
 }
 
 /**
- * The data of a redis-server. Only its configuration tells whether it used the append-only log.
- * What was written last is right, since both have the same data while both are written.
+ * The data of a redis-server: its append-only log if there is one, which has all that a dump has.
+ * The times of the files decide nothing, as a copy changes them.
  */
 function ofDirectory(path: string): Source {
   const names = readdirSync(path).sort();
-  const manifest = names.find((name) => name.endsWith(".manifest"));
+  const manifest = names.find(isManifest);
   if (manifest !== undefined) return ofManifest(join(path, manifest));
-  const logs = names.filter((name) => name === "appendonly.aof").map((name) => join(path, name));
+  const logs = names.filter((name) => /^(?!temp-).*\.aof$/.test(name)).map((name) =>
+    join(path, name)
+  );
   for (const name of names) {
     const inner = join(path, name);
     if (!statsOf(inner).isDirectory()) continue;
-    const manifests = readdirSync(inner).filter((each) => each.endsWith(".manifest"));
-    logs.push(...manifests.map((each) => join(inner, each)));
+    const manifests = readdirSync(inner).filter(isManifest);
+    pushAll(logs, manifests.map((each) => join(inner, each)));
   }
   const dumps = names.filter((name) => name.endsWith(".rdb") && !/^temp-.*\.rdb$/.test(name));
   const dump = dumps.includes("dump.rdb") ? "dump.rdb" : dumps[0];
@@ -146,19 +152,30 @@ function ofDirectory(path: string): Source {
     throw new UsageError(`${path} has no dump.rdb, appendonly.aof or appendonlydir of Redis`);
   }
   const dumpPath = dump === undefined ? undefined : join(path, dump);
-  const logAtMs = log === undefined ? -1 : changedAtMs(log);
-  const dumpAtMs = dumpPath === undefined ? -1 : statsOf(dumpPath).mtimeMs;
-  const isDump = dumpPath !== undefined && dumpAtMs > logAtMs;
-  const [taken, other] = isDump ? [dumpPath, log] : [log, dumpPath];
-  const note = other === undefined ? taken : `${taken}, not ${other}, which is older`;
-  if (isDump) return { ...ofFiles([taken], false), note };
-  return { ...(log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], true)), note };
+  if (log === undefined) return ofFiles([dumpPath!], false, dumpPath);
+  const source = log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], true);
+  if (dumpPath === undefined) return { ...source, note: log };
+  const note = `${log}, as Redis does with appendonly yes; to import ${dumpPath}, name that file`;
+  const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
+  // A copy only makes the time of the log later, and leaves the time within the dump as it is.
+  const isDumpLater = createdAtMs(dumpPath) > changedAtMs;
+  return { ...source, note, laterDump: isDumpLater ? dumpPath : undefined };
 }
 
-/** When the log of a manifest, or the log itself, was last written. */
-function changedAtMs(log: string): number {
-  const paths = log.endsWith(".manifest") ? filesOf(log) : [log];
-  return Math.max(...paths.map((path) => existsSync(path) ? statsOf(path).mtimeMs : 0));
+/** The time that an RDB file states, to the second; 0 if it states none. */
+function createdAtMs(dump: string): number {
+  try {
+    for (const item of new RdbFileReader().push(fromUint8Array(firstBytes(dump)))) {
+      if (item.kind === "aux" && item.name === "ctime") return Number(item.value) * 1000;
+    }
+  } catch (error) {
+    if (!(error instanceof RdbFileError)) throw error;
+  }
+  return 0;
+}
+
+function isManifest(name: string): boolean {
+  return /^(?!temp-).*\.manifest$/.test(name);
 }
 
 function ofManifest(path: string): Source {

@@ -1,3 +1,4 @@
+import { maxOf } from "../../src/base/arrays.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { quoteBytes } from "../client/format_reply.ts";
 
@@ -59,7 +60,7 @@ export class Tally {
     for (const [why, count] of this.#omitted) {
       rows.push([String(count), `left out: ${OMISSIONS[why]}`]);
     }
-    const width = Math.max(0, ...rows.map(([count]) => count.length));
+    const width = maxOf(rows.map(([count]) => count.length), 0);
     return rows.map(([count, what]) => `  ${count.padStart(width)}  ${what}`);
   }
 }

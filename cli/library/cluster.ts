@@ -1,5 +1,6 @@
 import { createServer, type Server } from "node:net";
 import { join } from "node:path";
+import { maxOf } from "../../src/base/arrays.ts";
 import { sleep } from "../../src/base/clock.ts";
 import { SYSTEM } from "../../src/node/outside.ts";
 import { ClusterProcess } from "./cluster_process.ts";
@@ -83,7 +84,7 @@ async function leaderOf(
     const terms = await Promise.all(
       nodes.map((_, i) => processes[i].isRunning && ledTerm(nodes[i])),
     );
-    const latest = Math.max(...terms.map(Number));
+    const latest = maxOf(terms.map(Number));
     if (latest > 0) return terms.indexOf(latest);
     await sleep(clock, LOOK_MS);
   }

@@ -1,5 +1,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Reply } from "../resp/reply.ts";
+import type { StreamId } from "../storage/streams/id.ts";
 import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import type { Waiting } from "./waiting_part.ts";
@@ -16,6 +17,10 @@ export interface EffectsView {
   ): void;
   /** A command of the log is done, with all that it has run. */
   endCommand(context: DataContext): void;
+  /** These commands are all that replicas need for the changes of a key so far. */
+  replace(db: number, key: Bytes, commands: readonly (readonly Bytes[])[]): void;
+  /** The running command has trimmed this entry from its stream by DELREF or ACKED. */
+  trimmed(id: StreamId): void;
   /** The next command selects its database, whichever is selected. */
   selectAnew(): void;
   /** Adds a command that changes no data. */

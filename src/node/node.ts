@@ -359,7 +359,7 @@ export class Node implements RunningServer {
     server.answers.unread.bytesMax = this.#config.repliesBytes;
     const { dataLimits, replicaLimit, clientMemory, source, replicas } = server.features;
     const { rdb, disk } = this.#storage;
-    replicas.rdb = { write: (reader) => rdb.write(false, reader), disk };
+    replicas.rdb = { write: (target) => rdb.write(false, target), disk };
     source.credentials = () => this.#credentials();
     source.tls = () => {
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
@@ -373,6 +373,11 @@ export class Node implements RunningServer {
       replicas.pingMs = 1000 * (this.#parameters.number("repl-ping-replica-period") || 10);
       clientMemory.maxBytes = this.#limits.clientBytesMax;
       source.servesStale = this.#parameters.flag("replica-serve-stale-data");
+      source.priority = this.#parameters.number("replica-priority");
+      source.isAnnounced = this.#parameters.flag("replica-announced");
+      source.timeoutMs = replicas.timeoutMs = 1000 *
+        (this.#parameters.number("repl-timeout") || 60);
+      replicas.unusedMs = 1000 * this.#parameters.number("repl-backlog-ttl") || Infinity;
       replicas.backlog.bytesMax = this.#parameters.number("repl-backlog-size");
     };
     follow();

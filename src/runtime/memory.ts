@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
+import { minOf } from "../base/arrays.ts";
 
 /** Bytes of memory that this process may use: the machine's, or less by its cgroup or ulimit. */
 export function memoryBytes(): number {
@@ -13,7 +14,7 @@ function ulimitBytes(): number {
   try {
     const limits = readFileSync("/proc/self/limits", "latin1");
     const found = limits.matchAll(/^Max (?:data size|address space) +(\d+)/gm);
-    return Math.min(Infinity, ...[...found].map(([, bytes]) => Number(bytes)));
+    return minOf([...found].map(([, bytes]) => Number(bytes)), Infinity);
   } catch {
     return Infinity;
   }

@@ -106,17 +106,13 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ]),
   ...because("replication with Redis has no such option", [
     ["propagation-error-behavior", "ignore", choice("ignore", "panic", "panic-on-replicas")],
-    ["repl-backlog-ttl", "3600", integer(0n, INT_MAX)],
     ["repl-disable-tcp-nodelay", "no", yesNo()],
     ["repl-diskless-load", "disabled", choice("disabled", "on-empty-db", "swapdb", "flushdb")],
     ["repl-diskless-sync", "yes", yesNo()],
     ["repl-diskless-sync-delay", "5", integer(0n, INT_MAX)],
     ["repl-diskless-sync-max-replicas", "0", integer(0n, INT_MAX)],
-    ["repl-timeout", "60", integer(0n, INT_MAX)],
-    ["replica-announced", "yes", yesNo()],
     ["replica-full-sync-buffer-limit", "0", memory(0n, ULONG_MAX)],
     ["replica-ignore-disk-write-errors", "no", yesNo()],
-    ["replica-priority", "100", integer(0n, INT_MAX), { alias: "slave-priority" }],
   ]),
   ...because("memory is managed by the runtime and bounded by --cache-mb", [
     ["active-defrag-cycle-max", "25", integer(0n, INT_MAX)],

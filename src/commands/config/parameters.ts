@@ -175,6 +175,11 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "yes",
     type: yesNo(),
   },
+  { name: "repl-timeout", value: "60", type: integer(0n, INT_MAX) },
+  { name: "repl-backlog-ttl", value: "3600", type: integer(0n, LONG_MAX) },
+  // Not Redis's default: the Sentinels of a followed server must not promote the cluster unasked.
+  { name: "replica-priority", alias: "slave-priority", value: "0", type: integer(0n, INT_MAX) },
+  { name: "replica-announced", value: "yes", type: yesNo() },
   { name: "tls-replication", value: "no", type: yesNo() },
   { name: "masterauth", value: "", type: text() },
   { name: "masteruser", value: "", type: text() },

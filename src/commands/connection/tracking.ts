@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
@@ -115,8 +116,8 @@ function trackingInfo({ client }: LocalContext): Reply {
   const state = client.tracking;
   const flags = state === undefined ? ["off"] : ["on"];
   if (state?.bcast) flags.push("bcast");
-  if (state?.optin) flags.push("optin", ...(state.isCaching ? ["caching-yes"] : []));
-  if (state?.optout) flags.push("optout", ...(state.isCaching ? ["caching-no"] : []));
+  if (state?.optin) pushAll(flags, ["optin", ...(state.isCaching ? ["caching-yes"] : [])]);
+  if (state?.optout) pushAll(flags, ["optout", ...(state.isCaching ? ["caching-no"] : [])]);
   if (state?.noloop) flags.push("noloop");
   if (state?.isBroken) flags.push("broken_redirect");
   return new MapReply([

@@ -22,8 +22,8 @@ import {
 import { since } from "../since.ts";
 import { fillCollection } from "../rdb/fill.ts";
 import { readValue } from "../rdb/read.ts";
-import { shiftGroups } from "../rdb/stream_write.ts";
-import { type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
+import { isAmbiguous, shiftGroups } from "../rdb/stream_write.ts";
+import { DEFAULT_TARGET, type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
@@ -49,15 +49,19 @@ export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord)
 
 /** A list or stream that is read as it is written: all at once would take much memory. */
 function partsToWrite(
-  { ops, db, wall }: DataContext,
+  { ops, db, wall, version }: DataContext,
   key: Bytes,
   { type }: KeyRecord,
 ): WrittenValue | undefined {
-  if (type === "list") return { type, parts: ops.collection(db, key, type)?.parts() ?? [] };
+  if (type === "list") {
+    return { type, parts: ops.collection(db, key, type)?.parts() ?? [], packsAll: version < 5 };
+  }
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
-  if (stream?.outline === undefined) return undefined;
-  const entries = stream.range(ID_ZERO, ID_MAX);
-  return { type: "stream", contents: { ...shifted(stream.outline(), wall.offsetMs), entries } };
+  if (stream === undefined) return undefined;
+  const outline = shifted(stream.outline?.() ?? stream.contents(), wall.offsetMs);
+  const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
+  const target = version >= 5 && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
+  return { type: "stream", contents: { ...whole(), target } };
 }
 
 /** Reads the value of a key without changing it. */
@@ -135,7 +139,8 @@ export function loadValue(
   version: number,
   expireAtMs: number | undefined,
 ): boolean {
-  const value = readValue(content, version >= VALKEY_VERSION_MIN ? "valkey" : "redis");
+  const maker = version >= VALKEY_VERSION_MIN ? "valkey" : "redis";
+  const value = readValue(content, maker, undefined, context.version);
   if (value === undefined) return false;
   store(context, key, value);
   if (expireAtMs === undefined) return true;
@@ -185,10 +190,12 @@ export function hasRightFooter({ version, ops }: DataContext, payload: Bytes): b
 function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
   if (version === 1) {
     const isLater = LATER_TYPES.has(payload.charCodeAt(0));
-    return isLater ? undefined : readValue(payload.slice(0, -FOOTER_BYTES));
+    return isLater
+      ? undefined
+      : readValue(payload.slice(0, -FOOTER_BYTES), "redis", undefined, version);
   }
   const maker = dumpVersionOf(payload) >= VALKEY_VERSION_MIN ? "valkey" : "redis";
-  const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work);
+  const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work, version);
   const isTooLate = ({ expireAtMs }: DumpedField) =>
     expireAtMs !== NO_EXPIRY && expireAtMs > Number.MAX_SAFE_INTEGER;
   return value?.type === "hash" && value.fields.some(isTooLate) ? undefined : value;

@@ -1,3 +1,5 @@
+type Part = readonly [start: number, end: number];
+
 /** Returns a negative number if a comes first, and 0 if they are equal. */
 type Compare<T> = (a: T, b: T) => number;
 
@@ -7,24 +9,24 @@ type Compare<T> = (a: T, b: T) => number;
  * 1993), which skips the parts beyond `count`.
  */
 export function partialSort<T>(items: T[], count: number, compare: Compare<T>): void {
-  sortPart(items, 0, items.length, count, compare);
+  // Not by recursion: an unfavorable order makes it as deep as the array is long.
+  const parts: Part[] = [[0, items.length]];
+  for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+    for (const rest of partition(items, part, compare)) {
+      if (rest[1] - rest[0] > 1 && rest[0] < count) parts.push(rest);
+    }
+  }
 }
 
-/** Sorts items[start] … items[end - 1], as far as they are among the first `count`. */
-function sortPart<T>(
-  items: T[],
-  start: number,
-  end: number,
-  count: number,
-  compare: Compare<T>,
-): void {
+/** Sorts a short part, or splits it at a pivot. Returns the unsorted parts, the last one first. */
+function partition<T>(items: T[], [start, end]: Part, compare: Compare<T>): readonly Part[] {
   if (end - start < 7) {
     for (let i = start + 1; i < end; i++) {
       for (let at = i; at > start && compare(items[at - 1], items[at]) > 0; at--) {
         swap(items, at, at - 1);
       }
     }
-    return;
+    return [];
   }
   swap(items, start, pivotOf(items, start, end, compare));
   // Items equal to the pivot gather at both ends. Between them, smaller items precede larger ones.
@@ -47,8 +49,7 @@ function sortPart<T>(
   const larger = equalRight - right;
   swapBlocks(items, start, left, Math.min(equalLeft - start, smaller));
   swapBlocks(items, left, end, Math.min(larger, last - equalRight));
-  if (smaller > 1 && start < count) sortPart(items, start, start + smaller, count, compare);
-  if (larger > 1 && end - larger < count) sortPart(items, end - larger, end, count, compare);
+  return [[end - larger, end], [start, start + smaller]];
 }
 
 function pivotOf<T>(items: T[], start: number, end: number, compare: Compare<T>): number {

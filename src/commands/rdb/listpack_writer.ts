@@ -8,6 +8,7 @@ import {
 } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+import { type BackLengthForm, isAmbiguousSize } from "./back_length.ts";
 
 /** The last byte of a listpack, and what its header has in place of a count above this. */
 export const LISTPACK_END = 0xff;
@@ -23,6 +24,7 @@ const [MINUS, NINE, INTEGER_LENGTH_MAX] = [45, 57, 20];
 
 /** Writes listpacks, one after the other. Strings that are integers are stored as such. */
 export class ListpackWriter {
+  form: BackLengthForm = "long";
   #count = 0;
   #at = HEADER_BYTES;
   #buffer: Buffer = asBuffer(new Uint8Array(KEPT_BYTES));
@@ -119,7 +121,7 @@ export class ListpackWriter {
    */
   #end(at: number): void {
     const size = at - this.#at;
-    const count = backLengthBytes(size);
+    const count = backLengthBytes(size) - (this.form === "short" && isAmbiguousSize(size) ? 1 : 0);
     this.#buffer[at] = (size >>> (7 * (count - 1))) & 127;
     for (let i = 1; i < count; i++) this.#buffer[at + i] = (size >>> (7 * (count - 1 - i))) | 128;
     this.#at = at + count;
@@ -150,8 +152,9 @@ function mayBeInteger(length: number, first: number): boolean {
 const shared = new ListpackWriter();
 
 /** An empty writer. The next call returns the same one. */
-export function beginListpack(): ListpackWriter {
+export function beginListpack(form: BackLengthForm = "long"): ListpackWriter {
   shared.clear();
+  shared.form = form;
   return shared;
 }
 

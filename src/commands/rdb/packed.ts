@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+import { isAmbiguousSize } from "./back_length.ts";
 import { COUNT_UNKNOWN, LISTPACK_END as END } from "./listpack_writer.ts";
 import { BadDump, Reader } from "./reader.ts";
 
@@ -9,8 +10,8 @@ import { BadDump, Reader } from "./reader.ts";
  * an integer if its text has the usual form.
  */
 
-/** Reads the elements of a listpack. */
-export function readListpack(packed: Bytes): Bytes[] {
+/** Reads the elements of a listpack. `readsShortForm`: see back_length.ts. */
+export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
   const reader = new Reader(packed);
   if (reader.little(4) !== packed.length) throw new BadDump();
   const count = reader.little(2);
@@ -18,7 +19,9 @@ export function readListpack(packed: Bytes): Bytes[] {
   for (let first = reader.byte(); first !== END; first = reader.byte()) {
     const before = reader.position;
     items.push(readListpackElement(reader, first));
-    reader.take(backLengthBytes(reader.position - before + 1));
+    const size = reader.position - before + 1;
+    const isShort = readsShortForm && isAmbiguousSize(size) && packed[reader.position] !== "\0";
+    reader.skip(backLengthBytes(size) - (isShort ? 1 : 0));
   }
   if (count !== COUNT_UNKNOWN && count !== items.length) throw new BadDump();
   return items;

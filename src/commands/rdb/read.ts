@@ -1,5 +1,6 @@
 import { areDistinct } from "../new_elements.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -31,9 +32,11 @@ export function readValue(
   dump: Bytes,
   maker: DumpMaker = "redis",
   work?: WorkMeter,
+  stateVersion = STATE_VERSION_NEWEST,
 ): DumpedValue | undefined {
   try {
     const reader = new Reader(dump, 0, work);
+    reader.readsShortForm = stateVersion >= 5;
     const type = reader.byte();
     const value = maker === "valkey" && type >= VALKEY_HASH
       ? readOfValkey(reader, type)
@@ -81,7 +84,7 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.setIntset:
       return { type: "set", items: readIntset(reader.string()) };
     case RDB_TYPE.setListpack:
-      return { type: "set", items: readListpack(reader.string()) };
+      return { type: "set", items: nextListpack(reader) };
     case RDB_TYPE.zset:
       return sortedSet(reader, textScore);
     case RDB_TYPE.zset2:
@@ -89,7 +92,7 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.zsetZiplist:
       return sortedSetOf(readZiplist(reader.string()));
     case RDB_TYPE.zsetListpack:
-      return sortedSetOf(readListpack(reader.string()));
+      return sortedSetOf(nextListpack(reader));
     case RDB_TYPE.hash:
       return hashOf(strings(reader, 2));
     case RDB_TYPE.hashZipmap:
@@ -97,7 +100,7 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.hashZiplist:
       return hashOf(readZiplist(reader.string()));
     case RDB_TYPE.hashListpack:
-      return hashOf(readListpack(reader.string()));
+      return hashOf(nextListpack(reader));
     case RDB_TYPE.hashWithTimes:
       return { type: "hash", fields: expiringFields(reader, 1) };
     case RDB_TYPE.hashWithExpiries:
@@ -120,6 +123,10 @@ function readTyped(reader: Reader, type: number): DumpedValue {
   }
 }
 
+function nextListpack(reader: Reader): Bytes[] {
+  return readListpack(reader.string(), reader.readsShortForm);
+}
+
 /** Reads a count, then `each` strings per counted element. */
 function strings(reader: Reader, each: number): Bytes[] {
   const items: Bytes[] = [];
@@ -134,7 +141,9 @@ function quicklist(reader: Reader, isNewer: boolean): Bytes[] {
     const node = reader.string();
     if (kind === PLAIN_NODE) items.push(node);
     else if (kind !== PACKED_NODE) throw new BadDump();
-    else for (const item of isNewer ? readListpack(node) : readZiplist(node)) items.push(item);
+    else {for (
+        const item of isNewer ? readListpack(node, reader.readsShortForm) : readZiplist(node)
+      ) items.push(item);}
   }
   return items;
 }
@@ -200,7 +209,7 @@ function expiringFields(reader: Reader, earliestMs: number): DumpedField[] {
 
 /** Reads the fields of a small hash of Redis 7.4: name, value and expiry, which is 0 for none. */
 function packedFields(reader: Reader): DumpedField[] {
-  const words = readListpack(reader.string());
+  const words = nextListpack(reader);
   if (words.length % 3 !== 0) throw new BadDump();
   const fields: DumpedField[] = [];
   for (let i = 0; i < words.length; i += 3) {

@@ -27,6 +27,8 @@ const COMPRESSED = 3;
 
 /** Reads numbers and strings from a byte string. Throws CutOff at the end. */
 export class Reader {
+  /** Whether listpacks in the bytes may have the short form of back_length.ts. */
+  readsShortForm = true;
   readonly #bytes: Bytes;
   #at: number;
   readonly #work: WorkMeter | undefined;

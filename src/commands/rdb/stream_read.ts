@@ -38,7 +38,7 @@ export function readStream(reader: Reader, type: number): StreamContents {
   for (let left = reader.length(); left > 0; left--) {
     const key = reader.string();
     if (key.length !== RAW_ID_BYTES) throw new BadDump();
-    nodes.push(readNode(rawId(new Reader(key)), reader.string(), entries));
+    nodes.push(readNode(rawId(new Reader(key)), reader, entries));
   }
   checkOrder(nodes);
   if (reader.length() !== entries.length) throw new BadDump();
@@ -90,8 +90,9 @@ function readCounters(reader: Reader, type: number, length: number): StreamCount
 }
 
 /** Reads a node and adds its entries that are not deleted to `entries`. */
-function readNode(id: StreamId, listpack: Bytes, entries: StreamEntry[]): StreamNode {
-  const items = readListpack(listpack);
+function readNode(id: StreamId, reader: Reader, entries: StreamEntry[]): StreamNode {
+  const listpack = reader.string();
+  const items = readListpack(listpack, reader.readsShortForm);
   let at = 0;
   const next = () => {
     if (at >= items.length) throw new BadDump();

@@ -12,9 +12,10 @@ import {
   type StreamEntry,
 } from "../../storage/streams/types.ts";
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
+import { AMBIGUOUS_LENGTH_MIN, type BackLengthForm, isAmbiguousLength } from "./back_length.ts";
 import { beginListpack } from "./listpack_writer.ts";
 import { signed } from "./packed.ts";
-import { RDB_TYPE } from "./value.ts";
+import { RDB_TYPE, type RdbTarget } from "./value.ts";
 import { bigEndian, writeLength, writeString } from "./writer.ts";
 
 type Groups = StreamContents["groups"];
@@ -29,17 +30,31 @@ const BYTES_PER_STEP = 16;
 /** A stream whose entries may be read one by one. */
 export interface StreamSource extends Omit<StreamContents, "entries"> {
   readonly entries: Iterable<StreamEntry>;
+  /** Only for a stream that `isAmbiguous`: the server that is to load it. */
+  readonly target?: RdbTarget;
+}
+
+/** Whether the stream has a field or value whose element has two forms. It may read the entries. */
+export function isAmbiguous({ nodes, entries }: Pick<StreamSource, "nodes" | "entries">): boolean {
+  if (!nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) return false;
+  const hasOne = (words: readonly Bytes[]) => words.some(({ length }) => isAmbiguousLength(length));
+  if (nodes.some(({ live, fields }) => live > 0 && hasOne(fields))) return true;
+  for (const { words } of entries) if (hasOne(words)) return true;
+  return false;
 }
 
 /**
  * The format in which a stream is written: that of Redis 7.0, of 8.6 if IDMP was used, or of 8.8 if
- * XNACK has released entries.
+ * XNACK has released entries. Also of 8.8 for its form of ambiguous elements: other servers refuse
+ * that format, instead of crashing later.
  */
-export function streamType({ groups, produced }: Pick<StreamContents, "groups" | "produced">) {
+export function streamType(
+  { groups, produced, target }: Pick<StreamSource, "groups" | "produced" | "target">,
+) {
   const isReleased = groups.some(({ pending }) =>
     pending.some(({ consumer }) => consumer === undefined)
   );
-  if (isReleased) return RDB_TYPE.streamListpacks5;
+  if (isReleased || target === "redis-8.8") return RDB_TYPE.streamListpacks5;
   return produced === undefined ? RDB_TYPE.streamListpacks2 : RDB_TYPE.streamListpacks4;
 }
 
@@ -56,6 +71,9 @@ export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes[] {
 /** Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most. */
 export function* streamParts(contents: StreamSource): Generator<Bytes> {
   const { lastId, maxDeletedId, entriesAdded, groups } = contents;
+  const form = contents.target === "redis-8.8" || contents.target === "valkey-9.1"
+    ? "short"
+    : "long";
   const nodes = contents.nodes.filter(({ live }) => live > 0);
   yield writeLength(nodes.length);
   let first: StreamId | undefined;
@@ -66,7 +84,7 @@ export function* streamParts(contents: StreamSource): Generator<Bytes> {
     own.push(entry);
     length++;
     if (own.length < nodes[at].live) continue;
-    yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], own));
+    yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], own, form));
     at++;
     own = [];
   }
@@ -95,9 +113,9 @@ export function shiftGroups(groups: Groups, byMs: number): Groups {
   }));
 }
 
-function writeNode(node: StreamNode, entries: readonly StreamEntry[]): Bytes {
+function writeNode(node: StreamNode, entries: readonly StreamEntry[], form: BackLengthForm): Bytes {
   const { fields } = node;
-  const out = beginListpack();
+  const out = beginListpack(form);
   for (const number of [entries.length, 0, fields.length]) out.integer(number);
   for (const field of fields) out.string(field);
   out.integer(0);

@@ -93,3 +93,39 @@ export const LATER_TYPES: ReadonlySet<number> = new Set<number>([
 
 /** The program whose numbers a dump uses: Redis and Valkey differ after Redis 7.2. */
 export type DumpMaker = "redis" | "valkey";
+
+/**
+ * The servers for which a file is written, each by the first version that has its forms. Most data
+ * are written alike for all: they differ in hashes whose fields expire, and in back_length.ts.
+ */
+export const RDB_TARGETS = ["redis-7.0", "redis-8.8", "valkey-9.0", "valkey-9.1"] as const;
+export type RdbTarget = typeof RDB_TARGETS[number];
+/** No server crashes on what is written for this one. */
+export const DEFAULT_TARGET: RdbTarget = "redis-8.8";
+
+/** The keys of a file, and how many of them not every server loads. */
+export interface WrittenCounts {
+  keys: number;
+  /** Hashes whose fields expire. */
+  newer: number;
+  /** JSON documents. */
+  documents: number;
+  /** Streams in the format of Redis 8.6, and of 8.8. */
+  streams86: number;
+  streams88: number;
+  /** Streams with an element that has two forms. */
+  ambiguous: number;
+}
+
+export function noCounts(): WrittenCounts {
+  return { keys: 0, newer: 0, documents: 0, streams86: 0, streams88: 0, ambiguous: 0 };
+}
+
+/** Counts a key that was written with this type. */
+export function countKey(counts: WrittenCounts, type: number): void {
+  counts.keys++;
+  if (type === RDB_TYPE.hashWithExpiries || type === VALKEY_HASH) counts.newer++;
+  else if (type === RDB_TYPE.module) counts.documents++;
+  else if (type === RDB_TYPE.streamListpacks4) counts.streams86++;
+  else if (type === RDB_TYPE.streamListpacks5) counts.streams88++;
+}

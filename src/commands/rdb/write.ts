@@ -1,10 +1,11 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { BlockPart } from "../../storage/blocks/block_reader.ts";
 import type { ListPart } from "../../storage/collections/types.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { formatCompactDouble } from "../numbers/double.ts";
+import { isAmbiguousLength } from "./back_length.ts";
 import { beginListpack, viewOf, writeListpack } from "./listpack_writer.ts";
 import { littleEndian, writeIntset } from "./packed.ts";
 import { writeJsonModule } from "./json.ts";
@@ -19,13 +20,19 @@ const COMPACT_BYTES_MAX = 64;
 const INTSET_ENTRIES_MAX = 512;
 /** The most bytes of list elements in one listpack, unless a single element is larger. */
 const NODE_BYTES_MAX = 8192;
+const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 const JOINED_AT_ONCE = 1024;
 
 /** A value to write. The elements of a list and the entries of a stream may come a few at a time. */
 export type WrittenValue =
   | DumpedValue
-  | { readonly type: "list"; readonly parts: Iterable<ListPart> }
+  | {
+    readonly type: "list";
+    readonly parts: Iterable<ListPart>;
+    /** Whether every element goes into a listpack, as before version 5 of the state machine. */
+    readonly packsAll: boolean;
+  }
   | { readonly type: "stream"; readonly contents: StreamSource };
 
 /**
@@ -42,7 +49,9 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
-      return writeList("parts" in value ? value.parts : [value.items], work);
+      return "parts" in value
+        ? writeList(value.parts, value.packsAll, work)
+        : writeList([value.items], false, work);
     case "set":
       return writeSet(value.items, work);
     case "zset": {
@@ -120,7 +129,11 @@ function isCompact(words: readonly Bytes[], each: number): boolean {
     words.every(({ length }) => length <= COMPACT_BYTES_MAX);
 }
 
-function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Bytes[] {
+function writeList(
+  parts: Iterable<ListPart>,
+  packsAll: boolean,
+  work: WorkMeter | undefined,
+): Bytes[] {
   const nodes: Bytes[] = [];
   const out = beginListpack();
   let bytes = 0;
@@ -133,8 +146,19 @@ function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Byte
     bytes += length + 8;
     work?.step();
   };
+  // No form of such an element is read by all servers, but a node without a listpack is.
+  const isPlain = (length: number) => !packsAll && isAmbiguousLength(length);
+  const addPlain = (item: Bytes) => {
+    if (bytes > 0) endNode();
+    bytes = 0;
+    nodes.push(writeLength(PLAIN_NODE) + writeString(item));
+  };
   const addItems = (items: readonly Bytes[]) => {
     for (const item of items) {
+      if (isPlain(item.length)) {
+        addPlain(item);
+        continue;
+      }
       makeRoom(item.length);
       out.string(item);
     }
@@ -143,6 +167,10 @@ function writeList(parts: Iterable<ListPart>, work: WorkMeter | undefined): Byte
     const { data, ends } = block;
     const view = viewOf(data);
     for (let at = from, start = block.startOf(from); at < to; start = ends[at++]) {
+      if (isPlain(ends[at] - start)) {
+        addPlain(sliceBytes(data, start, ends[at]));
+        continue;
+      }
       makeRoom(ends[at] - start);
       out.slice(data, view, start, ends[at]);
     }

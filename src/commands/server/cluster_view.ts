@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { RdbTarget, WrittenCounts } from "../rdb/value.ts";
 
 /** A member of the cluster, as this node knows it. */
 export interface MemberView {
@@ -122,11 +123,8 @@ export interface CopyView {
   /** The size of the file that the pieces make. */
   readonly bytes: number;
   readonly index: number;
-  /** In an RDB file: the number of keys, of those that only Redis 7.4 and newer load, … */
-  readonly keys?: number;
-  readonly newer?: number;
-  /** … and of JSON documents. */
-  readonly documents?: number;
+  /** What an RDB file holds. */
+  readonly counts?: Readonly<WrittenCounts>;
 }
 
 /** Copies of this node's data, which clients read in pieces. */
@@ -134,7 +132,7 @@ export interface CopiesView {
   /**
    * Makes a copy with all that this node has applied, and opens it. Never rejects.
    */
-  open(format?: CopyFormat): Promise<
+  open(format?: CopyFormat, target?: RdbTarget): Promise<
     | ({ readonly ok: true } & CopyView)
     | { readonly ok: false; readonly error: string }
   >;

@@ -1,3 +1,4 @@
+import { maxOf, minOf } from "../../base/arrays.ts";
 import type { LatencyEvent } from "./latency_view.ts";
 import { sparkline } from "./sparkline.ts";
 
@@ -9,7 +10,7 @@ const RULE = "-".repeat(80);
 /** The graph of an event for LATENCY GRAPH, as Redis draws it. */
 export function latencyGraph(name: string, event: LatencyEvent, nowSeconds: number): string {
   const durations = event.samples.map(({ durationMs }) => durationMs);
-  const [high, low] = [Math.max(...durations), Math.min(...durations)];
+  const [high, low] = [maxOf(durations), minOf(durations)];
   const points = event.samples.map(({ atSeconds, durationMs }) => ({
     value: durationMs,
     label: ago(nowSeconds - atSeconds),
@@ -66,7 +67,7 @@ function summary({ samples, maxMs }: LatencyEvent, nowSeconds: number): string {
   const durations = samples.map(({ durationMs }) => durationMs);
   const averageMs = wholeMean(durations);
   const deviationMs = wholeMean(durations.map((each) => Math.abs(averageMs - each)));
-  const oldest = Math.min(...samples.map(({ atSeconds }) => atSeconds));
+  const oldest = minOf(samples.map(({ atSeconds }) => atSeconds));
   const period = ((nowSeconds - oldest || 1) / samples.length).toFixed(2);
   return `${samples.length} latency spikes (average ${averageMs}ms, mean deviation ` +
     `${deviationMs}ms, period ${period} sec). Worst all time event ${maxMs}ms.`;

@@ -23,6 +23,7 @@ import { localCommand, localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { DEFAULT_TARGET, RDB_TARGETS } from "../rdb/value.ts";
 
 const INVALID_NODE_ID = err("invalid node id");
 
@@ -171,18 +172,21 @@ async function snapshot({ node }: LocalContext): Promise<Reply> {
 
 /**
  * RAFT.BACKUP: makes a copy of this node's data. Replies its id, its size and its log index.
- * RAFT.BACKUP RDB: the same as an RDB file. Adds the number of keys, of those for Redis 7.4, and of
- * JSON documents.
+ * RAFT.BACKUP RDB [target]: the same as an RDB file. Adds the numbers of WrittenCounts.
  * RAFT.BACKUP id offset: replies the next bytes of the copy from there, "" at the end.
  */
 async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const { copies } = node.cluster;
-  const isRdb = argv.length === 2 && optionName(argv[1]) === "rdb";
+  const isRdb = (argv.length === 2 || argv.length === 3) && optionName(argv[1]) === "rdb";
   if (argv.length === 1 || isRdb) {
-    const copy = await copies.open(isRdb ? "rdb" : "backup");
+    const target = RDB_TARGETS.find((name) => name === optionName(argv[2] ?? DEFAULT_TARGET));
+    if (target === undefined) return failure(`the target must be one of ${RDB_TARGETS.join(", ")}`);
+    const copy = await copies.open(isRdb ? "rdb" : "backup", target);
     if (!copy.ok) return failure(copy.error);
-    const { id, bytes, index, keys = 0, newer = 0, documents = 0 } = copy;
-    return isRdb ? [id, bytes, index, keys, newer, documents] : [id, bytes, index];
+    const { id, bytes, index, counts } = copy;
+    if (counts === undefined) return [id, bytes, index];
+    const { keys, newer, documents, streams86, streams88, ambiguous } = counts;
+    return [id, bytes, index, keys, newer, documents, streams86, streams88, ambiguous];
   }
   if (argv.length !== 3) return wrongArity("raft.backup");
   const offset = parseOffset(argv[2]);

@@ -1,3 +1,5 @@
+import { maxOf, minOf } from "../../base/arrays.ts";
+
 /** A value in a graph, with its label, which is written downwards below it. */
 export interface GraphPoint {
   readonly value: number;
@@ -14,8 +16,8 @@ const STEPS = ROWS * TOPS.length;
 /** Draws the points as Redis does. Each line has a line end. */
 export function sparkline(points: readonly GraphPoint[]): string {
   const values = points.map(({ value }) => value);
-  const min = Math.min(...values);
-  const range = Math.max(...values) - min || 1;
+  const min = minOf(values);
+  const range = maxOf(values) - min || 1;
   const stepOf = ({ value }: GraphPoint) =>
     Math.min(STEPS - 1, Math.trunc((value - min) * STEPS / range));
   const graphs: string[] = [];
@@ -31,7 +33,7 @@ function graphOf(points: readonly GraphPoint[], stepOf: (point: GraphPoint) => n
     lines.push(points.map((point) => cell(stepOf(point) - row * TOPS.length)).join(""));
   }
   lines.push(" ".repeat(points.length));
-  const labelLength = Math.max(...points.map(({ label }) => label.length));
+  const labelLength = maxOf(points.map(({ label }) => label.length));
   for (let at = 0; at < labelLength; at++) {
     lines.push(points.map(({ label }) => label[at] ?? " ").join(""));
   }

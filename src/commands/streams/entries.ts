@@ -71,9 +71,19 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options.noMakeStream && context.find(key) === undefined) return null;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  const produced = options.produced && withIid(options.produced, words);
-  const known = produced && knownEntry(stream, produced, context.wallMs);
-  if (known !== undefined) return idText(known);
+  const produced = options.produced && withIid(options.produced, words, context.version);
+  if (produced !== undefined && context.isFromSource && context.version >= 5) {
+    // The source has decided: it sends a new entry with a new ID, and a repeated request without.
+    const isNew = wanted?.seq !== undefined &&
+      compareIds({ ms: wanted.ms, seq: wanted.seq }, stream.lastId) > 0;
+    if (!isNew) {
+      stream.produced.countDuplicate();
+      return null;
+    }
+  } else {
+    const known = produced && knownEntry(stream, produced, context.wallMs);
+    if (known !== undefined) return idText(known);
+  }
   if (isMaxId(stream.lastId)) return IDS_EXHAUSTED;
   const id = newId(wanted, stream.lastId, context.wallMs);
   if (id === undefined || compareIds(id, stream.lastId) <= 0) return ID_TOO_SMALL;
@@ -82,15 +92,19 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
     stream.produced.add(produced.producer, produced.iid, id, context.wallMs);
   }
   context.notify("stream", "xadd", key);
-  if (trimmed(stream, options) > 0) context.notify("stream", "xtrim", key);
+  if (trimmed(context, stream, options) > 0) context.notify("stream", "xtrim", key);
   return idText(id);
 }
 
 /** Trims the stream if the options say so. Returns the number of deleted entries. */
-function trimmed(stream: StreamOperations, { trim, references }: AddOrTrim): number {
+function trimmed(
+  { effects }: DataContext,
+  stream: StreamOperations,
+  { trim, references }: AddOrTrim,
+): number {
   if (trim === undefined) return 0;
   return references === "delref" || references === "acked"
-    ? trimWithReferences(stream, trim, references)
+    ? trimWithReferences(stream, trim, references, effects)
     : stream.trim(trim);
 }
 
@@ -173,7 +187,7 @@ function xtrim(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.find(key) === undefined) return 0;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  const count = trimmed(stream, options);
+  const count = trimmed(context, stream, options);
   if (count > 0) context.notify("stream", "xtrim", key);
   return count;
 }

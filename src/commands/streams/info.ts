@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, MapReply, NO_SUCH_KEY, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import { ID_MAX, ID_ZERO, idText } from "../../storage/streams/id.ts";
@@ -47,7 +48,7 @@ function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
     ["entries-added", signedOf(stream.entriesAdded)],
     ["recorded-first-entry-id", idText(first ?? ID_ZERO)],
   ];
-  if (stream.produced.isUsed) head.push(...producedInfo(stream.produced, context.wallMs));
+  if (stream.produced.isUsed) pushAll(head, producedInfo(stream.produced, context.wallMs));
   if (count !== undefined) return new MapReply([...head, ...fullInfo(stream, count, context)]);
   return new MapReply([
     ...head,

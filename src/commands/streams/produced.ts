@@ -14,8 +14,9 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { littleEndian, signed } from "../rdb/packed.ts";
 import { since } from "../since.ts";
-import { xxh3 } from "../strings/xxh3.ts";
+import { xxh128, xxh3 } from "../strings/xxh3.ts";
 import { parseId } from "./id.ts";
 import type { Produced } from "./trim.ts";
 
@@ -31,15 +32,40 @@ const PARAMETERS = {
   "idmp-maxsize": { field: "sizeMax", max: 10_000, unit: "entries" },
 } as const;
 
-/** The id of a request of XADD. For IDMPAUTO it is a digest of the fields, in any order. */
+/** The id of a request of XADD. */
+interface RequestId {
+  readonly producer: Bytes;
+  readonly iid: Bytes;
+  /** The id under which the request was recorded before version 5 of the state machine. */
+  readonly formerIid?: () => Bytes;
+}
+
+/** For IDMPAUTO the id is a digest of the fields, in any order. */
 export function withIid(
   { producer, iid }: Produced,
   words: readonly Bytes[],
-): { readonly producer: Bytes; readonly iid: Bytes } {
-  return { producer, iid: iid ?? digestOf(words) };
+  version: number,
+): RequestId {
+  if (iid !== undefined) return { producer, iid };
+  if (version < 5) return { producer, iid: formerDigestOf(words) };
+  return { producer, iid: digestOf(words), formerIid: () => formerDigestOf(words) };
 }
 
+/** The digest of Redis 8.8, so that ids stay known when a stream moves between the servers. */
 function digestOf(words: readonly Bytes[]): Bytes {
+  const [sum, xor] = [{ low: 0n, high: 0n }, { low: 0n, high: 0n }];
+  for (let i = 0; i < words.length; i += 2) {
+    const { low, high } = xxh128(words[i] + littleEndian(words[i].length, 8) + words[i + 1]);
+    sum.low += low;
+    sum.high += high;
+    xor.low ^= low;
+    xor.high ^= high;
+  }
+  const rotated = (value: bigint) => (value << 1n) | (value >> 63n);
+  return signed(sum.low ^ rotated(xor.high), 8) + signed(sum.high ^ rotated(xor.low), 8);
+}
+
+function formerDigestOf(words: readonly Bytes[]): Bytes {
   const pairs: Bytes[] = [];
   for (let i = 0; i < words.length; i += 2) {
     pairs.push(`${words[i].length}:${words[i]}${words[i + 1].length}:${words[i + 1]}`);
@@ -51,10 +77,12 @@ function digestOf(words: readonly Bytes[]): Bytes {
 /** The entry that an earlier request with this id has added, which is counted. */
 export function knownEntry(
   { produced }: StreamOperations,
-  { producer, iid }: { readonly producer: Bytes; readonly iid: Bytes },
+  { producer, iid, formerIid }: RequestId,
   wallMs: number,
 ): StreamId | undefined {
-  const known = produced.isUsed ? produced.find(producer, iid, wallMs) : undefined;
+  if (!produced.isUsed) return undefined;
+  const known = produced.find(producer, iid, wallMs) ??
+    (formerIid && produced.find(producer, formerIid(), wallMs));
   if (known !== undefined) produced.countDuplicate();
   return known;
 }

@@ -13,6 +13,7 @@ import type { StreamGroup, StreamOperations, TrimRequest } from "../../storage/s
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
+import type { EffectsView } from "../effects_view.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
@@ -109,7 +110,7 @@ function deleteEach(
 }
 
 /** Reads what follows the key and the group. The last IDS counts. */
-function parseDeletion(
+export function parseDeletion(
   argv: readonly Bytes[],
   start: number,
 ): { readonly references: References; readonly ids: readonly Bytes[] } | ErrorReply {
@@ -140,6 +141,7 @@ export function trimWithReferences(
   stream: StreamOperations,
   request: TrimRequest,
   references: "delref" | "acked",
+  effects?: EffectsView,
 ): number {
   const { maxDeletedId } = stream;
   const groups = stream.groups();
@@ -159,6 +161,7 @@ export function trimWithReferences(
       if (references === "delref") acknowledgeAll(groups, entry);
       else if (isNeeded(groups, entry)) continue;
       stream.remove(entry);
+      effects?.trimmed(entry);
       count++;
     }
     // All entries behind one that a group has not read are needed too.

@@ -1,3 +1,4 @@
+import { assert } from "../../base/assert.ts";
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
 
 const PRIME32_1 = 0x9e3779b1;
@@ -33,7 +34,74 @@ const LAST_SECRET_AT = 192 - STRIPE_BYTES;
 export function xxh3(data: Bytes): bigint {
   const input = viewOf(toBuffer(data));
   if (input.byteLength <= 16) return hashUpTo16(input);
-  return input.byteLength <= 240 ? hashUpTo240(input) : hashLong(input);
+  if (input.byteLength <= 240) return hashUpTo240(input);
+  return lanesOf(input).merged(BigInt(input.byteLength) * PRIME64_1, 11);
+}
+
+export interface Hash128 {
+  readonly low: bigint;
+  readonly high: bigint;
+}
+
+/** The 128-bit XXH3 of a string, with seed 0. It must have at least 4 bytes. */
+export function xxh128(data: Bytes): Hash128 {
+  assert(data.length >= 4, "shorter inputs have a form of their own");
+  const input = viewOf(toBuffer(data));
+  const length = BigInt(data.length);
+  if (length <= 8) return wideUpTo8(input);
+  if (length <= 16) return wideUpTo16(input);
+  if (length <= 240) return wideUpTo240(input);
+  const lanes = lanesOf(input);
+  return {
+    low: lanes.merged(length * PRIME64_1, 11),
+    high: lanes.merged(~(length * PRIME64_2), LAST_SECRET_AT - 11),
+  };
+}
+
+function wideUpTo8(input: DataView): Hash128 {
+  const length = input.byteLength;
+  const first = BigInt(input.getUint32(0, true));
+  const last = BigInt(input.getUint32(length - 4, true));
+  const value = secret(16) ^ secret(24) ^ (first | (last << 32n));
+  const product = value * (PRIME64_1 + BigInt(length << 2));
+  const high = wrap((product >> 64n) + (product << 1n));
+  let low = wrap(product) ^ (high >> 3n);
+  low = wrap((low ^ (low >> 35n)) * PRIME_MX2);
+  return { low: low ^ (low >> 28n), high: avalanche(high) };
+}
+
+function wideUpTo16(input: DataView): Hash128 {
+  const length = input.byteLength;
+  const last = input.getBigUint64(length - 8, true);
+  const product = (secret(32) ^ secret(40) ^ input.getBigUint64(0, true) ^ last) * PRIME64_1;
+  const keyed = secret(48) ^ secret(56) ^ last;
+  const high = wrap((product >> 64n) + keyed + (keyed & 0xffffffffn) * (PRIME32_2 - 1n));
+  const low = wrap(product + (BigInt(length - 1) << 54n)) ^ reversed(high);
+  const mixed = ((high << 64n) | low) * PRIME64_2;
+  return { low: avalanche(wrap(mixed)), high: avalanche(wrap(mixed >> 64n)) };
+}
+
+function wideUpTo240(input: DataView): Hash128 {
+  const length = input.byteLength;
+  let [a, b] = [BigInt(length) * PRIME64_1, 0n];
+  const word = (at: number) => input.getBigUint64(at, true);
+  const mix = (sum: bigint, at: number, otherAt: number, secretAt: number) =>
+    wrap(sum + folded(word(at) ^ secret(secretAt), word(at + 8) ^ secret(secretAt + 8))) ^
+    wrap(word(otherAt) + word(otherAt + 8));
+  const mixBoth = (first: number, second: number, secretAt: number) => {
+    a = mix(a, first, second, secretAt);
+    b = mix(b, second, first, secretAt + 16);
+  };
+  if (length <= 128) {
+    for (let i = (length - 1) >> 5; i >= 0; i--) mixBoth(i * 16, length - i * 16 - 16, i * 32);
+  } else {
+    for (let i = 0; i < 4; i++) mixBoth(i * 32, i * 32 + 16, i * 32);
+    [a, b] = [avalanche(a), avalanche(b)];
+    for (let i = 4; i < length >> 5; i++) mixBoth(i * 32, i * 32 + 16, (i - 4) * 32 + 3);
+    mixBoth(length - 16, length - 32, 103);
+  }
+  const high = wrap(a * PRIME64_1 + b * PRIME64_4 + BigInt(length) * PRIME64_2);
+  return { low: avalanche(wrap(a + b)), high: wrap(-avalanche(high)) };
 }
 
 function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
@@ -84,7 +152,7 @@ function hashUpTo240(input: DataView): bigint {
   return avalanche(wrap(sum));
 }
 
-function hashLong(input: DataView): bigint {
+function lanesOf(input: DataView): Lanes {
   const length = input.byteLength;
   const lanes = new Lanes();
   const lastStripe = Math.floor((length - 1) / STRIPE_BYTES);
@@ -94,7 +162,7 @@ function hashLong(input: DataView): bigint {
     if (inBlock === STRIPES_PER_BLOCK - 1) lanes.scramble();
   }
   lanes.accumulate(input, length - STRIPE_BYTES, LAST_SECRET_AT - 7);
-  return lanes.merged(BigInt(length) * PRIME64_1);
+  return lanes;
 }
 
 /**
@@ -154,11 +222,11 @@ class Lanes {
     }
   }
 
-  merged(start: bigint): bigint {
+  merged(start: bigint, secretAt: number): bigint {
     let sum = start;
     for (let lane = 0; lane < 8; lane += 2) {
-      const low = this.#lane(lane) ^ secret(11 + lane * 8);
-      sum += folded(low, this.#lane(lane + 1) ^ secret(19 + lane * 8));
+      const low = this.#lane(lane) ^ secret(secretAt + lane * 8);
+      sum += folded(low, this.#lane(lane + 1) ^ secret(secretAt + 8 + lane * 8));
     }
     return avalanche(wrap(sum));
   }

@@ -1,4 +1,5 @@
 import type { Buffer } from "node:buffer";
+import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../../constants.ts";
 import type { HttpRequest } from "../../http/request_body.ts";
@@ -355,7 +356,7 @@ class HttpListener {
     const slashes = target.path.endsWith("//") ? trailingSlashesProblem(argv) : undefined;
     if (slashes !== undefined) return this.#problem(slashes);
     if (!sends) {
-      argv.push(...options);
+      pushAll(argv, options);
       return this.#commands.one(argv, manner, access);
     }
     const run = (body: Buffer | HttpProblem) => {
@@ -363,7 +364,7 @@ class HttpListener {
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return this.#problem(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
-      argv.push(...options);
+      pushAll(argv, options);
       return this.#commands.one(argv, manner, access);
     };
     const body = this.#bodies.read(request.body);

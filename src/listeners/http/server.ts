@@ -1,4 +1,5 @@
 import type { Buffer } from "node:buffer";
+import { minOf } from "../../base/arrays.ts";
 import {
   HTTP_CONNECTIONS_MAX,
   HTTP_HEAD_TIMEOUT_MS,
@@ -71,7 +72,7 @@ export class HttpServer {
       isStopping: () => this.#isStopping,
     };
     this.#net = createStreamServer((socket) => this.#accept(socket), options.tls);
-    this.#lookMs = Math.min(LOOK_MS_MAX, ...Object.values(this.#timeouts).map((ms) => ms / 4));
+    this.#lookMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), LOOK_MS_MAX);
     this.#timer = setInterval(() => this.#look(), this.#lookMs);
   }
 

@@ -3,6 +3,7 @@ import { createHash, type Hash } from "node:crypto";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
+import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { CopiesView, CopyFormat, CopyView } from "../../commands/server/cluster_view.ts";
 import { SNAPSHOT_CHUNK_BYTES } from "../../constants.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
@@ -46,14 +47,14 @@ export class Copies implements CopiesView {
     this.#options = options;
   }
 
-  async open(format: CopyFormat = "backup"): ReturnType<CopiesView["open"]> {
+  async open(format: CopyFormat = "backup", target?: RdbTarget): ReturnType<CopiesView["open"]> {
     const { logger } = this.#options;
     if (this.#open.size + this.#opening >= COPIES_MAX) {
       return { ok: false, error: `${COPIES_MAX} backups are being read, try again later` };
     }
     this.#opening++;
     try {
-      return { ok: true, ...await (format === "rdb" ? this.#openRdb() : this.#openBackup()) };
+      return { ok: true, ...await (format === "rdb" ? this.#openRdb(target) : this.#openBackup()) };
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("backup failed", { reason });
@@ -72,13 +73,12 @@ export class Copies implements CopiesView {
     return { id, bytes: header.length + info.bytes, index: info.index };
   }
 
-  async #openRdb(): Promise<CopyView> {
+  async #openRdb(target: RdbTarget | undefined): Promise<CopyView> {
     const { disk, rdb } = this.#options.storage;
-    const file = await rdb.write();
+    const file = await rdb.write(false, target);
     const reader = new RdbReader(disk, file);
     const id = this.#add({ header: Buffer.alloc(0), reader, info: undefined });
-    const { bytes, index, keys, newer, documents } = file;
-    return { id, bytes, index, keys, newer, documents };
+    return { id, bytes: file.bytes, index: file.index, counts: file };
   }
 
   #add(opened: Pick<Copy, "header" | "reader" | "info">): string {

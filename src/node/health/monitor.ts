@@ -135,7 +135,7 @@ export class HealthMonitor {
 
   #ownFacts(): NodeFacts {
     const { server: { ops, features }, services, backup, certificateExpiresMs } = this.#options;
-    const { dataLimits, replicaLimit } = features;
+    const { dataLimits, replicaLimit, replicas: { problem } } = features;
     return {
       applied: ops.applied.index,
       digest: ops.applied.digest,
@@ -147,7 +147,10 @@ export class HealthMonitor {
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       certificateExpiresMs: certificateExpiresMs(),
       backupPlace: backup()?.place,
-      stoppedServices: [...services.stopped],
+      stoppedServices: [
+        ...services.stopped,
+        ...problem === "" ? [] : [{ name: "Redis replicas", error: utf8Decode(problem) }],
+      ],
     };
   }
 

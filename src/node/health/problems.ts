@@ -1,3 +1,4 @@
+import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { NodeFacts } from "./report.ts";
 
@@ -151,7 +152,7 @@ function* members(facts: HealthFacts): Problems {
 }
 
 function* versions({ status: { members, version } }: HealthFacts): Problems {
-  const newest = Math.max(...members.map(({ knows = 0 }) => knows));
+  const newest = maxOf(members.map(({ knows = 0 }) => knows));
   const holding = members.filter(({ knows = 0 }) => knows <= version);
   if (newest <= version || holding.length === 0) return;
   yield problem(

@@ -1,4 +1,5 @@
 import { isIP } from "node:net";
+import { maxOf } from "../../base/arrays.ts";
 import type { Clock } from "../../base/clock.ts";
 import { joinAddress, splitAddress } from "../../transport/address.ts";
 import type { ServeConfig } from "../../server/config.ts";
@@ -109,5 +110,5 @@ export function nodesBehind(nodes: ReadonlyMap<string, string | undefined>): num
     const found = families.get(family) ?? new Set();
     families.set(family, found.add(id ?? place));
   }
-  return Math.max(0, ...[...families.values()].map(({ size }) => size));
+  return maxOf([...families.values()].map(({ size }) => size), 0);
 }

@@ -1,4 +1,5 @@
 import type { Buffer } from "node:buffer";
+import { maxOf, minOf } from "../../base/arrays.ts";
 import { majorityValue } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Server } from "../../server/server.ts";
@@ -36,7 +37,7 @@ export class PeerDelays {
     const delays = voters.map((id) => id === self ? 0 : this.#to(id));
     // Votes come from the nearest majority, and heartbeats from the leader.
     const toMajority = -majorityValue(delays.map((delay) => -delay), delays.length);
-    driver.raft.farthestMs = Math.max(...delays);
+    driver.raft.farthestMs = maxOf(delays);
     driver.raft.delayMs = Math.max(toMajority, this.#to(leadership.leader));
   }
 
@@ -62,6 +63,6 @@ export class PeerDelays {
   /** The round trip to a voter; 0 if it is not known. */
   #to(id: NodeId): number {
     const samples = this.#samples.get(id);
-    return samples === undefined ? 0 : Math.min(...samples);
+    return samples === undefined ? 0 : minOf(samples);
   }
 }

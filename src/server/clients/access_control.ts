@@ -149,7 +149,8 @@ export class AccessControl {
     if (catalog === undefined) return { reply: NOT_LOADED };
     if (command.name === "idempotent") {
       const inner = resolve(argv.slice(3));
-      if (inner instanceof ErrorReply) return undefined;
+      // IDEMPOTENT itself refuses both.
+      if (inner instanceof ErrorReply || inner.name === "idempotent") return undefined;
       return this.refusal({ restriction: user }, inner, argv.slice(3));
     }
     const denial = denialOf(catalog, user, command, argv);

@@ -180,7 +180,10 @@ export class ClientFeatures {
     const runStep = this.runStep.bind(this);
     this.source = new SourceLink({ ...options, versions: this.versions, runStep });
     const backlog = new Backlog();
-    this.effects = new Effects(beside.stream, backlog, () => this.touches.update());
+    this.effects = new Effects(beside.stream, backlog, {
+      idleChanged: () => this.touches.update(),
+      failed: (error) => this.replicas.failed(error),
+    });
     this.touches.add(this.effects);
     this.replicas = new Replicas({
       ...options,

@@ -12,7 +12,7 @@ import type { Server } from "../server.ts";
 export function roleOf(server: Server): RoleView {
   const { configuration, peers, applied, commit } = server.driver.raft.status();
   const { isLeader, leader } = server.leadership;
-  const { table: source, session } = server.features.source;
+  const { table: source } = server.features.source;
   if (source.isFollowing) {
     const { host, port, link, offset } = source.state;
     return {
@@ -20,7 +20,7 @@ export function roleOf(server: Server): RoleView {
       leaderHost: host,
       leaderPort: port,
       state: link === "stopped" ? "connect" : link,
-      offset: Math.max(offset, session?.offset ?? -1),
+      offset,
     };
   }
   const placeOf = (id: NodeId) => {

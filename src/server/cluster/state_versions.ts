@@ -1,3 +1,4 @@
+import { minOf } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
@@ -145,7 +146,7 @@ export class StateVersions {
     this.#early = this.#early.filter((early) => {
       const { version, resolve } = early;
       early.untilMs ??= nowMs + STRANGERS_WAIT_MS;
-      if (version > this.current && version <= Math.min(...known) && nowMs < early.untilMs) {
+      if (version > this.current && version <= minOf(known) && nowMs < early.untilMs) {
         return true;
       }
       resolve(version <= this.current ? undefined : tooEarly(version));
@@ -161,7 +162,7 @@ export class StateVersions {
   #knownByAll(): number {
     const members = memberIds(this.#options.raft.status().configuration);
     assert(members.length > 0, "who leads is a member, or was one");
-    return Math.min(...members.map((id) => this.knownBy(id) ?? 0));
+    return minOf(members.map((id) => this.knownBy(id) ?? 0));
   }
 }
 

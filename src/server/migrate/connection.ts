@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { connect, type Socket } from "node:net";
+import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { ReplyDecoder } from "../../resp/reply_decoder.ts";
 import type { Reply } from "../../resp/reply.ts";
@@ -124,7 +125,7 @@ export class MigrationConnection {
     const before = this.#replies.length;
     this.#partBytes += chunk.length;
     try {
-      this.#replies.push(...this.#decoder.decode(fromUint8Array(chunk)));
+      pushAll(this.#replies, this.#decoder.decode(fromUint8Array(chunk)));
     } catch {
       return this.close();
     }

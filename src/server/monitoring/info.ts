@@ -161,6 +161,8 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
   return [
     ["loading", 0],
     ["async_loading", 0],
+    ["current_save_keys_processed", dumps.progress.done],
+    ["current_save_keys_total", dumps.progress.total],
     ["rdb_changes_since_last_save", dumps.changes],
     ["rdb_bgsave_in_progress", dumps.isSaving ? 1 : 0],
     ["rdb_last_save_time", Math.floor(dumps.savedAtMs / 1000)],
@@ -292,7 +294,9 @@ function leaderLinkLines(server: InfoSources["server"]): [string, number][] {
 
 function replicationSection({ server, log }: InfoSources): Lines {
   const view = roleOf(server);
-  const { id, offset, backlog } = server.features.replicas;
+  const { source, replicas: { id, offset, backlog, problem } } = server.features;
+  const { isFollowing } = source.table;
+  const votes = isVoter(server.driver.raft.status().configuration, log.identity!.nodeId);
   const lines: [string, string | number][] = view.role === "master"
     ? [["role", "master"], ["connected_slaves", view.replicas.length]]
     : [
@@ -304,12 +308,9 @@ function replicationSection({ server, log }: InfoSources): Lines {
       ["slave_read_repl_offset", view.offset],
       ["slave_repl_offset", view.offset],
       // Sentinel never promotes a replica with priority 0.
-      [
-        "slave_priority",
-        isVoter(server.driver.raft.status().configuration, log.identity!.nodeId) ? 100 : 0,
-      ],
-      ["slave_read_only", server.features.source.table.isFollowing ? 1 : 0],
-      ["replica_announced", 1],
+      ["slave_priority", isFollowing ? source.priority : votes ? 100 : 0],
+      ["slave_read_only", isFollowing ? 1 : 0],
+      ["replica_announced", source.isAnnounced ? 1 : 0],
       ["connected_slaves", 0],
     ];
   if (view.role === "master") {
@@ -322,12 +323,16 @@ function replicationSection({ server, log }: InfoSources): Lines {
   }
   const { min, connectedCount } = server.features.replicaLimit;
   if (min > 0) lines.push(["min_slaves_good_slaves", connectedCount]);
+  if (problem !== "") lines.push(["repl_stream_problem", oneLine(problem)]);
   return [
     ...lines,
     ["master_failover_state", "no-failover"],
     ["master_replid", id ?? (log.identity?.clusterId ?? "").padEnd(40, "0")],
     ["master_replid2", "0".repeat(40)],
-    ["master_repl_offset", id === undefined ? log.lastIndex : offset],
+    [
+      "master_repl_offset",
+      id !== undefined ? offset : isFollowing ? Math.max(0, view.offset) : log.lastIndex,
+    ],
     ["second_repl_offset", -1],
     ["repl_backlog_active", id === undefined ? 0 : 1],
     ["repl_backlog_size", backlog.bytesMax],

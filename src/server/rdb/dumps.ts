@@ -36,6 +36,11 @@ export class Dumps implements DumpsView {
     this.#savedChanges = ops.changeCount;
   }
 
+  /** How far the RDB files are that this node is writing, also for exports and replicas. */
+  get progress(): { readonly done: number; readonly total: number } {
+    return this.#options.storage.rdb.progress;
+  }
+
   get isSaving(): boolean {
     return this.#beganMs !== undefined;
   }

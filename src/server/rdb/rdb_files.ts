@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { randomBytes } from "node:crypto";
 import { type Clock, sleep } from "../../base/clock.ts";
-import type { DumpMaker } from "../../commands/rdb/value.ts";
+import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import type { CachedRedisOperations } from "../../storage/keys/cached_operations.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
@@ -25,7 +25,7 @@ export interface RdbFilesOptions {
 export class RdbFiles {
   readonly #options: RdbFilesOptions;
   #stop = new SharedArrayBuffer(4);
-  readonly #running = new Set<Promise<unknown>>();
+  readonly #running = new Map<Promise<unknown>, Float64Array>();
 
   constructor(options: RdbFilesOptions) {
     this.#options = options;
@@ -37,14 +37,15 @@ export class RdbFiles {
    * Rejects when the disk is full, or the node stops or installs a snapshot meanwhile: no file is
    * left then.
    */
-  async write(isKept = false, reader: DumpMaker = "redis"): Promise<RdbFile> {
+  async write(isKept = false, target?: RdbTarget): Promise<RdbFile> {
     const { disk, directory, task, run } = this.#options;
     const stop = this.#stop;
     await this.#flushed(stop);
     disk.makeDirectory(directory);
     const path = join(directory, `make-${randomBytes(8).toString("hex")}.rdb`);
-    const running = run({ ...task, path, isKept, reader, stop });
-    this.#running.add(running);
+    const progress = new SharedArrayBuffer(16);
+    const running = run({ ...task, path, isKept, target, progress, stop });
+    this.#running.set(running, new Float64Array(progress));
     try {
       return await running;
     } finally {
@@ -52,11 +53,21 @@ export class RdbFiles {
     }
   }
 
+  /** The keys written so far and in all, of the files that are being written. */
+  get progress(): { readonly done: number; readonly total: number } {
+    const sum = { done: 0, total: 0 };
+    for (const [done, total] of this.#running.values()) {
+      sum.done += done;
+      sum.total += total;
+    }
+    return sum;
+  }
+
   /** Ends all files being written, before state.db is closed or replaced. */
   async stop(): Promise<void> {
     Atomics.store(new Int32Array(this.#stop), 0, 1);
     this.#stop = new SharedArrayBuffer(4);
-    await Promise.allSettled([...this.#running]);
+    await Promise.allSettled(this.#running.keys());
   }
 
   /** Waits until state.db has all that is applied now. */

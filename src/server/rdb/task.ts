@@ -1,4 +1,4 @@
-import type { DumpMaker } from "../../commands/rdb/value.ts";
+import type { RdbTarget, WrittenCounts } from "../../commands/rdb/value.ts";
 import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
@@ -6,7 +6,7 @@ import { StateView } from "../../storage/snapshots/state_view.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import { startWorker } from "../../storage/workers/start.ts";
 import { RdbOutput } from "./output.ts";
-import { writeState, type WrittenCounts } from "./write_state.ts";
+import { writeState } from "./write_state.ts";
 
 /**
  * The growing file is synced after so many bytes: meanwhile those of the log wait, and a client for
@@ -24,8 +24,9 @@ export interface RdbTask {
   readonly path: string;
   /** Whether the file must outlive a power failure. */
   readonly isKept: boolean;
-  /** Who is to load the file (Redis). */
-  readonly reader?: DumpMaker;
+  readonly target?: RdbTarget;
+  /** Two 64-bit floats, which the worker sets: the keys that it has written, and all keys. */
+  readonly progress?: SharedArrayBuffer;
   /** Not 0: the worker shall stop. */
   readonly stop: SharedArrayBuffer;
 }
@@ -53,16 +54,17 @@ export function writeRdbAside(task: RdbTask): Promise<RdbFile> {
       if ("file" in result) resolve(result.file);
       else reject(new SqliteError(result.message, result.code));
     });
-    worker.once("error", (cause) => {
+    const died = (cause: unknown) =>
       reject(new Error("Cannot write an RDB file: the worker died", { cause }));
-    });
+    worker.on("error", died);
+    worker.once("exit", (code) => code !== 0 && died(code));
   });
 }
 
 /** Writes the file on this thread. After an error there is none. */
 export function writeRdbNow(
   driver: SqliteDriver,
-  { statePath, path, isKept, reader, stop }: Omit<RdbTask, "driver">,
+  { statePath, path, isKept, target, progress, stop }: Omit<RdbTask, "driver">,
   disk: Disk = SYSTEM_DISK,
 ): RdbFile {
   const flag = new Int32Array(stop);
@@ -81,7 +83,14 @@ export function writeRdbNow(
         }
         position += chunk.length;
       });
-      const counts = writeState(view, output, reader);
+      const shared = new Float64Array(progress ?? new ArrayBuffer(16));
+      const counts = writeState(view, output, {
+        target,
+        progress: (done, total) => {
+          shared[0] = done;
+          shared[1] = total;
+        },
+      });
       const { index, term } = view.applied;
       return { ...counts, path, index, term, bytes: output.bytes };
     } finally {

@@ -1,15 +1,26 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { AMBIGUOUS_LENGTH_MIN } from "../../commands/rdb/back_length.ts";
 import { OPCODE } from "../../commands/rdb/value.ts";
 import { VALKEY_VERSION_MIN, VERSION } from "../../commands/rdb/footer.ts";
-import { shiftGroups, streamParts, streamType } from "../../commands/rdb/stream_write.ts";
 import {
+  isAmbiguous,
+  shiftGroups,
+  streamParts,
+  type StreamSource,
+  streamType,
+} from "../../commands/rdb/stream_write.ts";
+import {
+  countKey,
+  DEFAULT_TARGET,
   type DumpedField,
   type DumpedValue,
-  type DumpMaker,
+  noCounts,
   RDB_TYPE,
+  type RdbTarget,
   VALKEY_HASH,
+  type WrittenCounts,
 } from "../../commands/rdb/value.ts";
-import { needsNewerVersion, writeValue } from "../../commands/rdb/write.ts";
+import { writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { StateView, ViewedKey } from "../../storage/snapshots/state_view.ts";
@@ -20,35 +31,38 @@ import type { RdbOutput } from "./output.ts";
 /** Collections with more elements are written one element after the other. */
 const WHOLE_ELEMENTS_MAX = 512;
 
-export interface WrittenCounts {
-  keys: number;
-  /** Hashes whose fields expire: Redis 7.4 and newer load them, and no Valkey does. */
-  newer: number;
-  /** JSON documents: Redis 8 loads them, and others with RedisJSON. */
-  documents: number;
+export interface WriteOptions {
+  readonly target?: RdbTarget;
+  /** Called before each key, with the number of keys before it and in all. */
+  readonly progress?: (done: number, total: number) => void;
 }
 
-/**
- * Writes all keys and functions of a state as an RDB file. Expired keys and fields are left out.
- * `reader`: who is to load it; they differ in hashes whose fields expire.
- */
+/** Writes all keys and functions of a state as an RDB file. Expired keys and fields are left out. */
 export function writeState(
   view: StateView,
   output: RdbOutput,
-  reader: DumpMaker = "redis",
+  options: WriteOptions = {},
 ): WrittenCounts {
-  return new StateWriter(view, output, reader).run();
+  return new StateWriter(view, output, options).run();
 }
 
 class StateWriter {
   readonly #view: StateView;
   readonly #output: RdbOutput;
-  readonly #counts: WrittenCounts = { keys: 0, newer: 0, documents: 0 };
+  readonly #counts = noCounts();
+  readonly #target: RdbTarget;
+  readonly #progress: WriteOptions["progress"];
   readonly #logTimeMs: number;
   readonly #isForValkey: boolean;
 
-  constructor(view: StateView, output: RdbOutput, reader: DumpMaker) {
-    this.#isForValkey = reader === "valkey";
+  constructor(
+    view: StateView,
+    output: RdbOutput,
+    { target = DEFAULT_TARGET, progress }: WriteOptions,
+  ) {
+    this.#target = target;
+    this.#progress = progress;
+    this.#isForValkey = target.startsWith("valkey");
     this.#view = view;
     this.#output = output;
     this.#logTimeMs = view.applied.logTimeMs;
@@ -72,13 +86,19 @@ class StateWriter {
       output.byte(OPCODE.function);
       output.string(code);
     }
-    for (const database of view.databases()) {
+    const databases = view.databases();
+    const total = databases.reduce((sum, { keys }) => sum + keys, 0);
+    let done = 0;
+    for (const database of databases) {
       output.byte(OPCODE.selectDb);
       output.length(database.db);
       output.byte(OPCODE.resizeDb);
       output.length(database.keys);
       output.length(database.expiring);
-      for (const key of view.keys(database)) this.#key(key);
+      for (const key of view.keys(database)) {
+        this.#progress?.(done++, total);
+        this.#key(key);
+      }
     }
     output.end();
     return this.#counts;
@@ -106,15 +126,13 @@ class StateWriter {
     }
     output.byte(type);
     output.string(key);
-    this.#counts.keys++;
+    countKey(this.#counts, type);
   }
 
   #whole(record: ViewedKey): void {
     const value = this.#valueOf(record);
     if (value.type === "hash" && value.fields.length === 0) return;
     const written = writeValue(value);
-    if (needsNewerVersion(value)) this.#counts.newer++;
-    if (value.type === "ReJSON-RL") this.#counts.documents++;
     this.#begin(record, written.charCodeAt(0));
     this.#output.raw(written.slice(1));
   }
@@ -192,7 +210,6 @@ class StateWriter {
     if (count === 0) return;
     if (earliestMs === NO_EXPIRY) earliestMs = 0;
     this.#begin(record, RDB_TYPE.hashWithExpiries);
-    this.#counts.newer++;
     output.time(earliestMs);
     output.length(count);
     for (const { name, value, expireAtMs } of this.#fields(record, false)) {
@@ -218,7 +235,13 @@ class StateWriter {
   }
 
   #stream(record: ViewedKey): void {
-    const stream = this.#view.stream(record.owner);
+    let stream: StreamSource = this.#view.stream(record.owner);
+    if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
+      const target = isAmbiguous(stream) ? this.#target : undefined;
+      if (target !== undefined) this.#counts.ambiguous++;
+      // The entries can be read only once.
+      stream = { ...this.#view.stream(record.owner), target };
+    }
     const groups = shiftGroups(stream.groups, this.#view.applied.wall.offsetMs);
     this.#begin(record, streamType(stream));
     for (const part of streamParts({ ...stream, groups })) this.#output.raw(part);

@@ -3,18 +3,32 @@ import type { DataContext } from "../../commands/data_context.ts";
 import type { EffectsView } from "../../commands/effects_view.ts";
 import type { Waiting } from "../../commands/waiting_part.ts";
 import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
-import type { DumpedField } from "../../commands/rdb/value.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
 import type { StreamTable } from "../../storage/beside_keys/stream_position.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { StreamId } from "../../storage/streams/id.ts";
 import type { TouchListener } from "../clients/touches.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
+import { isDefect } from "../writes/undo.ts";
 import type { Backlog } from "./backlog.ts";
+import { hashContentOf } from "./hash_rewrites.ts";
 import { type Commands, isOfFunctions, rewritten } from "./rewrites.ts";
 
 const EXPIRE = /^(p?expire(at)?|getex)$/;
+
+/** An entry that adds more than this begins a new stream: a full sync then costs less memory. */
+const ENTRY_BYTES_MAX = 384 * 2 ** 20;
+/** About what the protocol adds to a word. */
+const WORD_BYTES = 8;
+
+export interface EffectsListener {
+  /** The stream has begun or ended. */
+  idleChanged(): void;
+  /** A write could not be added, so a new stream has begun. */
+  failed(error: unknown): void;
+}
 
 /** A changed key, or an emptied or exchanged database. */
 interface Touched {
@@ -32,8 +46,15 @@ export class Effects implements EffectsView, TouchListener {
   readonly isOfState = true;
   readonly #table: StreamTable;
   readonly #backlog: Backlog;
-  readonly #idleChanged: () => void;
+  readonly #listener: EffectsListener;
   #isOn = false;
+  /** The version of the state machine. The bytes of the stream depend on it. */
+  #version = 0;
+  /** The bytes that the entry has added. */
+  #bytes = 0;
+  /** Why the stream lacks a write of the entry. */
+  #failure: Error | undefined;
+  #trimmed: StreamId[] = [];
   #touched = new Map<string, Touched>();
   /** The commands of the running command of the log. */
   #commands: Bytes[] = [];
@@ -41,11 +62,10 @@ export class Effects implements EffectsView, TouchListener {
   /** The database that is selected in the stream; -1: none that all replicas know of. */
   #db = -1;
 
-  /** `idleChanged` is called when the stream begins or ends. */
-  constructor(table: StreamTable, backlog: Backlog, idleChanged: () => void) {
+  constructor(table: StreamTable, backlog: Backlog, listener: EffectsListener) {
     this.#table = table;
     this.#backlog = backlog;
-    this.#idleChanged = idleChanged;
+    this.#listener = listener;
   }
 
   get isIdle(): boolean {
@@ -61,7 +81,11 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   /** An entry begins. Returns what is to be told of its commands, if anything is. */
-  beginEntry(): Effects | undefined {
+  beginEntry(version: number): Effects | undefined {
+    this.#version = version;
+    this.#bytes = 0;
+    this.#failure = undefined;
+    this.#trimmed = [];
     const { isOn, syncs, db } = this.#table.state;
     this.#text = "";
     this.#db = syncs > 0 ? -1 : db;
@@ -69,7 +93,7 @@ export class Effects implements EffectsView, TouchListener {
     this.#touched.clear();
     if (isOn !== this.#isOn) {
       this.#isOn = isOn;
-      this.#idleChanged();
+      this.#listener.idleChanged();
     }
     return isOn ? this : undefined;
   }
@@ -84,23 +108,51 @@ export class Effects implements EffectsView, TouchListener {
     // Evicted keys go one by one, like expired ones.
     if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !isOfFunctions(name))) return;
     const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
-    const { db: selected } = context;
-    context.db = db;
-    const isOfGroups = [...this.#touched.values()].every(({ kind }) => isAside(kind));
-    const commands = isSimple
-      ? rewritten(name, argv, reply as Reply, context, isOfGroups)
-      : undefined;
-    if (commands === undefined) this.#addContents(context, EXPIRE.test(name));
-    else for (const command of commands) this.#addTo(db, command);
-    context.db = selected;
-    this.#touched.clear();
+    this.#guarded(context, () => {
+      context.db = db;
+      const isOfGroups = [...this.#touched.values()].every(({ kind }) => isAside(kind));
+      const changes = { isOfGroups, trimmed: this.#trimmed };
+      const commands = isSimple
+        ? rewritten(name, argv, reply as Reply, context, changes)
+        : undefined;
+      if (commands === undefined) this.#addContents(context, EXPIRE.test(name));
+      else for (const command of commands) this.#addTo(db, command);
+    });
+  }
+
+  replace(db: number, key: Bytes, commands: Commands): void {
+    if (this.#version < 5) return;
+    this.#touched.delete(`:${db}:${key}`);
+    for (const command of commands) this.#addTo(db, command);
+  }
+
+  trimmed({ ms, seq }: StreamId): void {
+    this.#trimmed.push({ ms, seq });
   }
 
   /** A command of the log is done, with all that it has run. */
   endCommand(context: DataContext): void {
+    this.#guarded(context, () => this.#endCommand(context));
+  }
+
+  /** Adds to the stream. A defect in that must not fail the write, or end the node. */
+  #guarded(context: DataContext, add: () => void): void {
+    const { db } = context;
+    try {
+      if (this.#failure === undefined) add();
+    } catch (error) {
+      // Earlier releases fail the write, and all nodes must do the same.
+      if (!isDefect(error) || this.#version < 5) throw error;
+      this.#failure = error as Error;
+    }
+    context.db = db;
+    this.#touched.clear();
+    if (this.#trimmed.length > 0) this.#trimmed = [];
+  }
+
+  #endCommand(context: DataContext): void {
     const isOfCommand = this.#commands.length > 0;
     if (this.#touched.size > 0) this.#addContents(context, false, !isOfCommand);
-    this.#touched.clear();
     const commands = this.#commands;
     if (commands.length === 0) return;
     this.#commands = [];
@@ -128,6 +180,10 @@ export class Effects implements EffectsView, TouchListener {
     // Entries without commands have no beginning.
     this.#text = "";
     if (!this.#isOn) return;
+    if (this.#failure !== undefined) {
+      this.#table.beginAnew();
+      return this.#listener.failed(this.#failure);
+    }
     const { run, offset, db } = this.#table.state;
     if (text === "" && db === this.#db) return;
     this.#table.update({ offset: offset + text.length, db: this.#db });
@@ -135,6 +191,11 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   #addTo(db: number, command: readonly Bytes[]): void {
+    for (const { length } of command) this.#bytes += length + WORD_BYTES;
+    if (this.#bytes > ENTRY_BYTES_MAX && this.#version >= 5) {
+      this.#failure ??= new Error(`a write has more than ${ENTRY_BYTES_MAX / 2 ** 20} MiB`);
+      return;
+    }
     const select = db === this.#db ? "" : encoded(["SELECT", String(db)]);
     this.#db = db;
     if (select !== "") this.#commands.push(select);
@@ -176,24 +237,6 @@ function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Com
     return expires ? [...commands, ["PEXPIREAT", key, atMs]] : commands;
   }
   return [["RESTORE", key, atMs, dumpPayload(context, key, record), "REPLACE", "ABSTTL"]];
-}
-
-/** Redis and Valkey have different dumps of hashes whose fields expire, but the same commands. */
-function hashContentOf(key: Bytes, fields: readonly DumpedField[]): Commands {
-  const byTime = new Map<number, Bytes[]>();
-  for (const { name, expireAtMs } of fields) {
-    if (expireAtMs === NO_EXPIRY) continue;
-    const atMs = Math.floor(expireAtMs);
-    const names = byTime.get(atMs);
-    if (names === undefined) byTime.set(atMs, [name]);
-    else names.push(name);
-  }
-  const expiries = Array.from(
-    byTime,
-    ([atMs, names]) => ["HPEXPIREAT", key, String(atMs), "FIELDS", String(names.length), ...names],
-  );
-  const pairs = fields.flatMap(({ name, value }) => [name, value]);
-  return [["DEL", key], ["HSET", key, ...pairs], ...expiries];
 }
 
 const SELECT = "*2\r\n$6\r\nSELECT\r\n";

@@ -25,7 +25,7 @@ export async function* readFile(socket: SourceSocket): AsyncGenerator<Bytes> {
   const length = /^\$(\d+)$/.exec(header);
   if (length !== null) return yield* readBytes(socket, Number(length[1]));
   const mark = /^\$EOF:(.{40})$/s.exec(header);
-  if (mark === null) throw new SourceError("the source sends no RDB file");
+  if (mark === null) throw new CannotFollow("the source sends no RDB file");
   yield* readUntil(socket, toBuffer(mark[1]));
 }
 
@@ -58,6 +58,8 @@ async function* readUntil(socket: SourceSocket, mark: Buffer): AsyncGenerator<By
 /** Collects what a full sync holds, as words for the log. */
 export class SyncedData {
   readonly libraries: Bytes[] = [];
+  /** Modules with data beside the keys, such as index definitions. Redis Stack always has some. */
+  readonly skippedModules = new Set<Bytes>();
   /** The database that is selected in the stream behind the file. */
   db = 0;
   readonly #reader = new RdbFileReader();
@@ -101,7 +103,10 @@ export class SyncedData {
         return;
       }
       case "module":
-        throw new CannotFollow(`the source has data of the ${foreignType(item.name)}`);
+        if (item.key === undefined) return void this.skippedModules.add(item.name);
+        throw new CannotFollow(
+          `the source has key '${quoted(item.key, 128)}' of the ${foreignType(item.name)}`,
+        );
       case "key": {
         const { db, key, expireAtMs, version, content } = item;
         if (db >= DATABASE_COUNT) {

@@ -1,7 +1,7 @@
-import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
+import { type Bytes, fromUint8Array, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import type { DumpMaker } from "../../commands/rdb/value.ts";
+import { DEFAULT_TARGET, type RdbTarget } from "../../commands/rdb/value.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
@@ -16,11 +16,7 @@ import type { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
 
 const NEWLINE_MS = 1000;
-/** The stream ends when no replica has been there for so long. */
-const UNUSED_MS = 3_600_000;
 const LOOK_MS = 2;
-/** Valkey reads hashes whose fields expire from this version on. */
-const VALKEY_MAJOR = 9;
 const PIECE_BYTES = 256 * 1024;
 
 /** A connected replica. */
@@ -50,7 +46,7 @@ export interface ReplicasOptions {
 
 /** Writes the data of one log index as an RDB file, and reads it. */
 export interface RdbSource {
-  readonly write: (reader: DumpMaker) => Promise<RdbFile>;
+  readonly write: (target: RdbTarget) => Promise<RdbFile>;
   readonly disk: Disk;
 }
 
@@ -59,6 +55,12 @@ export class Replicas {
   rdb: RdbSource | undefined;
   /** How often replicas hear that this side is alive. */
   pingMs = 10_000;
+  /** A replica that confirms nothing for so long is disconnected (repl-timeout). */
+  timeoutMs = 60_000;
+  /** The stream ends when no replica has been there for so long (repl-backlog-ttl). */
+  unusedMs = 3_600_000;
+  /** Why replicas were last disconnected by a failure here; "" once one follows, or the stream ends. */
+  problem: Bytes = "";
   readonly backlog: Backlog;
   /** Answers to replicas since the start. `refused`: a partial one was not possible. */
   readonly syncs = { full: 0, partial: 0, refused: 0 };
@@ -66,8 +68,8 @@ export class Replicas {
   readonly #all = new Map<Session, Replica>();
   /** Ports that clients have named which are no replicas yet. */
   readonly #ports = new WeakMap<Session, number>();
-  /** Those that have told a version as only Valkey does, from 9.0 on. */
-  readonly #valkeys = new WeakSet<Session>();
+  /** The kinds of servers, as far as REPLCONF has shown them. */
+  readonly #targets = new WeakMap<Session, RdbTarget>();
   #isLeader = false;
   #toldAtMs = 0;
   #isTelling = false;
@@ -112,7 +114,10 @@ export class Replicas {
       const [name, value] = [words[at].toLowerCase(), Number(words[at + 1])];
       const replica = this.#all.get(session);
       if (name === "listening-port") this.#ports.set(session, value);
-      if (name === "version" && parseInt(words[at + 1]) >= VALKEY_MAJOR) this.#valkeys.add(session);
+      const target = targetOf(name, words[at + 1], this.#targets.get(session));
+      // redis-cli --rdb names no port, and its file may go to any server.
+      const isServer = name === "version" || this.#ports.has(session);
+      if (target !== undefined && isServer) this.#targets.set(session, target);
       if (name === "ack" && replica !== undefined) replica.offset = value;
     }
   }
@@ -126,7 +131,8 @@ export class Replicas {
     if (!stream.state.isOn || source.isFollowing) return;
     const name = space === "channel" ? "publish" : "spublish";
     // The stream is on, so all nodes know its command.
-    void this.#options.runStep(STREAM, [STREAM_NAME, name, channel, message]);
+    this.#options.runStep(STREAM, [STREAM_NAME, name, channel, message])
+      .catch((error) => this.failed(error));
   }
 
   /** PSYNC id offset, or SYNC without a place. The session gets the stream from now on. */
@@ -143,21 +149,38 @@ export class Replicas {
     this.#all.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, place).catch((error) => {
-      logger.warn("a replica gets no data", { problem: String(error?.message ?? error) });
+      const problem = String(error?.message ?? error);
+      logger.warn("a replica gets no data", { problem });
+      if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
       session.close(true);
     });
   }
 
+  /** The stream lacks a write. Its replicas are disconnected, and ask for what they lack. */
+  failed(error: unknown): void {
+    const problem = error instanceof Error ? error.message : String(error);
+    this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
+    this.#options.logger.error("replicas cannot be served: they are disconnected", { problem });
+    for (const session of this.#all.keys()) session.close(true);
+  }
+
   /** Sends signs of life, and ends a stream that nobody follows. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
-    for (const session of this.#all.keys()) if (session.closed) this.#all.delete(session);
+    for (const [session, { offset }] of this.#all) {
+      // Those that came by SYNC confirm nothing.
+      const isSilent = offset >= 0 && nowMs - session.lastActiveMs > this.timeoutMs;
+      if (isSilent) session.close(true);
+      if (session.closed) this.#all.delete(session);
+    }
     const { beside: { stream }, logTimeMs } = this.#options;
+    if (!stream.state.isOn) this.problem = "";
     if (!stream.state.isOn || this.#isTelling || nowMs - this.#toldAtMs < this.pingMs) return;
-    const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > UNUSED_MS;
+    const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > this.unusedMs;
     if (this.#all.size === 0 && !isUnused) return;
     this.#toldAtMs = nowMs;
     this.#isTelling = true;
-    void this.#step(this.#all.size > 0 ? "ping" : "off").finally(() => this.#isTelling = false);
+    void this.#step(this.#all.size > 0 ? "ping" : "off").catch((error) => this.failed(error))
+      .finally(() => this.#isTelling = false);
   }
 
   async #begin(replica: Replica, place?: readonly [id: Bytes, offset: number]): Promise<void> {
@@ -196,9 +219,8 @@ export class Replicas {
     const { backlog, beside: { stream } } = this.#options;
     const rdb = this.rdb;
     if (rdb === undefined) throw new Error("this node writes no RDB files");
-    const made = rdb.write(this.#valkeys.has(session) ? "valkey" : "redis").finally(() =>
-      this.#step("made")
-    );
+    const target = this.#targets.get(session) ?? DEFAULT_TARGET;
+    const made = rdb.write(target).finally(() => this.#step("made"));
     const file = await this.#meanwhile(session, made);
     try {
       const { id } = this;
@@ -219,6 +241,7 @@ export class Replicas {
   #goOnline(replica: Replica, missing: readonly Bytes[]): void {
     for (const text of missing) replica.session.sendBytes(text);
     const { run, offset } = this.#options.beside.stream.state;
+    this.problem = "";
     replica.run = run;
     replica.sent = offset;
     const { remoteAddress } = replica.session;
@@ -259,4 +282,16 @@ export class Replicas {
     const argv = [STREAM_NAME, name];
     return await versions.refusalInTime(STREAM, argv) ?? await runStep(STREAM, argv);
   }
+}
+
+/** What an option of REPLCONF shows of the replica. Only Valkey names its version. */
+function targetOf(name: string, value: Bytes, known: RdbTarget | undefined): RdbTarget | undefined {
+  if (name === "version") {
+    const [major, minor] = value.split(".").map(Number);
+    if (major === 9 && minor === 0) return "valkey-9.0";
+    return major >= 9 ? "valkey-9.1" : "redis-7.0";
+  }
+  if (name !== "capa") return undefined;
+  // Redis 8 has this capability. Its versions before 8.8 refuse what they cannot read.
+  return value === "rdb-channel-repl" ? "redis-8.8" : known ?? "redis-7.0";
 }

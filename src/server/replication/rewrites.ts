@@ -2,10 +2,17 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { PairsReply, type Reply, SetReply } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { StreamId } from "../../storage/streams/id.ts";
+import { RETIME_NAME } from "../writes/late_keys.ts";
+import { rewrittenExpiries, rewrittenFields, rewrittenSetFields } from "./hash_rewrites.ts";
 import {
   rewrittenAdd,
+  rewrittenAutoClaim,
+  rewrittenClaim,
+  rewrittenDeletion,
   rewrittenReadOfGroup,
   rewrittenRelease,
+  rewrittenSetId,
   rewrittenTrim,
 } from "./stream_rewrites.ts";
 
@@ -16,9 +23,16 @@ export type Rewrite = (
   argv: readonly Bytes[],
   reply: Reply,
   context: DataContext,
-  /** Whether no value has changed, but groups of streams and the like. */
-  isOfGroups: boolean,
+  changes: Changes,
 ) => Commands | undefined;
+
+/** What a command has done that neither its reply nor the data show. */
+export interface Changes {
+  /** Whether no value has changed, but groups of streams and the like. */
+  readonly isOfGroups: boolean;
+  /** The entries that it has trimmed by DELREF or ACKED. */
+  readonly trimmed: readonly StreamId[];
+}
 
 /**
  * Commands that depend on nothing but their words and the keys: no time, no chance, and no option
@@ -37,8 +51,11 @@ const AS_THEY_ARE = (
 /** These change no key. */
 const FUNCTIONS = ["load", "delete", "flush", "restore"].map((name) => `function|${name}`);
 
+const asItIs: Rewrite = (argv) => [argv];
+
+/** The stream is a part of the state, so the rewrites of a version of the state machine are fixed. */
 const REWRITES = new Map<string, Rewrite>([
-  ...[...AS_THEY_ARE, ...FUNCTIONS].map((name): [string, Rewrite] => [name, (argv) => [argv]]),
+  ...each([...AS_THEY_ARE, ...FUNCTIONS], asItIs),
   ["set", (argv) => isPlainSet(argv) ? [argv] : undefined],
   ["incrbyfloat", ([, key], reply) => [["SET", key, reply as Bytes, "KEEPTTL"]]],
   ["spop", ([, key], reply) => [["SREM", key, ...textsOf(reply)]]],
@@ -63,11 +80,52 @@ const REWRITES = new Map<string, Rewrite>([
   ["xidmprecord", () => []],
 ]);
 
+const JSON_WRITES = (
+  "set mset merge del forget clear arrappend arrinsert arrpop arrtrim numincrby nummultby strappend toggle"
+).split(" ").map((name) => `json.${name}`);
+
+const REWRITES_SINCE_5 = new Map<string, Rewrite>([
+  ...REWRITES,
+  ...each([...JSON_WRITES, "pfadd", "pfmerge", "pfdebug", "zdiffstore"], asItIs),
+  ["bitop", (argv) => /^(and|or|xor|not)$/i.test(argv[1]) ? [argv] : undefined],
+  ...each(["zunionstore", "zinterstore"], combined),
+  // Elements with equal texts have no defined order.
+  [
+    "sort",
+    (argv) => hasWord(argv, 2, /^by$/i) && hasWord(argv, 2, /^alpha$/i) ? undefined : [argv],
+  ],
+  // Servers differ in the last digits of distances, and in which of equally near members they take.
+  ...each(
+    ["geosearchstore", "georadius", "georadiusbymember"],
+    (argv) => hasWord(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv],
+  ),
+  // The client's payload may have a form that the replica does not read.
+  ["restore", () => undefined],
+  ...each(["lmovem", "blmovem"], movedSome),
+  ...each(
+    ["hexpire", "hpexpire", "hexpireat", "hpexpireat", "hpersist", "hgetex", "hgetdel"],
+    rewrittenExpiries,
+  ),
+  ["hsetex", rewrittenSetFields],
+  ["hincrbyfloat", ([, key, field], _, context) => rewrittenFields(context, key, [field])],
+  ["xclaim", rewrittenClaim],
+  ["xautoclaim", rewrittenAutoClaim],
+  ["xsetid", rewrittenSetId],
+  ...each(["xdelex", "xackdel"], rewrittenDeletion),
+]);
+
+function each(names: readonly string[], rewrite: Rewrite): [string, Rewrite][] {
+  return names.map((name) => [name, rewrite]);
+}
+
 /** Returns what a replica gets for a command that has changed something here. */
 export function rewritten(name: string, ...request: Parameters<Rewrite>): Commands | undefined {
+  const [argv, , { version }] = request;
+  // It changes how expiries are stored, and not their time of day.
+  if (argv[0] === RETIME_NAME && version >= 5) return [];
   // Words that only the log has.
-  if (request[0][0].charCodeAt(0) === 0) return undefined;
-  return REWRITES.get(name)?.(...request);
+  if (argv[0].charCodeAt(0) === 0) return undefined;
+  return (version >= 5 ? REWRITES_SINCE_5 : REWRITES).get(name)?.(...request);
 }
 
 /** Whether a command changes the libraries of functions. */
@@ -78,6 +136,36 @@ export function isOfFunctions(name: string): boolean {
 /** SET without options that depend on time or on the former value. */
 function isPlainSet({ length, 3: option }: readonly Bytes[]): boolean {
   return length === 3 || (length === 4 && option.toLowerCase() === "keepttl");
+}
+
+function hasWord(argv: readonly Bytes[], from: number, pattern: RegExp): boolean {
+  return argv.some((word, at) => at >= from && pattern.test(word));
+}
+
+/** ZUNIONSTORE and ZINTERSTORE. A sum of three scores depends on their order, which servers choose. */
+function combined(argv: readonly Bytes[]): Commands | undefined {
+  const count = Number(argv[2]);
+  const aggregate = argv.slice(3 + count).findLast((word) => /^(sum|min|max|count)$/i.test(word));
+  const kind = aggregate?.toLowerCase() ?? "sum";
+  const isKnown = !hasWord(argv, 3 + count, /^count$/i);
+  return isKnown && (kind !== "sum" || count <= 2) ? [argv] : undefined;
+}
+
+/** LMOVEM and BLMOVEM have answered the moved elements in their new order. */
+function movedSome(
+  [, source, target, from, to]: readonly Bytes[],
+  reply: Reply,
+  { ops, db }: DataContext,
+): Commands | undefined {
+  const moved = textsOf(reply);
+  // Popping all elements would delete the key and its expiry.
+  if (source === target && ops.findWithoutUse(db, source)?.size === moved.length) return undefined;
+  return [
+    [POPS[from.toLowerCase()], source, String(moved.length)],
+    to.toLowerCase() === "left"
+      ? ["LPUSH", target, ...moved.toReversed()]
+      : ["RPUSH", target, ...moved],
+  ];
 }
 
 const POPS: Readonly<Record<string, Bytes>> = {

@@ -10,6 +10,7 @@ import { resolve } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import type { SourceState, SourceTable } from "../../storage/beside_keys/source.ts";
+import { Aborted } from "../writes/undo.ts";
 
 /** Names what concerns the followed server in the log. No client can send it. */
 export const SOURCE_NAME = "\0source";
@@ -88,7 +89,13 @@ function leave(context: DataContext, source: SourceTable): Reply {
 }
 
 /** `link run state problem` */
-function link(_: DataContext, source: SourceTable, [state, problem]: readonly Bytes[]): Reply {
+function link(
+  context: DataContext,
+  source: SourceTable,
+  [state, problem]: readonly Bytes[],
+): Reply {
+  // The connection of an incomplete full sync has ended.
+  if (context.version >= 5) dropLoaded(context);
   source.update({ link: state as SourceState["link"], problem });
   return DONE;
 }
@@ -153,7 +160,7 @@ function renamed(_: DataContext, source: SourceTable, words: readonly Bytes[]): 
 /**
  * `commands run id offset new-offset new-database (database count word …) …`: commands of the
  * source, which lead from one place of its stream to another. Elsewhere they do nothing, so each is
- * applied once.
+ * applied once. If one fails, all are undone, and the leader stops the following.
  */
 function commands(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [id, offset, newOffset, db] = words;
@@ -168,6 +175,7 @@ function commands(context: DataContext, source: SourceTable, words: readonly Byt
   }
   context.isFromSource = false;
   const isDone = problem === "";
+  if (!isDone && context.version >= 5) throw new Aborted(err(problem));
   source.update(
     isDone ? { offset: Number(newOffset), db: Number(db) } : { link: "stopped", problem },
   );

@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from "node:tls";
-import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
@@ -16,6 +16,10 @@ import { SourceError } from "./source_socket.ts";
 
 /** A source that is gone is tried again after this time. */
 const RETRY_MS = 1000;
+/** Each full sync forks the source, so the delay doubles with each one in a row, up to this. */
+const RETRY_MS_MAX = 300_000;
+/** A full sync has succeeded if the connection lasts this long after it. */
+const STABLE_MS = 60_000;
 const ACKNOWLEDGE_MS = 1000;
 
 const MASTER_DOWN = new ErrorReply(
@@ -30,7 +34,6 @@ export interface SourceLinkOptions {
   readonly answers: Pick<Answers, "metrics">;
   /** Runs a command in the log. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
-  readonly fatal: (error: unknown) => void;
 }
 
 /** The server that REPLICAOF names. The leader keeps a connection to it, and logs what it sends. */
@@ -45,6 +48,11 @@ export class SourceLink {
   initial: readonly [host: Bytes, port: number] | undefined;
   /** Whether clients may read while there is no connection (replica-serve-stale-data). */
   servesStale = true;
+  /** What the source's Sentinels read in INFO (replica-priority, replica-announced). */
+  priority = 0;
+  isAnnounced = true;
+  /** How long the source may send nothing (repl-timeout). */
+  timeoutMs = 60_000;
   readonly #options: SourceLinkOptions;
   /** What is followed, as far as this node has applied the log. */
   readonly table: SourceTable;
@@ -56,15 +64,16 @@ export class SourceLink {
   #session: SourceSession | undefined;
   #retryAtMs = 0;
   #acknowledgedMs = 0;
+  /** The REPLICAOF that the next two fields belong to. */
+  #run = 0;
+  /** Full syncs in a row that led to no lasting connection. */
+  #failedSyncs = 0;
+  /** Why following has stopped, until the log has it. The source is not contacted meanwhile. */
+  #stopReason: Bytes | undefined;
 
   constructor(options: SourceLinkOptions) {
     this.#options = options;
     this.table = options.beside.source;
-  }
-
-  /** The connection, on the leader. */
-  get session(): SourceSession | undefined {
-    return this.#session;
   }
 
   /** For how long the source has sent nothing; 0 on a node that does not lead. */
@@ -95,12 +104,12 @@ export class SourceLink {
 
   /** REPLICAOF host port. */
   async follow(host: Bytes, port: number): Promise<Reply> {
-    return await this.#run(["follow", host, String(port)]);
+    return await this.#step(["follow", host, String(port)]);
   }
 
   /** REPLICAOF NO ONE. */
   async leave(): Promise<Reply> {
-    return await this.#run(["leave"]);
+    return await this.#step(["leave"]);
   }
 
   roleChanged(isLeader: boolean): void {
@@ -125,14 +134,39 @@ export class SourceLink {
         this.#session.acknowledge();
       }
     }
-    if (this.#isBusy || nowMs < this.#retryAtMs) return;
+    if (this.#isBusy) return;
+    if (this.#run !== state.run) {
+      this.#run = state.run;
+      this.#failedSyncs = this.#retryAtMs = 0;
+      this.#stopReason = undefined;
+    }
+    if (nowMs < this.#retryAtMs) return;
     const isFirst = this.#isLeader && !this.#isStopped && !isSet && this.initial !== undefined;
     if (!isActive && !isFirst) return;
     this.#isBusy = true;
     const work = isFirst ? this.follow(...this.initial!) : this.#connect();
-    work.catch(this.#options.fatal).finally(() => {
+    work.catch((error) => this.#stopFor(error)).finally(() => {
       this.#isBusy = false;
-      this.#retryAtMs = this.#options.clock.monotonicMs() + RETRY_MS;
+      this.#retryAtMs = this.#options.clock.monotonicMs() + this.#delayMs;
+    });
+  }
+
+  get #delayMs(): number {
+    if (this.#stopReason !== undefined || this.#failedSyncs <= 1) return RETRY_MS;
+    return Math.min(RETRY_MS * 2 ** (this.#failedSyncs - 1), RETRY_MS_MAX);
+  }
+
+  /** Following ends by an error that another attempt would meet again. */
+  #stopFor(error: unknown): void {
+    const isExpected = error instanceof CannotFollow;
+    const problem = isExpected ? error.message : utf8Encode(`unexpected error: ${String(error)}`);
+    this.#stopReason = problem;
+    const { host, port } = this.table.state;
+    this.#options.logger.error("following has stopped: REPLICAOF begins anew", {
+      host: utf8Decode(host),
+      port,
+      problem,
+      ...!isExpected && error instanceof Error ? { thrown: error.stack } : {},
     });
   }
 
@@ -141,6 +175,9 @@ export class SourceLink {
     const { logger } = this.#options;
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
+    if (this.#stopReason !== undefined) {
+      return void await this.#tell(run, "stopped", this.#stopReason);
+    }
     // This step goes through the log, so all that an earlier leader has logged is applied here.
     if (!this.#isCaughtUp || this.table.state.link !== "connect") {
       const reply = await this.#tell(run, "connect", this.table.state.problem);
@@ -154,7 +191,9 @@ export class SourceLink {
       credentials: this.credentials(),
       tls: this.tls(),
       port: this.port(),
-      run: (words) => this.#run(words),
+      timeoutMs: () => this.timeoutMs,
+      logger,
+      run: (words) => this.#step(words),
       nowMs: () => this.#options.clock.monotonicMs(),
       received: (bytes) => this.#options.answers.metrics.sourceBytesIn += bytes,
     });
@@ -164,28 +203,46 @@ export class SourceLink {
       await session.follow();
     } catch (error) {
       if (error instanceof Superseded) return;
-      const isFinal = error instanceof CannotFollow;
-      if (!isFinal && !(error instanceof SourceError)) throw error;
-      const problem = error.message;
-      if (isFinal) {
-        logger.error("following has stopped: REPLICAOF begins anew", { ...fields, problem });
-      } else if (problem !== this.table.state.problem) {
-        logger.warn("no connection to the server that is followed", { ...fields, problem });
-      }
-      const isTold = this.table.state.link === "connect" && problem === this.table.state.problem;
-      if (this.#isStopped || !this.#isLeader || (isTold && !isFinal)) return;
-      await this.#tell(run, isFinal ? "stopped" : "connect", problem);
+      if (error instanceof SourceError) return await this.#lost(session, error.message);
+      this.#stopFor(error);
     } finally {
       session.close();
       this.#session = undefined;
     }
+    if (this.#stopReason !== undefined && this.#mayLog) {
+      await this.#tell(run, "stopped", this.#stopReason);
+    }
+  }
+
+  /** The connection has ended for a reason that may pass. */
+  async #lost(session: SourceSession, reason: Bytes): Promise<void> {
+    session.close();
+    const { clock, logger } = this.#options;
+    if (clock.monotonicMs() - session.receivingSinceMs >= STABLE_MS) this.#failedSyncs = 0;
+    else if (session.isFullSync) this.#failedSyncs++;
+    const problem = session.isFullSync && this.#failedSyncs > 1
+      ? `${reason} (${this.#failedSyncs} full syncs in a row, the next in ${
+        this.#delayMs / 1000
+      } s)`
+      : reason;
+    const { host, port, link, problem: known } = this.table.state;
+    if (problem !== known) {
+      const fields = { host: utf8Decode(host), port, problem };
+      logger.warn("no connection to the server that is followed", fields);
+    }
+    const isLogged = link === "connect" && problem === known;
+    if (this.#mayLog && !isLogged) await this.#tell(session.run, "connect", problem);
+  }
+
+  get #mayLog(): boolean {
+    return this.#isLeader && !this.#isStopped;
   }
 
   async #tell(run: number, link: "connect" | "stopped", problem: string): Promise<Reply> {
-    return await this.#run(["link", String(run), link, problem]);
+    return await this.#step(["link", String(run), link, problem]);
   }
 
-  async #run(words: readonly Bytes[]): Promise<Reply> {
+  async #step(words: readonly Bytes[]): Promise<Reply> {
     const { versions, runStep } = this.#options;
     const argv = [SOURCE_NAME, ...words];
     return await versions.refusalInTime(SOURCE, argv) ?? await runStep(SOURCE, argv);

@@ -1,7 +1,8 @@
 import type { ConnectionOptions } from "node:tls";
 import type { Bytes } from "../../base/bytes.ts";
+import type { Logger } from "../../base/log.ts";
 import { RdbFileError } from "../../commands/rdb/file_reader.ts";
-import { RequestDecoder } from "../../resp/decoder.ts";
+import { ProtocolError, RequestDecoder } from "../../resp/decoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SourceState } from "../../storage/beside_keys/source.ts";
 import { CannotFollow, readFile, SyncedData } from "./full_sync.ts";
@@ -21,6 +22,9 @@ export interface SourceSessionOptions {
   readonly tls?: ConnectionOptions;
   /** This node's port for clients, which the source shows. */
   readonly port: number;
+  /** How long the source may send nothing. */
+  readonly timeoutMs: () => number;
+  readonly logger: Logger;
   /** A monotonic clock. */
   readonly nowMs: () => number;
   /** Called with the size of each chunk that the source has sent. */
@@ -43,6 +47,10 @@ export class SourceSession {
   #offset: number;
   /** When the source has sent something last. */
   heardMs: number;
+  /** Whether the source has begun a full sync, for which it forks. */
+  isFullSync = false;
+  /** Since when commands are received. */
+  receivingSinceMs = Infinity;
   #phase: "greeting" | "loading" | "receiving" = "greeting";
 
   constructor(options: SourceSessionOptions) {
@@ -52,15 +60,11 @@ export class SourceSession {
     const { state: { host, port }, tls } = options;
     this.#socket = new SourceSocket(host, port, tls);
     this.#socket.onReceived = options.received;
+    this.#socket.timeoutMs = options.timeoutMs;
   }
 
   get run(): number {
     return this.#options.state.run;
-  }
-
-  /** The bytes of the source's stream that the log has, with PINGs. */
-  get offset(): number {
-    return this.#offset;
   }
 
   close(): void {
@@ -70,7 +74,7 @@ export class SourceSession {
   /** Tells the source how far the log is. Call it each second. */
   acknowledge(): void {
     if (this.#phase === "loading") this.#socket.write("\n");
-    if (this.#phase === "receiving") this.#send("REPLCONF", "ACK", String(this.#offset));
+    if (this.#phase === "receiving") this.#send(["REPLCONF", "ACK", String(this.#offset)]);
   }
 
   /** Follows until the connection ends. Throws the reason. */
@@ -78,16 +82,24 @@ export class SourceSession {
     const { id, offset, db } = this.#options.state;
     await this.#greet();
     const from = id === "" ? ["?", "-1"] : [id, String(offset + 1)];
-    const answer = await this.#ask("PSYNC", ...from);
+    const answer = await this.#ask(["PSYNC", ...from]);
+    if (/^-ERR unknown command/i.test(answer)) {
+      throw new CannotFollow(
+        "the source has no PSYNC: enable the command there, or use balsa import with a dump",
+      );
+    }
     const [word, newId, start] = answer.split(" ");
+    // A source that cannot fork or save answers with an error.
+    this.isFullSync = word === "+FULLRESYNC" || word === "-ERR";
     let stream: SourceStream;
     if (word === "+FULLRESYNC" && Number.isSafeInteger(Number(start))) {
       stream = new SourceStream(Number(start), await this.#load(newId, start));
     } else if (word === "+CONTINUE") {
-      await this.#submit("renamed", id, String(offset), newId ?? id);
+      await this.#submit("renamed", [id, String(offset), newId ?? id]);
       stream = new SourceStream(offset, db);
     } else throw new SourceError(answer.replace(/^-/, ""));
     this.#phase = "receiving";
+    this.receivingSinceMs = this.#options.nowMs();
     this.acknowledge();
     await this.#receive(stream, newId ?? id);
   }
@@ -95,56 +107,67 @@ export class SourceSession {
   async #greet(): Promise<void> {
     const { credentials, port } = this.#options;
     await this.#socket.connected();
-    const pong = await this.#ask("PING");
+    const pong = await this.#ask(["PING"]);
     const isThere = pong.startsWith("+") || /^-(NOAUTH|NOPERM|ERR operation not)/.test(pong);
     if (!isThere) throw new SourceError(pong.slice(1));
     if (credentials.length > 0) {
-      const answer = await this.#ask("AUTH", ...credentials);
+      const answer = await this.#ask(["AUTH", ...credentials]);
       if (answer.startsWith("-")) throw new SourceError(`AUTH failed: ${answer.slice(1)}`);
     }
     // Old servers know none of these, and go on.
-    await this.#ask("REPLCONF", "listening-port", String(port));
-    await this.#ask("REPLCONF", "capa", "eof", "capa", "psync2");
-    await this.#ask("REPLCONF", "version", VALKEY_VERSION);
+    await this.#ask(["REPLCONF", "listening-port", String(port)]);
+    await this.#ask(["REPLCONF", "capa", "eof", "capa", "psync2"]);
+    await this.#ask(["REPLCONF", "version", VALKEY_VERSION]);
   }
 
   /** Receives a full sync. Returns the database that is selected behind it. */
   async #load(id: Bytes, offset: Bytes): Promise<number> {
     this.#phase = "loading";
-    const load = String(await this.#submit("load"));
+    const load = String(await this.#submit("load", []));
     const data = new SyncedData();
     try {
       for await (const piece of readFile(this.#socket)) {
-        for (const words of data.push(piece)) await this.#submit("keys", load, ...words);
+        for (const words of data.push(piece)) await this.#submit("keys", [load, ...words]);
       }
-      for (const words of data.end()) await this.#submit("keys", load, ...words);
+      for (const words of data.end()) await this.#submit("keys", [load, ...words]);
     } catch (error) {
-      if (error instanceof RdbFileError) throw new SourceError(error.message);
-      throw error;
+      if (!(error instanceof RdbFileError)) throw error;
+      throw new CannotFollow(`the full sync cannot be read: ${error.message}`);
     }
-    await this.#submit("loaded", load, id, offset, String(data.db), ...data.libraries);
+    await this.#submit("loaded", [load, id, offset, String(data.db), ...data.libraries]);
+    if (data.skippedModules.size > 0) {
+      this.#options.logger.warn("module data beside the keys, such as indexes, are not copied", {
+        modules: [...data.skippedModules].join(" "),
+      });
+    }
     this.#offset = Number(offset);
     return data.db;
   }
 
   async #receive(stream: SourceStream, id: Bytes): Promise<never> {
     const decoder = new RequestDecoder();
-    let logged = stream.offset;
     const apply = async () => {
       const portion = stream.take();
-      if (portion !== undefined) {
-        const { words, offset, db } = portion;
-        const place = [id, String(logged), String(offset), String(db)];
-        await this.#submit("commands", ...place, ...words);
-        logged = offset;
-      }
-      if (!stream.isInTransaction) this.#offset = stream.offset;
+      if (portion === undefined) return;
+      const { words, offset, db } = portion;
+      const position = [id, String(this.#offset), String(offset), String(db)];
+      await this.#submit("commands", [...position, ...words]);
+      this.#offset = offset;
     };
     while (true) {
       decoder.push(await this.#socket.read());
       this.heardMs = this.#options.nowMs();
-      for (let argv = decoder.next(); argv !== undefined; argv = decoder.next()) {
-        const isAsked = stream.add(argv);
+      while (true) {
+        let isAsked: boolean;
+        try {
+          const argv = decoder.next();
+          if (argv === undefined) break;
+          isAsked = stream.add(argv);
+        } catch (error) {
+          await apply();
+          if (!(error instanceof ProtocolError)) throw error;
+          throw new CannotFollow(`the source's stream cannot be read: ${error.message}`);
+        }
         if (isAsked || stream.isFull) await apply();
         if (isAsked) this.acknowledge();
       }
@@ -153,7 +176,7 @@ export class SourceSession {
   }
 
   /** Runs a step in the log. Throws unless it was done. */
-  async #submit(step: Bytes, ...words: readonly Bytes[]): Promise<Reply> {
+  async #submit(step: Bytes, words: readonly Bytes[]): Promise<Reply> {
     const reply = await this.#options.run([step, String(this.run), ...words]);
     if (reply === STALE) throw new Superseded();
     if (!(reply instanceof ErrorReply)) return reply;
@@ -161,12 +184,12 @@ export class SourceSession {
     throw new CannotFollow(reply.text.replace(/^ERR /, ""));
   }
 
-  async #ask(...argv: readonly Bytes[]): Promise<Bytes> {
-    this.#send(...argv);
+  async #ask(argv: readonly Bytes[]): Promise<Bytes> {
+    this.#send(argv);
     return await this.#socket.readLine();
   }
 
-  #send(...argv: readonly Bytes[]): void {
+  #send(argv: readonly Bytes[]): void {
     const parts = argv.map((argument) => `$${argument.length}\r\n${argument}\r\n`);
     this.#socket.write(`*${argv.length}\r\n${parts.join("")}`);
   }

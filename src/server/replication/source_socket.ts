@@ -10,8 +10,8 @@ export class SourceError extends Error {
 
 /** With this much unread, no more is taken from the network. */
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
-/** A source sends something every ten seconds at least (repl-ping-replica-period). */
-const SILENCE_MS_MAX = 60_000;
+/** The longest delay that setTimeout accepts. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
 const LINE_BYTES_MAX = 16 * 1024;
 const LF = 10;
 
@@ -19,6 +19,8 @@ const LF = 10;
 export class SourceSocket {
   /** Called with the size of each received chunk. */
   onReceived: (bytes: number) => void = () => {};
+  /** How long the source may send nothing. */
+  timeoutMs: () => number = () => TIMER_MS_MAX;
   readonly #socket: Socket;
   #unread: Buffer[] = [];
   #unreadBytes = 0;
@@ -103,7 +105,10 @@ export class SourceSocket {
   async #until(isSo: () => boolean): Promise<void> {
     if (!isSo() && !this.#isClosed) {
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(() => this.close("the source is silent"), SILENCE_MS_MAX);
+        const timer = setTimeout(
+          () => this.close("the source is silent for longer than repl-timeout"),
+          Math.min(this.timeoutMs(), TIMER_MS_MAX),
+        );
         this.#changed = () => {
           if (!this.#isClosed && !isSo()) return;
           clearTimeout(timer);

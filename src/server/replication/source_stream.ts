@@ -1,13 +1,20 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { quoted } from "../../commands/help.ts";
+import { resolve } from "../../commands/table.ts";
+import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
+import { ErrorReply } from "../../resp/reply.ts";
 import { CannotFollow } from "./full_sync.ts";
 
 /** Commands of one entry of the log, unless a transaction has more. */
 const COMMANDS_BYTES = 256 * 1024;
 
-/** Commands that lead from one place of the stream to another. */
+/** Commands of RediSearch that change only its indexes and dictionaries. */
+const INDEX_COMMAND = /^_?ft\._?(create|alter|alias|drop|dict|syn|config)/;
+
+/** Commands that lead from one offset of the stream to another. */
 export interface Portion {
-  /** `(database count word …) …` */
+  /** `(database count word …) …`; none if the source has only sent signs of life. */
   readonly words: readonly Bytes[];
   readonly offset: number;
   /** The database that is selected there. */
@@ -20,55 +27,80 @@ export interface Portion {
  */
 export class SourceStream {
   /** Up to here the stream was read. */
-  offset: number;
+  #offset: number;
   #db: number;
+  /** The offset of the last portion. */
+  #takenOffset: number;
   #words: Bytes[] = [];
-  #bytes = 0;
-  /** MULTI has come, and EXEC has not. */
-  isInTransaction = false;
+  /** The last point outside of a transaction, with the number of words before it. */
+  #complete: { readonly offset: number; readonly db: number; readonly count: number };
+  #isInTransaction = false;
 
   constructor(offset: number, db: number) {
-    this.offset = offset;
+    this.#offset = this.#takenOffset = offset;
     this.#db = db;
+    this.#complete = { offset, db, count: 0 };
   }
 
   /** Whether a portion is large enough to be applied. */
   get isFull(): boolean {
-    return !this.isInTransaction && this.#bytes >= COMMANDS_BYTES;
+    return this.#complete.offset - this.#takenOffset >= COMMANDS_BYTES;
   }
 
-  /** Adds the next command. Returns true for one that asks how far the commands are applied. */
+  /**
+   * Adds the next command. Returns true for one that asks how far the commands are applied. Throws
+   * CannotFollow, after which `take` still returns what came before the command or its transaction.
+   */
   add(argv: readonly Bytes[]): boolean {
-    this.offset += lengthOf(argv);
+    this.#offset += lengthOf(argv);
+    if (this.#offset - this.#complete.offset > COMMAND_BYTES_MAX) {
+      throw new CannotFollow(
+        `a write or transaction of the source has more than ${COMMAND_BYTES_MAX / 2 ** 20} MiB`,
+      );
+    }
     const name = argv[0].toLowerCase();
     if (name === "select") this.#select(argv[1]);
-    else if (name === "multi") this.isInTransaction = true;
-    else if (name === "exec") this.isInTransaction = false;
-    else if (name !== "ping" && name !== "replconf") {
-      this.#words.push(String(this.#db), String(argv.length), ...argv);
-      this.#bytes += lengthOf(argv);
+    else if (name === "multi") this.#isInTransaction = true;
+    else if (name === "exec") this.#isInTransaction = false;
+    else if (!changesNoKeys(name, argv)) {
+      const command = resolve(argv);
+      if (command instanceof ErrorReply) throw new CannotFollow(command.text.replace(/^ERR /, ""));
+      this.#words.push(String(this.#db), String(argv.length));
+      pushAll(this.#words, argv);
+    }
+    if (!this.#isInTransaction) {
+      this.#complete = { offset: this.#offset, db: this.#db, count: this.#words.length };
     }
     return name === "replconf" && argv[1]?.toLowerCase() === "getack";
   }
 
-  /** Returns what may be applied, and forgets it. Undefined if there are no commands. */
+  /** Returns what may be applied, and forgets it. Undefined if nothing has come. */
   take(): Portion | undefined {
-    if (this.isInTransaction || this.#words.length === 0) return undefined;
-    const portion = { words: this.#words, offset: this.offset, db: this.#db };
-    this.#words = [];
-    this.#bytes = 0;
-    return portion;
+    const { offset, db, count } = this.#complete;
+    if (offset === this.#takenOffset) return undefined;
+    this.#takenOffset = offset;
+    this.#complete = { offset, db, count: 0 };
+    return { words: this.#words.splice(0, count), offset, db };
   }
 
-  #select(text: Bytes): void {
+  #select(text: Bytes = ""): void {
     const db = Number(text);
-    if (!(db >= 0 && db < DATABASE_COUNT)) {
+    if (!/^\d+$/.test(text) || db >= DATABASE_COUNT) {
       throw new CannotFollow(
-        `the source writes to database ${text}, this cluster has ${DATABASE_COUNT}`,
+        `the source writes to database ${quoted(text, 32)}, this cluster has ${DATABASE_COUNT}`,
       );
     }
     this.#db = db;
   }
+}
+
+function changesNoKeys(name: string, argv: readonly Bytes[]): boolean {
+  if (name === "ping" || name === "replconf") return true;
+  if (!INDEX_COMMAND.test(name)) return false;
+  if (!name.includes("drop")) return true;
+  // FT.DROPINDEX deletes the indexed keys with DD, and FT.DROP unless it is told to keep them.
+  const option = argv[2]?.toLowerCase() ?? "";
+  return name.includes("dropindex") ? option !== "dd" : option.endsWith("keepdocs");
 }
 
 /** The size of a command in the stream, which has no other form than this. */

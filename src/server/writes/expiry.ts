@@ -25,6 +25,7 @@ export function deleteExpired(
     } else if (record !== undefined && !context.isPast(record.expireAtMs)) {
       // The wall clock was put back since: by it, the key's time of day has not come.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
+      context.effects?.replace(db, key, []);
       left--;
     } else {
       ops.del(db, key);
@@ -47,7 +48,7 @@ function deleteExpiredFields(
 ): { readonly seen: number; readonly deleted: number } {
   const hash = context.ops.edit(db, key, "hash");
   const due = hash.expired(context.logTimeMs, limit);
-  let deleted = 0;
+  const names: Bytes[] = [];
   for (const name of due) {
     const { value, expireAtMs } = hash.get(name)!;
     if (!context.isPast(expireAtMs)) {
@@ -55,8 +56,10 @@ function deleteExpiredFields(
       continue;
     }
     hash.remove(name);
-    deleted++;
+    names.push(name);
   }
+  const deleted = names.length;
+  context.effects?.replace(db, key, deleted === 0 ? [] : [["HDEL", key, ...names]]);
   if (deleted > 0) context.notify("hash", "hexpired", key, db);
   if (hash.size === 0) context.notify("generic", "del", key, db);
   return { seen: due.length, deleted };

@@ -200,7 +200,7 @@ export class StateMachine implements Applying {
       this.#digest = crc32(entry.data, digest);
       this.#context.wall = wall;
       this.#context.isReplica = this.#beside.source.isFollowing;
-      this.#context.effects = this.#local.effects?.beginEntry();
+      this.#context.effects = this.#local.effects?.beginEntry(applied.version);
       this.#begin(batch, logTimeMs);
       for (const segment of batch.segments) origins = this.#applySegment(segment, origins);
       digest = this.#digest;

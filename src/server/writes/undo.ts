@@ -21,6 +21,16 @@ export const TOO_MUCH: ErrorReply = err(
   "The command was stopped, as it takes too long: nothing of it was written",
 );
 
+/** Thrown by a command of the log that must have no effect after all. It is undone on every node. */
+export class Aborted extends Error {
+  readonly reply: ErrorReply;
+
+  constructor(reply: ErrorReply) {
+    super(reply.text);
+    this.reply = reply;
+  }
+}
+
 /** After this many failed writes in an entry, its remaining commands are answered as failed too. */
 const FAILED_PER_ENTRY_MAX = 16;
 /** Bytes of log entries that are read at a time. */
@@ -92,13 +102,13 @@ export class Undo {
     const before = this.#isLast(step.index, step.step) ? this.#last : undefined;
     // What seems to be missing on the disk may be an error in memory: the next attempt shows.
     const mayPass = before === undefined && error instanceof DamagedStateError;
-    const isTooMuch = error instanceof TooMuchWork;
-    if (!mayPass && !isTooMuch && !isDefect(error)) throw error;
+    const isCertain = error instanceof TooMuchWork || error instanceof Aborted;
+    if (!mayPass && !isCertain && !isDefect(error)) throw error;
     const pending = step.pending ?? before?.pending;
     this.#last = { ...step, pending, count: (before?.count ?? 0) + 1 };
     this.isCareful = true;
-    // The work is the same at each attempt, and on every node.
-    if (isTooMuch || this.#last.count === attemptsOf(pending)) this.#fails(this.#last, error);
+    // It would be the same at each attempt, and is so on every node.
+    if (isCertain || this.#last.count === attemptsOf(pending)) this.#fails(this.#last, error);
     this.#goBack(step.index - 1);
   }
 
@@ -156,9 +166,10 @@ export class Undo {
     const failed = this.#failed.get(index) ?? { steps: new Map(), writes: 0 };
     this.#failed.set(index, failed);
     const isTooMuch = error instanceof TooMuchWork;
-    failed.steps.set(step, isTooMuch ? TOO_MUCH : FAILED);
+    failed.steps.set(step, error instanceof Aborted ? error.reply : isTooMuch ? TOO_MUCH : FAILED);
     // Reads run on one node alone.
     if (pending?.command.path !== "read") failed.writes++;
+    if (error instanceof Aborted) return;
     if (isTooMuch) {
       this.#options.logger.warn("a command has done too much: it was undone", { index });
       return;
@@ -200,7 +211,7 @@ function attemptsOf(pending: Pending | undefined): number {
  * Whether an error is a defect of the program: a broken invariant, or an error that the engine
  * throws. Failed reads and writes, and damaged files, have errors of their own.
  */
-function isDefect(error: unknown): boolean {
+export function isDefect(error: unknown): boolean {
   return error instanceof AssertionError || error instanceof TypeError ||
     error instanceof RangeError || error instanceof ReferenceError ||
     error instanceof SyntaxError || error instanceof WebAssembly.RuntimeError;

@@ -1,3 +1,4 @@
+import { maxOf, minOf } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { byPlace, sortedByPlace } from "./all_rows.ts";
 import type { ReadRows } from "./copied_rows.ts";
@@ -237,7 +238,7 @@ export class SparseElements {
       placeOf,
     );
     const counts = new PlaceCounts(
-      { first: Math.min(...places), last: Math.max(...places) },
+      { first: minOf(places), last: maxOf(places) },
       size,
     );
     const { span, bits } = counts;

@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import {
@@ -282,7 +283,7 @@ export class StateTables {
     const base = slot * SLOT_STRIDE;
     const rows = this.#expiriesAt.all(slot, afterMs, base + afterId, limit);
     if (rows.length < limit) {
-      rows.push(...this.#expiriesAfter.all(slot, afterMs, limit - rows.length));
+      pushAll(rows, this.#expiriesAfter.all(slot, afterMs, limit - rows.length));
     }
     return rows.map((row) => ({
       dueAtMs: timeFromSql(row.due),

@@ -1,3 +1,4 @@
+import { spliceAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseJson } from "./parse.ts";
@@ -68,8 +69,7 @@ export function applyChange(root: JsonValue, change: JsonChange): number {
   const { place } = change;
   if (change.kind === "splice") {
     const array = valueAt(root, place, place.length) as JsonValue[];
-    const removed = array.splice(change.at, change.count, ...few(change.values));
-    if (few(change.values) !== change.values) insertMany(array, change.at, change.values);
+    const removed = spliceAll(array, change.at, change.count, change.values);
     return sumOf(change.values) - sumOf(removed);
   }
   const parent = valueAt(root, place, place.length - 1);
@@ -110,21 +110,6 @@ function valueAt(root: JsonValue, place: JsonPlace, steps: number): JsonValue {
 function childOf(value: JsonValue, step: Bytes | number): JsonValue | undefined {
   if (value instanceof JsonObject) return value.get(step as Bytes);
   return (value as JsonValue[])[step as number];
-}
-
-/** Functions take no more arguments than this on all engines. */
-const ARGUMENTS_MAX = 10_000;
-const NONE: JsonValue[] = [];
-
-/** The values, if they are few enough to be arguments; else none. */
-function few(values: JsonValue[]): JsonValue[] {
-  return values.length <= ARGUMENTS_MAX ? values : NONE;
-}
-
-function insertMany(array: JsonValue[], at: number, values: readonly JsonValue[]): void {
-  const rest = array.splice(at);
-  for (const value of values) array.push(value);
-  for (const value of rest) array.push(value);
 }
 
 function sumOf(values: readonly JsonValue[]): number {

@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { StoredSample } from "../flush/sampled_rows.ts";
 import type { StateTables } from "../flush/tables.ts";
@@ -106,7 +107,7 @@ export class KeySampler {
       const last = rows.length < ROWS ? undefined : rows[rows.length - 1];
       this.#afterMs = last?.dueAtMs ?? -Infinity;
       this.#afterId = last?.id ?? 0;
-      this.#expiring.push(...rows.map(({ key }) => key));
+      pushAll(this.#expiring, rows.map(({ key }) => key));
     }
     for (let left = ATTEMPTS; left > 0; left--) {
       const key = takeRandom(this.#expiring, random);

@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { RedisOperations } from "../redis_operations.ts";
 
@@ -41,7 +42,7 @@ function randomKeyByScan(
   const found: Bytes[] = [];
   do {
     const page = ops.scan(db, cursor, RANDOM_PAGE);
-    found.push(...page.keys);
+    pushAll(found, page.keys);
     cursor = page.cursor;
   } while (found.length === 0 || (ops.size(db) <= RANDOM_PAGE && cursor !== 0));
   return found[Math.floor(within * found.length)];

@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { BlockPart } from "../blocks/block_reader.ts";
@@ -133,8 +134,8 @@ export function joinedChunks(chunks: readonly Chunk[], lengthMax: number, epoch:
     const isInMemory = chunk.unread === undefined && before?.unread === undefined;
     if (isInMemory && before !== undefined && before.length + chunk.length <= lengthMax) {
       before.change(epoch);
-      before.values.push(...chunk.values);
-      before.positions.push(...chunk.positions);
+      pushAll(before.values, chunk.values);
+      pushAll(before.positions, chunk.positions);
     } else if (chunk.length > 0) {
       joined.push(chunk);
     }

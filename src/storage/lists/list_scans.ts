@@ -1,3 +1,4 @@
+import { maxOf, minOf, pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { ListPart } from "../collections/types.ts";
 import { assertStored } from "../errors.ts";
@@ -148,7 +149,7 @@ export function dropFrom(
   const positions = chunk.positions.splice(start, length);
   const values = chunk.values.splice(start, length);
   const valueBytes = values.reduce((sum, value) => sum + value.length, 0);
-  taken?.push(...reverse ? values.reverse() : values);
+  if (taken !== undefined) pushAll(taken, reverse ? values.reverse() : values);
   return { first: positions[0], last: positions[length - 1], length, valueBytes, wasRead: true };
 }
 
@@ -162,5 +163,5 @@ function takeRows(rows: readonly (readonly [number, Bytes])[], taken: Bytes[]): 
     valueBytes += rows[at][1].length;
   }
   const ends = [rows[0][0], rows[length - 1][0]];
-  return { first: Math.min(...ends), last: Math.max(...ends), length, valueBytes };
+  return { first: minOf(ends), last: maxOf(ends), length, valueBytes };
 }

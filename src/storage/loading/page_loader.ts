@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { STORED_DATABASE_COUNT } from "../../constants.ts";
 import type { Disk } from "../disk_interface.ts";
 import type { StoredDatabase } from "../flush/tables.ts";
@@ -139,8 +139,7 @@ export class PageLoader {
       read: (file: number, at: number, length: number, position: number) =>
         this.#read(file, this.#memory(at, length), position),
       run: () => this.#shared.takePages(),
-      score: (at: number, length: number) =>
-        score(String.fromCharCode(...this.#memory(at, length))) ?? NaN,
+      score: (at: number, length: number) => score(fromUint8Array(this.#memory(at, length))) ?? NaN,
       digits: (value: number, at: number) => {
         const digits = toBuffer(String(value));
         this.#memory(at, digits.length).set(digits);

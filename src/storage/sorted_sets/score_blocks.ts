@@ -1,3 +1,4 @@
+import { spliceAll } from "../../base/arrays.ts";
 import type { ScoredMember } from "./compare_scored.ts";
 import { compareScored } from "./compare_scored.ts";
 
@@ -82,7 +83,7 @@ export class ScoreBlocks {
       const { name, score } = members[at];
       pieces.push({ name, score, count: Math.min(BLOCK_MAX, members.length - at) });
     }
-    this.#blocks.splice(block, 1, ...pieces);
+    spliceAll(this.#blocks, block, 1, pieces);
     return true;
   }
 }

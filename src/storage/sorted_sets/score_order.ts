@@ -1,3 +1,4 @@
+import { spliceAll } from "../../base/arrays.ts";
 import type { ScoredItem } from "./compare_scored.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -57,7 +58,7 @@ export class ScoreOrder<T extends ScoredItem> {
   /** Adds an item that is not in the order yet. */
   insert(item: T): void {
     this.#size += 1;
-    if (this.#chunks.length === 0) return this.#replace(0, 0, chunkOf([item]));
+    if (this.#chunks.length === 0) return this.#replace(0, 0, [chunkOf([item])]);
     let { chunk, index } = this.#placeOf(item);
     if (chunk === this.#chunks.length) {
       chunk -= 1;
@@ -76,7 +77,7 @@ export class ScoreOrder<T extends ScoredItem> {
     const atEnd = chunk === this.#chunks.length - 1 && index === items.length - 1;
     const cut = atEnd ? CHUNK_FILL : CHUNK_MAX >> 1;
     const left = { items: items.slice(0, cut), scores: scores.slice(0, cut) };
-    this.#replace(chunk, 1, left, { items: items.slice(cut), scores: scores.slice(cut) });
+    this.#replace(chunk, 1, [left, { items: items.slice(cut), scores: scores.slice(cut) }]);
   }
 
   /** Removes an item, which must be in the order. */
@@ -107,7 +108,7 @@ export class ScoreOrder<T extends ScoredItem> {
     const taken = items.splice(first.index, count);
     const rest = [items.slice(0, first.index), items.slice(first.index)];
     const chunks = (items.length <= CHUNK_MAX ? [items] : rest).filter(({ length }) => length > 0);
-    this.#replace(first.chunk, last.chunk - first.chunk + 1, ...chunks.map(chunkOf));
+    this.#replace(first.chunk, last.chunk - first.chunk + 1, chunks.map(chunkOf));
     this.#size -= count;
     return taken;
   }
@@ -228,17 +229,17 @@ export class ScoreOrder<T extends ScoredItem> {
   }
 
   /** Replaces `count` chunks. */
-  #replace(first: number, count: number, ...chunks: Chunk<T>[]): void {
-    this.#chunks.splice(first, count, ...chunks);
-    this.#lasts.splice(first, count, ...chunks.map(lastScoreOf));
-    this.#lastItems.splice(first, count, ...chunks.map(lastItemOf));
+  #replace(first: number, count: number, chunks: readonly Chunk<T>[]): void {
+    spliceAll(this.#chunks, first, count, chunks);
+    spliceAll(this.#lasts, first, count, chunks.map(lastScoreOf));
+    spliceAll(this.#lastItems, first, count, chunks.map(lastItemOf));
     this.#tree = undefined;
   }
 
   /** Removes an empty chunk, or joins a chunk with a neighbour if both are small. */
   #join(chunk: number): boolean {
     if (this.#chunks[chunk].items.length === 0) {
-      this.#replace(chunk, 1);
+      this.#replace(chunk, 1, []);
       return true;
     }
     for (const first of [chunk - 1, chunk]) {
@@ -246,7 +247,7 @@ export class ScoreOrder<T extends ScoredItem> {
       if (left === undefined || right === undefined) continue;
       if (left.items.length + right.items.length > CHUNK_MAX >> 1) continue;
       const scores = left.scores.concat(right.scores);
-      this.#replace(first, 2, { items: left.items.concat(right.items), scores });
+      this.#replace(first, 2, [{ items: left.items.concat(right.items), scores }]);
       return true;
     }
     return false;

@@ -1,11 +1,21 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { appendFileSync, cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { RespClient } from "../../../cli/client/resp_client.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import { RedisReference, type ReferenceConnection } from "../../commands/redis_reference.ts";
+import { cleanupAll } from "../../system/harness.ts";
+import { PEERS } from "../../system/replication/peers.ts";
 import { runBalsa, startBalsa } from "../run_balsa.ts";
 
 const BASE: readonly (readonly Bytes[])[] = [
@@ -81,6 +91,7 @@ beforeAll(async () => {
     await redis.stop();
   }
 });
+afterAll(cleanupAll);
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Serves a data directory, and returns what it answers. */
@@ -148,3 +159,34 @@ test("an old log in one file, with times and of plain commands, is read from a p
     expect(stdout).toMatch(/^2 keys can be imported .*\n {2}1 {2}set\n {2}1 {2}string\n$/);
   }
 });
+
+for (const peer of PEERS) {
+  peer.describe(`the directory of ${peer.name} with a dump and a log`, () => {
+    test("gives the log, whichever was copied last, unless the server stopped writing it", async () => {
+      const server = await peer.start(["--appendonly", "yes", "--appendfsync", "always"]);
+      const client = await RespClient.connect("127.0.0.1", server.port);
+      const copied = (logAtS: number) => {
+        const copy = mkdtempSync(join(directory, "copy-"));
+        cpSync(server.data, copy, { recursive: true });
+        const log = join(copy, "appendonlydir");
+        for (const name of readdirSync(log)) utimesSync(join(log, name), logAtS, logAtS);
+        utimesSync(join(copy, "dump.rdb"), logAtS + 60, logAtS + 60);
+        return runBalsa(["import", copy, "--dry-run"]);
+      };
+      const all = { code: 0, stdout: expect.stringContaining("2 keys can be imported") };
+      await client.callAll([["SET", "old", "1"], ["SAVE"], ["SET", "new", "1"]]);
+      expect(await copied(Date.now() / 1000)).toMatchObject(all);
+      // As after a shutdown, which saves once more.
+      await client.call("SAVE");
+      const earlierS = Date.now() / 1000 - 600;
+      expect(await copied(earlierS)).toMatchObject(all);
+      await client.callAll([["CONFIG", "SET", "appendonly", "no"], ["SET", "new", "2"], ["SAVE"]]);
+      expect(await copied(earlierS)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("dump.rdb is newer than the append-only log"),
+      });
+      client.close();
+      await server.kill9();
+    });
+  });
+}

@@ -20,18 +20,23 @@ test("a portion has commands with their databases, and the place behind them", (
 test("a transaction is never divided", () => {
   const stream = new SourceStream(0, 0);
   for (const argv of [["SET", "a", "1"], ["MULTI"], ["SET", "b", "1"]]) stream.add(argv);
+  expect(stream.take()?.words).toEqual(["0", "3", "SET", "a", "1"]);
   expect(stream.take()).toBeUndefined();
   for (let i = 0; i < 3; i++) stream.add(["SET", "c", "x".repeat(200_000)]);
   expect(stream.isFull).toBe(false);
   stream.add(["EXEC"]);
   expect(stream.isFull).toBe(true);
-  expect(stream.take()?.words.filter((word) => word === "SET")).toHaveLength(5);
+  expect(stream.take()?.words.filter((word) => word === "SET")).toHaveLength(4);
 });
 
 test("the source asks how far its commands are applied", () => {
   const stream = new SourceStream(0, 0);
   expect(stream.add(["REPLCONF", "GETACK", "*"])).toBe(true);
-  expect(stream.offset).toBe(lengthOf(["REPLCONF", "GETACK", "*"]));
+  expect(stream.take()).toEqual({
+    words: [],
+    offset: lengthOf(["REPLCONF", "GETACK", "*"]),
+    db: 0,
+  });
 });
 
 test("a database that the cluster lacks ends it", () => {

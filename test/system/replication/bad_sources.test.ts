@@ -1,5 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { createServer, type Server as Listener, type Socket } from "node:net";
+import { moduleTypeId } from "../../../src/commands/rdb/skip.ts";
+import { writeLength } from "../../../src/commands/rdb/writer.ts";
 import { cleanupAll, freePort, type Server, startBalsa, until } from "../harness.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 import { infoOf } from "./contents.ts";
@@ -11,6 +13,12 @@ const ONE_KEY = "REDIS0010\xfe\x00\x00\x01k\x01v\xff" + "\0".repeat(8);
 /** The same of Valkey 9 with a hash, whose field `f` expires in the year 2106. */
 const VALKEY_HASH = "VALKEY080\xfe\x00\x16\x01h\x01\x01f\x01v\x00\x10\xa5\xd4\xe8\x03\x00\x00\xff" +
   "\0".repeat(8);
+/** The type of RediSearch's indexes, and data of a module: two numbers and the end. */
+const MODULE = writeLength(moduleTypeId({ name: "ft_index0", version: 20 })) +
+  "\x02\x02\x02\x00\x00";
+/** Redis Stack writes data of its modules beside the keys, even if it has no index. */
+const STACK = ONE_KEY.replace("\xff", () => `\xf7${MODULE}\xff`);
+const MODULE_KEY = ONE_KEY.replace("\x00\x01k\x01v", () => `\x07\x01k${MODULE}`);
 const ID = "a".repeat(40);
 
 let balsa: Server;
@@ -125,4 +133,58 @@ test("a transaction is applied as a whole", async () => {
   expect(await client.command("GET", "x")).toBeNull();
   send(socket!, words[3]);
   await until(async () => await client.command("GET", "y") === "1", "the transaction");
+});
+
+test("an unknown command in a transaction leaves the data as they were before it", async () => {
+  const commands = ["SET a 1", "MULTI", "SET b 1", "BF.ADD f 1", "EXEC"].map((row) =>
+    row.split(" ")
+  );
+  await source((socket) => send(socket, fullSync(0, EMPTY) + commands.map(encodeCommand).join("")));
+  await until(async () => (await problem()).includes("BF.ADD"), "the problem is named");
+  expect(await client.command("MGET", "a", "b")).toEqual(["1", null]);
+});
+
+test.each([
+  ["a format of the future", fullSync(0, ONE_KEY.replace("0010", "0079")), "version 79"],
+  [
+    "a value of an unknown type",
+    fullSync(0, ONE_KEY.replace("\x00\x01k", "\x63\x01k")),
+    "99 is no",
+  ],
+  ["a key of a module", fullSync(0, MODULE_KEY), "key 'k' of the module type"],
+  ["no file", `+FULLRESYNC ${ID} 0\r\n:1\r\n`, "no RDB file"],
+  ["a stream that is not RESP", `${fullSync(0, EMPTY)}*1\r\n:1\r\n`, "stream cannot be read"],
+])("%s stops the following at the first attempt", async (_, text, reason) => {
+  const asked = await source((socket) => send(socket, text));
+  await until(async () => (await infoOf(balsa.port)).master_link_state === "stopped", "the stop");
+  expect(await problem()).toContain(reason);
+  expect(asked).toHaveLength(1);
+});
+
+test("full syncs that break off are repeated at growing intervals", async () => {
+  const start = balsa.output().length;
+  await source((socket) => socket.end(Buffer.from(fullSync(0, ONE_KEY).slice(0, -9), "latin1")));
+  const isLogged = () =>
+    balsa.output().slice(start).includes("3 full syncs in a row, the next in 4 s");
+  await until(isLogged, "the third attempt");
+});
+
+test("a Redis Stack is followed without its indexes", async () => {
+  const commands = [
+    "FT._CREATEIFNX i SCHEMA f TEXT",
+    "FT._DROPINDEXIFX i _FORCEKEEPDOCS",
+    "SET a 1",
+  ];
+  const stream = commands.map((row) => encodeCommand(row.split(" "))).join("");
+  await source((socket) => send(socket, fullSync(0, STACK) + stream));
+  await until(async () => await client.command("GET", "a") === "1", "the commands");
+  expect(await client.command("GET", "k")).toBe("v");
+  expect(balsa.output()).toContain("ft_index0");
+});
+
+test("a source that is silent for repl-timeout is connected anew", async () => {
+  await client.command("CONFIG", "SET", "repl-timeout", "1");
+  await source((socket) => send(socket, fullSync(0, EMPTY)));
+  await until(() => balsa.output().includes("longer than repl-timeout"), "the timeout");
+  await client.command("CONFIG", "SET", "repl-timeout", "60");
 });

@@ -18,7 +18,10 @@ test("a Valkey gets hashes whose fields expire in its own form, and then as comm
   let sent = "";
   const socket = connect(balsa.port, "127.0.0.1");
   socket.on("data", (chunk) => sent += chunk.toString("latin1"));
-  socket.write(encodeCommand(["REPLCONF", "version", "9.1.0"]) + encodeCommand(["SYNC"]));
+  socket.write(
+    encodeCommand(["REPLCONF", "version", "9.1.0"]) +
+      encodeCommand(["SYNC"]),
+  );
   const received = (text: string) => until(() => Promise.resolve(sent.includes(text)), text);
   await received("VALKEY080");
   const [head, size] = /\$(\d+)\r\n(?=VALKEY)/.exec(sent)!;
@@ -34,7 +37,6 @@ test("a Valkey gets hashes whose fields expire in its own form, and then as comm
   ]);
 
   expect(await expire("g", 4e12 + 1)).toEqual([1]);
-  await received(encodeCommand(["HSET", "h", "f", "v", "g", "w"]));
   await received(encodeCommand(["HPEXPIREAT", "h", `${4e12 + 1}`, "FIELDS", "1", "g"]));
   expect(sent).not.toContain("RESTORE");
   socket.destroy();

@@ -1,3 +1,4 @@
+import { pushAll } from "../../../base/arrays.ts";
 import { PathError } from "./path.ts";
 
 /*
@@ -55,6 +56,8 @@ export class Pattern {
   readonly #text: readonly string[];
   #at = 0;
   #groups = 0;
+  /** Repetitions may be stacked, as in `a+*`, and each is a level of recursion. */
+  #repetitions = 0;
   /** How many repeated parts were built. */
   #copies = 0;
   readonly #start: number;
@@ -115,7 +118,7 @@ export class Pattern {
       const step = this.#steps[index];
       if (step.kind === "match") return true;
       if (step.kind === "char") reached.push(index);
-      else if (step.kind === "split") waiting.push(...step.to);
+      else if (step.kind === "split") pushAll(waiting, step.to);
       else if (holds(step.assertion, chars, at)) waiting.push(index - 1);
     }
     return false;
@@ -282,6 +285,7 @@ export class Pattern {
   #repeated(part: Part): Part {
     const [least, most] = this.#bounds();
     if (least === 1 && most === 1) return part;
+    if (++this.#repetitions > STEPS_MAX) throw new BadPattern();
     this.#take("?");
     return this.#repeated((next) => {
       let to = next;

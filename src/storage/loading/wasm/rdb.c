@@ -148,7 +148,8 @@ static int read_listpack(Text packed) {
       at += length + 2;
     } else {
       u32 size = read_element(at, end, &text);
-      if (size == 0 || text.from == 0) return 0;
+      /* The length behind an element of this size has two forms, which commands/rdb reads. */
+      if (size == 0 || text.from == 0 || size == 16383) return 0;
       at += size + back_bytes(size);
     }
     if (at >= end) return 0;

@@ -1,0 +1,52 @@
+import type { RdbTarget, WrittenCounts } from "../../src/commands/rdb/value.ts";
+
+/** The servers that load a file, as a sentence. */
+export function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
+  const { newer, documents, streams86, streams88, ambiguous } = counts;
+  const servers = ["Balsa"];
+  const module = documents > 0 ? " (with the JSON module)" : "";
+  const isForValkey = target.startsWith("valkey");
+  const redis = streams88 > 0 ? "8.8" : streams86 > 0 ? "8.6" : newer > 0 ? "7.4" : "7.0";
+  const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
+  if (!isForValkey && !isLongForm) servers.push(`Redis ${redis} and newer${module}`);
+  else if (!isForValkey && redis !== "8.8") servers.push(`Redis ${redis} to 8.6${module}`);
+  if (streams86 + streams88 === 0 && (isForValkey || newer === 0)) {
+    const first = !isForValkey ? "7.2" : ambiguous > 0 && !isLongForm ? "9.1" : "9.0";
+    const versions = !isLongForm ? `${first} and newer` : isForValkey ? first : `${first} to 9.0`;
+    servers.push(`Valkey ${versions}${module}`);
+  }
+  return `The file can be loaded by: ${servers.join(", ")}`;
+}
+
+/** Why other servers do not load a file, a line for each reason. */
+export function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly string[] {
+  const { newer, documents, streams86, streams88, ambiguous } = counts;
+  const isMarked = target === "redis-8.8";
+  const reasons: readonly (readonly [what: string, count: number, text: string])[] = [
+    [
+      "Hashes whose fields expire",
+      target.startsWith("valkey") ? 0 : newer,
+      "Only Balsa and Redis 7.4 or newer load such a file. For Valkey, add --for valkey-9.1",
+    ],
+    [
+      "JSON documents",
+      documents,
+      "Only Balsa, Redis 8 or newer, and servers with RedisJSON load such a file",
+    ],
+    ["Streams with ids of XADD IDMP", streams86, "They need Redis 8.6 or newer"],
+    [
+      "Streams with entries that XNACK released",
+      streams88 - (isMarked ? ambiguous : 0),
+      "They need Redis 8.8 or newer",
+    ],
+    [
+      "Streams with a field or value of exactly 16378, 2097146 or 268435450 bytes",
+      ambiguous,
+      isMarked
+        ? "Servers store these differently: name another one than Redis 8.8 with --for"
+        : "Servers that are not named above may load the file, and crash when these are read",
+    ],
+  ];
+  return reasons.filter(([, count]) => count > 0)
+    .map(([what, count, text]) => `${what}: ${count}. ${text}`);
+}

@@ -1,0 +1,96 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { optionName } from "../../commands/parse.ts";
+import type { DumpedField } from "../../commands/rdb/value.ts";
+import type { Reply } from "../../resp/reply.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { Commands } from "./rewrites.ts";
+
+/** Redis and Valkey have different dumps of hashes whose fields expire, but the same commands. */
+export function hashContentOf(key: Bytes, fields: readonly DumpedField[]): Commands {
+  return [["DEL", key], ...assignments(key, fields)];
+}
+
+/** HEXPIRE and the like, HPERSIST, HGETEX and HGETDEL: they remove fields or change expiries. */
+export function rewrittenExpiries(
+  argv: readonly Bytes[],
+  _: Reply,
+  context: DataContext,
+): Commands {
+  const { present, removal } = fieldsNow(context, argv[1], namedFields(argv, 1));
+  const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY).map(({ name }) =>
+    name
+  );
+  const persist = lasting.length === 0 ? [] : [["HPERSIST", argv[1], ...fieldList(lasting)]];
+  return [...removal, ...persist, ...expiries(argv[1], present)];
+}
+
+/** HSETEX */
+export function rewrittenSetFields(
+  argv: readonly Bytes[],
+  _: Reply,
+  context: DataContext,
+): Commands {
+  return rewrittenFields(context, argv[1], namedFields(argv, 2));
+}
+
+/** The commands that give some fields their present values and expiries. */
+export function rewrittenFields(
+  context: DataContext,
+  key: Bytes,
+  names: readonly Bytes[],
+): Commands {
+  const { present, removal } = fieldsNow(context, key, names);
+  return [...assignments(key, present), ...removal];
+}
+
+/** The names in `FIELDS count …` of a valid request. `width`: the words of each field. */
+function namedFields(argv: readonly Bytes[], width: number): readonly Bytes[] {
+  const at = argv.findIndex((word, i) => i >= 2 && optionName(word) === "fields");
+  return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * width]);
+}
+
+function fieldsNow(
+  context: DataContext,
+  key: Bytes,
+  names: readonly Bytes[],
+): { readonly present: readonly DumpedField[]; readonly removal: Commands } {
+  const hash = context.ops.collection(context.db, key, "hash");
+  const present: DumpedField[] = [];
+  const absent: Bytes[] = [];
+  for (const name of names) {
+    const field = hash?.get(name);
+    if (field === undefined) absent.push(name);
+    else {present.push({
+        name,
+        value: field.value,
+        expireAtMs: context.wallTimeOf(field.expireAtMs),
+      });}
+  }
+  return { present, removal: absent.length === 0 ? [] : [["HDEL", key, ...absent]] };
+}
+
+function assignments(key: Bytes, fields: readonly DumpedField[]): Commands {
+  if (fields.length === 0) return [];
+  const pairs = fields.flatMap(({ name, value }) => [name, value]);
+  return [["HSET", key, ...pairs], ...expiries(key, fields)];
+}
+
+function expiries(key: Bytes, fields: readonly DumpedField[]): Commands {
+  const byTime = new Map<number, Bytes[]>();
+  for (const { name, expireAtMs } of fields) {
+    if (expireAtMs === NO_EXPIRY) continue;
+    const atMs = Math.floor(expireAtMs);
+    const names = byTime.get(atMs);
+    if (names === undefined) byTime.set(atMs, [name]);
+    else names.push(name);
+  }
+  return Array.from(
+    byTime,
+    ([atMs, names]) => ["HPEXPIREAT", key, String(atMs), ...fieldList(names)],
+  );
+}
+
+function fieldList(names: readonly Bytes[]): readonly Bytes[] {
+  return ["FIELDS", String(names.length), ...names];
+}

@@ -1,0 +1,157 @@
+/** Requests that are longer, or nested deeper, than the stack of an engine is large. */
+
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { commands } from "../../../src/commands/table.ts";
+import { TURNS } from "../../machine.ts";
+import { cleanupAll, type Server, startBalsa } from "../harness.ts";
+import { encodeCommand, RespClient } from "../resp_client.ts";
+
+afterAll(cleanupAll);
+
+/** V8 takes about 125,000 arguments in a call. */
+const COUNT = 140_000;
+const DEPTH = 100_000;
+
+/**
+ * A valid request of each command that takes a list. `{…}` is repeated for COUNT words, with `#` as
+ * a counter, and `N` is the number of repetitions. Keys of one type stay for the later rows.
+ */
+const LISTS = `
+  MSET {k# v}; MGET {k#}; EXISTS {k#}; TOUCH {k#}; WATCH {k#}; UNWATCH; MSETEX N {k# v} EX 1000
+  DEL {k#}; MSETNX {k# v}; UNLINK {k#}; BITOP OR b {k#}; BITFIELD b {SET u8 # 1}
+  BITFIELD_RO b {GET u8 #}; PFADD p {#}; PFCOUNT {k#}; PFMERGE p {k#}; SFLUSH {1 1}
+  RPUSH l {#}; LPUSH l {#}; SORT l LIMIT 0 100000 STORE l2; LPUSHX l2 {#}; RPUSHX l2 {#}
+  LMOVEM l l2 LEFT LEFT COUNT 140000 BULK; LPOP l2 140000; DEL l l2; RPUSH l a b c d e
+  SORT l ALPHA LIMIT 0 1 {GET k*}; LMPOP N {l} LEFT; BLMPOP 0 N {l} LEFT; BLPOP {l} 0; BRPOP {l} 0
+  SADD s {m#}; SMISMEMBER s {m#}; SRANDMEMBER s -140000; SREM s {m#}; SINTER {k#}; SUNION {k#}
+  SDIFF {k#}; SINTERSTORE d {k#}; SUNIONSTORE d {k#}; SDIFFSTORE d {k#}; SINTERCARD N {k#}
+  HSET h {f# v}; HMSET h {f# w}; HMGET h {f#}; HEXPIRE h 1000 FIELDS N {f#}
+  HPEXPIRE h 1000000 FIELDS N {f#}; HEXPIREAT h 4000000000 FIELDS N {f#}
+  HPEXPIREAT h 4000000000000 FIELDS N {f#}; HTTL h FIELDS N {f#}; HPTTL h FIELDS N {f#}
+  HEXPIRETIME h FIELDS N {f#}; HPEXPIRETIME h FIELDS N {f#}; HPERSIST h FIELDS N {f#}
+  HGETEX h EX 1000 FIELDS N {f#}; HSETEX h FIELDS N {f# v}; HGETDEL h FIELDS N {f#}; HDEL h {f#}
+  ZADD z {# m#}; ZMSCORE z {m#}; ZREM z {m#}; ZUNION N {k#}; ZINTER N {k#}; ZDIFF N {k#}
+  ZUNIONSTORE d N {k#}; ZINTERSTORE d N {k#}; ZDIFFSTORE d N {k#}; ZINTERCARD N {k#}
+  ZADD z 1 a 2 b 3 c 4 d; ZMPOP N {z} MIN; BZMPOP 0 N {z} MIN; BZPOPMIN {z} 0; BZPOPMAX {z} 0
+  GEOADD g {1 1 m#}; GEOPOS g {m#}; GEOHASH g {m#}; DEL g
+  XADD x 1-1 {f# v}; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >
+  XCLAIM x g c 0 {#-1} JUSTID
+  XNACK x g FAIL IDS N {#-1}; XACK x g {#-1}; XACKDEL x g IDS N {#-1}; XDELEX x IDS N {#-1}
+  XDEL x {#-1}; XREAD STREAMS {k#} {0}; XREADGROUP GROUP g c STREAMS {x} {>}
+  JSON.SET j $ []; JSON.ARRAPPEND j $ {#}; JSON.ARRINSERT j $ 1 {#}; JSON.GET j {$[#]}
+  JSON.MGET {k#} $; JSON.MSET {j $ #}
+  EVAL return(#KEYS) N {k#}; EVAL_RO return(ARGV) 0 {#}; SCRIPT EXISTS {#}; PUBSUB NUMSUB {#}
+  PUBSUB SHARDNUMSUB {#}; COMMAND INFO {c#}; COMMAND GETKEYS DEL {k#}; CLIENT LIST ID {1#}
+  ACL DELUSER {u#}; IDEMPOTENT once 1000 DEL {k#}
+`.trim().split(/; |\n */);
+
+function expanded(row: string): string[] {
+  const parts = row.match(/\{.*?\}|\S+/g)!;
+  const width = Math.max(...parts.map((part) => part.split(" ").length));
+  const times = Math.ceil(COUNT / width);
+  return parts.flatMap((part) => {
+    if (!part.startsWith("{")) return [part === "N" ? String(times) : part];
+    const words = part.slice(1, -1).split(" ");
+    return Array.from({ length: times }, (_, i) => words.map((w) => w.replace("#", `${i}`))).flat();
+  });
+}
+
+/** Commands that end the server or the connection's usual replies, or wait for other servers. */
+const NOT_SENT =
+  /^(shutdown|quit|psync|replconf|failover|debug|migrate|[ps]?(un)?subscribe|raft\..*|client\|kill)$/;
+
+const VARIADIC = [...commands.values()]
+  .flatMap((command) =>
+    command.path === "container" ? [...command.subcommands.values()] : [command]
+  )
+  .filter(({ name, arity }) => arity < 0 && !NOT_SENT.test(name))
+  .map(({ name }) => name.toUpperCase().replace("|", " "));
+
+const nested = (open: string, inner: string, close: string) =>
+  open.repeat(DEPTH) + inner + close.repeat(DEPTH);
+const lua = (text: string) => ["EVAL", text, "0"];
+const DEEP_TABLE = `local t = {} for i = 1, ${DEPTH} do t = {t} end `;
+
+const DEEP: Readonly<Record<string, readonly string[]>> = {
+  "JSON value": ["JSON.SET", "deep", "$", nested("[", "1", "]")],
+  "JSON path": ["JSON.SET", "text", `$${".a".repeat(DEPTH)}`, "1"],
+  "JSON filter": ["JSON.GET", "text", `$[?${nested("(", "@", ")")}]`],
+  "filters in filters": ["JSON.GET", "text", `$${nested("[?@", "", "]")}`],
+  "groups of a pattern": ["JSON.GET", "text", `$[?(@ =~ "${nested("(", "a", ")")}")]`],
+  "repetitions of a pattern": ["JSON.GET", "text", `$[?(@ =~ "a${"*".repeat(DEPTH)}")]`],
+  "alternatives of a pattern": ["JSON.GET", "text", `$[?(@ =~ "b${"|".repeat(10 * DEPTH)}")]`],
+  "glob": ["KEYS", "a*".repeat(DEPTH)],
+  "ACL selectors": ["ACL", "SETUSER", "deep", nested("(", "+get", ")")],
+  "Lua table": lua(`${DEEP_TABLE} return t`),
+  "Lua table in itself": lua("local t = {} t[1] = {map = {a = t}} return t"),
+  "Lua source": lua(`return ${nested("(", "1", ")")}`),
+  "Lua calls": lua("local function f() return 1 + f() end return f()"),
+  "Lua pattern": lua(`return string.find(('a'):rep(${DEPTH}), ('a?'):rep(${DEPTH}))`),
+  "Lua arguments": lua(`local t = {} for i = 1, ${COUNT} do t[i] = i end return unpack(t)`),
+  "cjson.encode": lua(`${DEEP_TABLE} return cjson.encode(t)`),
+  "cjson.decode": lua(`return cjson.decode(('['):rep(${DEPTH}))`),
+  "cmsgpack.pack": lua(`${DEEP_TABLE} return cmsgpack.pack(t)`),
+  "cmsgpack.unpack": lua(`return cmsgpack.unpack(('\\145'):rep(${DEPTH}) .. '\\1')`),
+  "IDEMPOTENT": [...expanded("{IDEMPOTENT k 1}"), "SET", "k", "v"],
+};
+
+const DENO = { runtime: "deno", title: "deno", isMissing: false } as const;
+
+for (const { runtime, title, isMissing } of [DENO, ...TURNS.filter((t) => t.runtime !== "deno")]) {
+  describe.skipIf(isMissing)(title, () => {
+    let balsa: Server;
+    beforeAll(async () => {
+      balsa = await startBalsa({ runtime, http: false });
+    }, 120_000);
+    afterAll(() => balsa.stop());
+
+    /** Returns the beginning of the reply, which must not be that to a defect. */
+    async function ask(client: RespClient, argv: readonly string[]): Promise<string> {
+      void client.send(encodeCommand(argv));
+      const reply = (await client.readRaw()).slice(0, 200);
+      expect(`${argv[0]}: ${reply}`).not.toMatch(/defect|call stack/);
+      return reply;
+    }
+
+    // Deno and Node.js have the same engine, and that of Bun takes several times as many arguments.
+    if (runtime === "deno") {
+      test("long lists are accepted", async () => {
+        const client = await RespClient.open(balsa.port);
+        for (const row of LISTS) {
+          expect(`${row}: ${await ask(client, expanded(row))}`).not.toMatch(/: -/);
+        }
+        client.close();
+      }, 600_000);
+
+      test("each variadic command answers a long list of any words", async () => {
+        const client = await RespClient.open(balsa.port);
+        const words = expanded("{1}");
+        for (const name of VARIADIC) {
+          await ask(client, ["DEL", "1"]);
+          await ask(client, [...name.split(" "), ...words]);
+        }
+        expect(await client.command("PING")).toBe("PONG");
+        client.close();
+      }, 600_000);
+    }
+
+    test("deep nesting is answered", async () => {
+      const client = await RespClient.open(balsa.port);
+      await client.pipeline([
+        ["JSON.SET", "text", "$", '["a"]'],
+        ["SET", "a".repeat(DEPTH), "1"],
+        // A user with rules takes the path of the permission checks too.
+        ["ACL", "SETUSER", "limited", "on", ">pw", "~*", "+@all", "-shutdown"],
+        ["AUTH", "limited", "pw"],
+      ]);
+      for (const [what, argv] of Object.entries(DEEP)) {
+        await ask(client, argv).catch((cause) => {
+          throw new Error(`${what}: ${balsa.output()}`, { cause });
+        });
+      }
+      expect(await client.command("PING")).toBe("PONG");
+      expect(balsa.output()).not.toContain("threw");
+      client.close();
+    }, 600_000);
+  });
+}
