@@ -1,0 +1,69 @@
+/** An unexpected error stops following, or disconnects replicas, and goes no further. */
+
+import { expect, test } from "bun:test";
+import type { DataContext } from "../../../src/commands/data_context.ts";
+import { Backlog } from "../../../src/server/replication/backlog.ts";
+import { Effects } from "../../../src/server/replication/effects.ts";
+import { SourceLink, type SourceLinkOptions } from "../../../src/server/replication/source_link.ts";
+import type { SettingsTable } from "../../../src/storage/beside_keys/settings.ts";
+import { SourceTable } from "../../../src/storage/beside_keys/source.ts";
+import { StreamTable } from "../../../src/storage/beside_keys/stream_position.ts";
+import { until } from "../../system/harness.ts";
+
+function settings(): SettingsTable {
+  const values = new Map<string, string>();
+  return {
+    find: values.get.bind(values),
+    set: values.set.bind(values),
+  } as unknown as SettingsTable;
+}
+
+function defect(): never {
+  throw new TypeError("a defect");
+}
+
+test("a defect in following is logged as the reason of a stop", async () => {
+  const source = new SourceTable(settings());
+  source.update({ run: 1, host: "127.0.0.1", port: 1 });
+  const steps: (readonly string[])[] = [];
+  let nowMs = 0;
+  const link = new SourceLink({
+    clock: { monotonicMs: () => nowMs },
+    logger: { error: () => {} },
+    beside: { source },
+    versions: { refusalInTime: () => undefined },
+    runStep: (_: unknown, argv: readonly string[]) => steps.push(argv.slice(1)),
+  } as unknown as SourceLinkOptions);
+  // It is called before a connection is made.
+  link.credentials = defect;
+  link.roleChanged(true);
+  await until(() => {
+    link.tick(nowMs += 1000);
+    return steps.length > 1;
+  }, "the second step");
+  expect(steps[1]).toEqual(["link", "1", "stopped", "unexpected error: TypeError: a defect"]);
+});
+
+test("a defect in the stream for replicas fails no write, and begins a new stream", () => {
+  const table = new StreamTable(settings());
+  table.update({ run: 1, isOn: true, offset: 100 });
+  const failures: string[] = [];
+  const backlog = new Backlog();
+  const effects = new Effects(table, backlog, {
+    idleChanged: () => {},
+    failed: (error) => failures.push(String(error)),
+  });
+  const context = { db: 0, version: 5, ops: { findWithoutUse: defect } } as unknown as DataContext;
+  const apply = (index: number, argv: readonly string[]) => {
+    effects.beginEntry(5);
+    effects.touched("set", 0, "k");
+    effects.ran(context, 0, argv[0], argv, 1);
+    effects.endCommand(context);
+    effects.endEntry(index);
+  };
+  apply(1, ["getset", "k", "v"]);
+  expect(failures).toEqual(["TypeError: a defect"]);
+  expect(table.state).toMatchObject({ run: 2, offset: 0 });
+  apply(2, ["incr", "k"]);
+  expect(backlog.since(2, 0, table.state.offset)?.join("")).toContain("incr");
+});
