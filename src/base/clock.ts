@@ -1,3 +1,6 @@
+import { suspendAware } from "./suspend.ts";
+import { bootTime } from "./uptime.ts";
+
 /** A scheduled callback. */
 export interface Timer {
   cancel(): void;
@@ -9,7 +12,7 @@ export interface Clock {
   wallMs(): number;
   /** Unix time in whole microseconds. It goes back only when the wall clock was set back. */
   wallUs(): number;
-  /** A clock that never goes back, in milliseconds. */
+  /** A clock that never goes back, in milliseconds. It runs on while the machine is suspended. */
   monotonicMs(): number;
   /** Calls back once, after a delay in milliseconds. */
   after(delayMs: number, run: () => void): Timer;
@@ -29,7 +32,7 @@ function wallUs(): number {
   return lastWallUs = isSetBack ? us : Math.max(lastWallUs, us);
 }
 
-export const SYSTEM_CLOCK: Clock = {
+export const SYSTEM_CLOCK: Clock = suspendAware({
   wallMs: () => Date.now(),
   wallUs,
   monotonicMs: () => performance.now(),
@@ -37,7 +40,7 @@ export const SYSTEM_CLOCK: Clock = {
     const timer = setTimeout(run, delayMs);
     return { cancel: () => clearTimeout(timer) };
   },
-};
+}, bootTime);
 
 /** Resolves after a delay in milliseconds. */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {

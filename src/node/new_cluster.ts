@@ -5,7 +5,7 @@ import process from "node:process";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { drawRun, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { encodeConfiguration } from "../raft/membership.ts";
-import { uptime } from "../runtime/uptime.ts";
+import { uptime } from "../base/uptime.ts";
 import { holdsNothing, RESTORING } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import { StorageFormatError } from "../storage/errors.ts";

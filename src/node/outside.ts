@@ -1,7 +1,7 @@
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { type Entropy, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { giveBackMemory } from "../runtime/give_back.ts";
-import { type Uptime, uptime } from "../runtime/uptime.ts";
+import { type Uptime, uptime } from "../base/uptime.ts";
 import { type Names, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
 

@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import type { Uptime } from "../../runtime/uptime.ts";
+import type { Uptime } from "../../base/uptime.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { isDiskFull } from "../../storage/files.ts";
@@ -26,9 +26,11 @@ export interface ToldTime {
 const EXACT_MS = 20;
 /** How long the wall clock must differ before the log follows it: it may soon be corrected. */
 const DIFFERENCE_MS = 2000;
-/** If a machine's clocks drift apart by more than this, one was set, or the machine slept. */
+/** If a machine's clocks drift apart by more than this, one was set. */
 const JUMP_MS = 500;
 const UPTIME_CHECK_MS = 1000;
+/** For this long after a pause of the process, a peer's message may be as old as the pause. */
+const BACKLOG_MS = 2000;
 /** A restart may change log time by this much, as smaller changes are not written down. */
 const RECORDED_MS = 50;
 /** If the leader's wall clock says that the cluster was off for longer, that clock is wrong. */
@@ -57,9 +59,11 @@ export class LogClock {
   #isHearsay = false;
   /** The latest term in which this node has led and applied all earlier entries. */
   #ledTerm = 0;
-  /** How far the wall clock is ahead of the monotonic clock, and log time ahead of the uptime. */
+  /** How far the wall clock is ahead of the monotonic clock. */
   #wallAheadMs = NaN;
-  #uptimeAheadMs = NaN;
+  /** When `tick` was last called, and when the process last ran again after a pause. */
+  #tickedMs = Infinity;
+  #resumedMs = -Infinity;
   #uptimeCheckedMs = -Infinity;
   /** Since when the wall clock differs from what the log says; Infinity: it does not. */
   #differsSinceMs = Infinity;
@@ -139,6 +143,9 @@ export class LogClock {
     const isFaster = this.#isHearsay && guessedIn === this.#guessedIn && aheadMs > EXACT_MS;
     const counts = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));
     if (this.#isSure && !counts) return;
+    // A message that waited while this node was suspended would bring expired keys back.
+    const isBehind = this.#isSure && guessedIn === this.#guessedIn && aheadMs < -JUMP_MS;
+    if (isBehind && this.#hasBacklog()) return;
     if (!this.#isSure || isFaster || Math.abs(aheadMs) > JUMP_MS) this.#setTo(logTimeMs);
     this.#guessedIn = guessedIn;
     this.#isHearsay = !isFromLeader;
@@ -184,12 +191,14 @@ export class LogClock {
     const { clock, ops } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
+    if (monotonicMs - this.#tickedMs > JUMP_MS) this.#resumedMs = monotonicMs;
+    this.#tickedMs = monotonicMs;
     this.#findJump(wallMs - monotonicMs);
     const { version, wall } = ops.applied;
     if (version === 1) return dueMs <= this.nowMs();
     if (monotonicMs - this.#uptimeCheckedMs >= UPTIME_CHECK_MS) {
       this.#uptimeCheckedMs = monotonicMs;
-      this.#compareUptime();
+      this.#recordUptime();
     }
     const nowMs = this.nowMs();
     if (isLeader) {
@@ -208,7 +217,11 @@ export class LogClock {
 
   #setTo(logTimeMs: number): void {
     this.#aheadMs = logTimeMs - this.#options.clock.monotonicMs();
-    this.#uptimeAheadMs = NaN;
+  }
+
+  #hasBacklog(): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    return nowMs - this.#tickedMs > JUMP_MS || nowMs - this.#resumedMs < BACKLOG_MS;
   }
 
   /** No node knows log time: only the wall clock tells how long all machines were off. */
@@ -233,19 +246,13 @@ export class LogClock {
     });
   }
 
-  /** The monotonic clock stops while a machine sleeps, but its uptime does not. */
-  #compareUptime(): void {
-    const { log, logger } = this.#options;
+  /** Stores how far log time is ahead of the uptime, for the next start of the process. */
+  #recordUptime(): void {
+    const { log } = this.#options;
     const uptime = this.#options.uptime();
     if (uptime === undefined || !this.#isSure) return;
-    const sleptMs = uptime.ms + this.#uptimeAheadMs - this.#ownMs();
-    if (Math.abs(sleptMs) > JUMP_MS) {
-      this.#setTo(this.#ownMs() + sleptMs);
-      logger.info("machine was suspended", { ms: Math.round(sleptMs) });
-    }
     const { boot } = uptime;
     const aheadMs = Math.round(this.#ownMs() - uptime.ms);
-    this.#uptimeAheadMs = aheadMs;
     const known = log.clockRecord;
     const guessedIn = this.#guessedIn;
     const isSame = known?.boot === boot && Math.abs(known.aheadMs - aheadMs) <= RECORDED_MS;

@@ -198,11 +198,20 @@ test("data that come from another machine do not age by its uptime", () => {
   expect(machine.start().nowMs()).toBe(machine.applied.logTimeMs);
 });
 
-test("a machine that slept has aged", () => {
+test("a ping that waited while the machine slept does not set log time back", () => {
   const time = machine.start();
-  const startMs = time.nowMs();
-  machine.pass(2000);
-  machine.upMs += HOUR_MS;
-  time.tick(true, Infinity);
-  expect(time.nowMs() - startMs).toBe(2000 + HOUR_MS);
+  const told = time.told!;
+  machine.pass(HOUR_MS);
+  // The ping may be read before the first tick, or after it.
+  for (const _ of [1, 2]) {
+    time.heard(told, true, true);
+    expect(time.nowMs()).toBe(told.logTimeMs + HOUR_MS);
+    time.tick(false, Infinity);
+  }
+  for (let i = 0; i < 20; i++) {
+    machine.pass(100);
+    time.tick(false, Infinity);
+  }
+  time.heard(told, true, true);
+  expect(time.nowMs()).toBe(told.logTimeMs);
 });

@@ -1,0 +1,105 @@
+import type { Clock, Timer } from "./clock.ts";
+
+/** A reading of a clock that counts suspended time, and that nobody can set. */
+export interface BootTime {
+  readonly ms: number;
+  /** The size of the clock's steps. */
+  readonly resolutionMs: number;
+}
+
+/** A smaller step of the wall clock is ignored. A lease allows for as much error. */
+const STEP_MS = 15;
+
+interface PendingTimer {
+  readonly dueMs: number;
+  readonly run: () => void;
+  timer: Timer;
+}
+
+/**
+ * Returns a clock whose monotonic time and timers include the time in which the machine was
+ * suspended. The system's clock leaves it out, which would extend leases and the lives of keys.
+ */
+export function suspendAware(system: Clock, bootTime: () => BootTime | undefined): Clock {
+  const elapsed = new ElapsedTime(system, bootTime);
+  return {
+    wallMs: () => system.wallMs(),
+    wallUs: () => system.wallUs(),
+    monotonicMs: () => elapsed.nowMs(),
+    after: (delayMs, run) => elapsed.after(delayMs, run),
+  };
+}
+
+/**
+ * A suspension shows as a step of the wall clock, which is cheap to check at each reading. Only
+ * then is the boot time read, to tell a suspension from a clock that was set.
+ */
+class ElapsedTime {
+  readonly #system: Clock;
+  readonly #bootTime: () => BootTime | undefined;
+  readonly #timers = new Set<PendingTimer>();
+  #suspendedMs = 0;
+  /** How far the wall clock and the boot time were ahead of the system's monotonic clock. */
+  #wallAheadMs = NaN;
+  #bootAheadMs = NaN;
+  /** How long it took to read them. */
+  #readingMs = 0;
+
+  constructor(system: Clock, bootTime: () => BootTime | undefined) {
+    this.#system = system;
+    this.#bootTime = bootTime;
+  }
+
+  nowMs(): number {
+    const systemMs = this.#system.monotonicMs();
+    const stepMs = this.#system.wallMs() - systemMs - this.#wallAheadMs;
+    return Math.abs(stepMs) <= STEP_MS ? systemMs + this.#suspendedMs : this.#afterStep();
+  }
+
+  after(delayMs: number, run: () => void): Timer {
+    const fire = () => {
+      this.#timers.delete(pending);
+      run();
+    };
+    const dueMs = this.nowMs() + delayMs;
+    const pending: PendingTimer = { dueMs, run: fire, timer: this.#system.after(delayMs, fire) };
+    this.#timers.add(pending);
+    return {
+      cancel: () => {
+        this.#timers.delete(pending);
+        pending.timer.cancel();
+      },
+    };
+  }
+
+  /** Adds the time of a suspension, if there was one. Returns the monotonic time. */
+  #afterStep(): number {
+    const system = this.#system;
+    const startMs = system.monotonicMs();
+    const wallMs = system.wallMs();
+    const boot = this.#bootTime();
+    const systemMs = system.monotonicMs();
+    const wallAheadMs = wallMs - startMs;
+    const bootAheadMs = (boot?.ms ?? NaN) - startMs;
+    const wallStepMs = wallAheadMs - this.#wallAheadMs;
+    const bootStepMs = bootAheadMs - this.#bootAheadMs;
+    // The process may be preempted between two readings.
+    const errorMs = (boot?.resolutionMs ?? 0) + this.#readingMs + systemMs - startMs + 1;
+    this.#wallAheadMs = wallAheadMs;
+    if (boot !== undefined) {
+      this.#bootAheadMs = bootAheadMs;
+      this.#readingMs = systemMs - startMs;
+    }
+    if (!(bootStepMs > errorMs)) return systemMs + this.#suspendedMs;
+    // The wall clock is the more precise one, unless it was also set.
+    this.#suspendedMs += Math.abs(wallStepMs - bootStepMs) <= errorMs
+      ? Math.max(0, wallStepMs)
+      : bootStepMs;
+    const nowMs = systemMs + this.#suspendedMs;
+    for (const pending of this.#timers) {
+      pending.timer.cancel();
+      pending.timer = system.after(Math.max(0, pending.dueMs - nowMs), pending.run);
+    }
+    return nowMs;
+  }
+}
