@@ -214,7 +214,9 @@ export class NodeCore {
       ...this.#options.raft,
     });
     const { link, snapshots } = this.cluster;
-    const signs = new SignsOfLife({ raft, link, clock });
+    // A long command is no lag, as the peers hear from this node meanwhile.
+    const onSent = (nowMs: number) => this.server?.driver.lag.running(nowMs);
+    const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => signs.give();
     return new Server({
       raft,

@@ -4,7 +4,7 @@ import { majorityValue } from "./quorum.ts";
 import { ReadRounds } from "./read_index.ts";
 import type { Configuration, NodeId, RaftOptions } from "./types.ts";
 
-/** A lease is a tenth shorter than an election timeout, as clocks may drift apart. */
+/** A lease is a tenth shorter than the refusal of votes, as clocks may drift apart. */
 const LEASE_DRIFT_DIVISOR = 10;
 
 /** The state that a node has only while it leads. Each term gets a new one. */
@@ -24,6 +24,8 @@ export class Leadership {
   heartbeatSentMs: number;
   /** After so long a silence, a peer counts as lost. */
   patienceMs: number;
+  /** For how long voters refuse their votes after a round, at least. It never grows in a term. */
+  leaseTimeoutMs: number;
   /** Until then, silent peers are not taken for lost: this process itself had stalled. */
   graceUntilMs = 0;
   readonly rounds = new ReadRounds();
@@ -43,6 +45,7 @@ export class Leadership {
     this.termStartIndex = termStartIndex;
     this.heartbeatSentMs = nowMs;
     this.patienceMs = options.electionTimeoutMs;
+    this.leaseTimeoutMs = options.electionTimeoutMs;
     this.self = new Progress(options.id, termStartIndex, nowMs, options);
     this.self.becomeReplicate();
   }
@@ -119,7 +122,7 @@ export class Leadership {
 
   /**
    * Whether no other leader can exist at `nowMs`. A quorum answered a round, and these voters
-   * refuse their votes for an election timeout after the round was sent (section 6.4.1 of the
+   * refuse their votes for `leaseTimeoutMs` after the round was sent (section 6.4.1 of the
    * thesis).
    */
   leaseValid(nowMs: number): boolean {
@@ -128,7 +131,7 @@ export class Leadership {
     }
     const sentMs = this.rounds.sentMs(this.#roundConfirmed);
     if (sentMs === undefined) return false;
-    const { electionTimeoutMs } = this.#options;
-    return nowMs < sentMs + electionTimeoutMs - electionTimeoutMs / LEASE_DRIFT_DIVISOR;
+    const { leaseTimeoutMs } = this;
+    return nowMs < sentMs + leaseTimeoutMs - leaseTimeoutMs / LEASE_DRIFT_DIVISOR;
   }
 }

@@ -50,11 +50,15 @@ import type {
   RaftStatus,
   Ready,
   Refusal,
+  ShortLease,
   VoteRequest,
 } from "./types.ts";
 
 /** Larger terms are invalid input from a peer. The limit keeps `term + 1` exact. */
 const TERM_MAX = 2 ** 48;
+
+/** A lease is shortened only if it still lasts about this many round trips. */
+const ROUND_TRIPS_PER_SHORT_LEASE = 4;
 
 const NOT_LEADER: Proposed = Object.freeze({ ok: false, reason: "not_leader" });
 
@@ -279,6 +283,18 @@ export class Raft implements RaftCore {
   reportUnreachable(id: NodeId): void {
     const peer = this.#state.leading?.peer(id);
     if (peer?.state === "replicate") peer.becomeProbe(peer.match + 1);
+    if (this.#state.role === "follower" && id === this.#state.leader) this.#state.leaderLost();
+  }
+
+  shortenLease(roundTripMs: number): ShortLease | undefined {
+    const { leading, term, options: { shortLeaseTimeoutMs: timeoutMs } } = this.#state;
+    if (leading === undefined || timeoutMs === undefined) return undefined;
+    if (roundTripMs * ROUND_TRIPS_PER_SHORT_LEASE <= timeoutMs) leading.leaseTimeoutMs = timeoutMs;
+    return leading.leaseTimeoutMs === timeoutMs ? { term, timeoutMs } : undefined;
+  }
+
+  learnShortLease(lease: ShortLease): void {
+    if (lease.term > this.#state.shortLease.term) this.#state.shortLease = lease;
   }
 
   learn(message: AppendRequest | InstallSnapshot): void {

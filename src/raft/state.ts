@@ -10,11 +10,14 @@ import type {
   RaftOptions,
   ReadState,
   Role,
+  ShortLease,
   SnapshotMeta,
 } from "./types.ts";
 
 /** An election timeout is at least this many round trips, so that one lost packet starts none. */
 const ROUND_TRIPS_PER_TIMEOUT = 3;
+/** After a lost connection, voters stand in turn, this share of a heartbeat interval apart. */
+const TURN_HEARTBEATS = 0.25;
 const SCAN_BYTES = 1024 * 1024;
 /** The most messages of each kind that wait while a snapshot is installed. */
 const WAITING_ANSWERS_MAX = 1024;
@@ -46,9 +49,15 @@ export class RaftState {
   /** The clock at the last tick. `started` is set by the first tick. */
   nowMs = 0;
   started = false;
-  /** When the election timer started, and how long it runs. */
+  /** When the election timer started, and its random part in [0, 1); see `timeoutMs`. */
   timerStartMs = 0;
-  timeoutMs = 0;
+  #jitter = 0;
+  /** The timeout since the connection to the leader closed; Infinity: it has not. */
+  #lostTimeoutMs = Infinity;
+  /** For how long after `contactMs` the leader's lease may last, and votes are refused. */
+  #holdMs: number;
+  /** The latest promise of a leader. */
+  shortLease: ShortLease = { term: 0, timeoutMs: 0 };
   /** When a leader was last heard from. */
   contactMs = -Infinity;
   /** Whether a leader was heard from since the last tick. The next tick sets `contactMs`. */
@@ -57,7 +66,7 @@ export class RaftState {
   restartHold: boolean;
   firstTickMs = 0;
 
-  /** The round trip to the other voters; see RaftCore. */
+  /** How long the other voters take to answer; see RaftCore. */
   delayMs = 0;
   /** The round trip to the farthest voter. */
   farthestMs = 0;
@@ -85,9 +94,14 @@ export class RaftState {
   constructor(options: RaftOptions) {
     assert(Number.isSafeInteger(options.id) && options.id > 0, "a node's id is positive");
     assert(options.electionTimeoutMs > options.heartbeatMs, "heartbeats must keep the leader");
+    assert(
+      (options.shortLeaseTimeoutMs ?? 0) <= options.electionTimeoutMs,
+      "a short lease is short",
+    );
     assert(options.inflightMax >= 1 && options.appendBytesMax >= 1, "the window is not empty");
     this.id = options.id;
     this.options = options;
+    this.#holdMs = options.electionTimeoutMs;
     this.log = new RaftLog(options);
     this.term = Math.max(options.hardState.term, this.log.lastTerm);
     this.votedFor = this.term === options.hardState.term ? options.hardState.votedFor : 0;
@@ -183,10 +197,16 @@ export class RaftState {
     return Math.max(this.options.electionTimeoutMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
   }
 
+  /** How long the election timer runs. It follows the delay also while it runs. */
+  get timeoutMs(): number {
+    const { patienceMs } = this;
+    return Math.min(patienceMs + this.#jitter * patienceMs, this.#lostTimeoutMs);
+  }
+
   resetTimer(): void {
-    const { patienceMs, options } = this;
     this.timerStartMs = this.nowMs;
-    this.timeoutMs = patienceMs + options.random() * patienceMs;
+    this.#jitter = this.options.random();
+    this.#lostTimeoutMs = Infinity;
   }
 
   /** Notes a message from the current leader. */
@@ -194,6 +214,22 @@ export class RaftState {
     this.leader = from;
     this.heard = true;
     this.timerStartMs = this.nowMs;
+    this.#holdMs = this.options.electionTimeoutMs;
+    this.#lostTimeoutMs = Infinity;
+  }
+
+  /**
+   * Notes that the connection to the leader has closed. The leader may be alive and serve reads, so
+   * this node waits for the end of its lease. All voters notice at the same time: they stand in the
+   * order of their ids, so that they do not split the vote.
+   */
+  leaderLost(): void {
+    const { term, timeoutMs } = this.shortLease;
+    if (term !== this.term) return;
+    const before = this.configuration.voters.filter((id) => id < this.id && id !== this.leader);
+    const turnMs = TURN_HEARTBEATS * this.options.heartbeatMs + this.delayMs;
+    this.#holdMs = timeoutMs;
+    this.#lostTimeoutMs = timeoutMs + before.length * turnMs;
   }
 
   /**
@@ -204,7 +240,7 @@ export class RaftState {
   isSticky(): boolean {
     if (!this.options.checkQuorum) return false;
     if (this.role === "leader") return true;
-    const recent = this.heard || this.nowMs - this.contactMs < this.options.electionTimeoutMs;
+    const recent = this.heard || this.nowMs - this.contactMs < this.#holdMs;
     return this.restartHold || recent;
   }
 }

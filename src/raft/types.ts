@@ -242,6 +242,12 @@ export type Proposed =
   | { readonly ok: true; readonly index: number; readonly term: number }
   | { readonly ok: false; readonly reason: Refusal };
 
+/** A leader's promise: in this term, its lease is shorter than `timeoutMs`. */
+export interface ShortLease {
+  readonly term: number;
+  readonly timeoutMs: number;
+}
+
 export interface RaftOptions {
   readonly id: NodeId;
   /** The configuration at the log's snapshot position. The log itself holds later ones. */
@@ -252,6 +258,8 @@ export interface RaftOptions {
   readonly applied: number;
   /** A follower starts an election after [min, 2 * min) milliseconds without a leader. */
   readonly electionTimeoutMs: number;
+  /** Replaces `electionTimeoutMs` in a short lease; absent: no lease is shortened. */
+  readonly shortLeaseTimeoutMs?: number;
   readonly heartbeatMs: number;
   /** The most unanswered appends to one peer, and the most bytes of each. */
   readonly inflightMax: number;
@@ -334,7 +342,18 @@ export interface RaftCore {
   applied(index: number): void;
   snapshotInstalled(index: number): void;
   reportSnapshot(to: NodeId, ok: boolean): void;
+  /**
+   * The connection to a peer has closed. If that is the leader and its lease is short, an election
+   * starts as soon as the lease has ended, unless the leader is heard from before.
+   */
   reportUnreachable(id: NodeId): void;
+  /**
+   * Shortens a leader's lease for the rest of its term, if the round trip to a majority leaves the
+   * short lease useful. Returns the promise to pass to the voters, once the lease is short.
+   */
+  shortenLease(roundTripMs: number): ShortLease | undefined;
+  /** Takes a leader's promise. It may be lost, late or repeated. */
+  learnShortLease(lease: ShortLease): void;
   /**
    * Takes committed entries, or a snapshot that the caller holds, from a node that need not be the
    * leader. The sender gets no answer that counts.
@@ -356,8 +375,9 @@ export interface RaftCore {
    */
   signsOfLife(): readonly Message[];
   /**
-   * The round trip to the other voters in milliseconds, as the caller measures it; 0 by default.
-   * Election timeouts are never shorter than a few round trips.
+   * How long the other voters take to answer, in milliseconds: the round trip, their fsync and
+   * their scheduling delay, as the caller measures them; 0 by default. Election timeouts are never
+   * shorter than a few of these delays.
    */
   delayMs: number;
   /** The round trip to the farthest voter. A transfer of leadership gets the time for several. */

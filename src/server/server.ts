@@ -149,15 +149,21 @@ export class Server {
       readWaiting: (...read) => blocking.read(...read),
       undo: () => machine.undo,
     });
-    this.driver = new RaftDriver(raft, log, {
-      committed: (entries) => readTogether(ops, () => this.#apply(entries)),
-      send: (messages) => link.send(messages),
-      readable: (id, index) => reads.confirmed(id, index),
-      unreadable: (id) => reads.failed(id),
-      roleChanged: (change) => this.#roleChanged(change),
-      snapshotsNeeded: (peers) => snapshots?.needed(peers),
-      install: (snapshot) => snapshots?.install(snapshot),
-    }, options.diskRoom);
+    this.driver = new RaftDriver(
+      raft,
+      log,
+      {
+        committed: (entries) => readTogether(ops, () => this.#apply(entries)),
+        send: (messages) => link.send(messages),
+        readable: (id, index) => reads.confirmed(id, index),
+        unreadable: (id) => reads.failed(id),
+        roleChanged: (change) => this.#roleChanged(change),
+        snapshotsNeeded: (peers) => snapshots?.needed(peers),
+        install: (snapshot) => snapshots?.install(snapshot),
+      },
+      clock,
+      options.diskRoom,
+    );
     log.onWritten = loop.schedule;
     this.node = options.view(this);
   }

@@ -49,6 +49,11 @@ export const FRAME = {
   feed: 23,
   /** `index f64, forMs f64`: the sender has the log up to there, and needs no entries so long. */
   fed: 24,
+  /**
+   * `lagMs f64, term f64, timeoutMs f64`: the sender's lag, and the term in which it leads with a
+   * short lease (0: none). Earlier releases ignore it.
+   */
+  timing: 25,
 } as const;
 
 export interface Frame {

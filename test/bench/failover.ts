@@ -83,6 +83,17 @@ export async function measureFailover(
   return { end, pausesMs };
 }
 
+/** Starts three nodes, and ends `count` leaders in each way. Resolves to the table. */
+export async function benchFailover(count: number): Promise<string> {
+  const cluster = await TestCluster.start({ nodes: 3 });
+  try {
+    const killed = await measureFailover(cluster, "SIGKILL", count);
+    return renderFailover([killed, await measureFailover(cluster, "SIGTERM", count)]);
+  } finally {
+    await cluster.stop();
+  }
+}
+
 /** Formats the rows as Markdown. */
 export function renderFailover(rows: readonly FailoverRow[]): string {
   const lines = rows.map(({ end, pausesMs }) =>

@@ -14,7 +14,7 @@ import {
 } from "../system/harness.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { RespClient } from "../system/resp_client.ts";
-import { type FailoverRow, measureFailover, renderFailover } from "./failover.ts";
+import { benchFailover, type FailoverRow, measureFailover, renderFailover } from "./failover.ts";
 import { benchBackups } from "./backups.ts";
 import { benchCold } from "./cold.ts";
 import { benchCosts } from "./costs.ts";
@@ -47,7 +47,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
---costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files.
+--costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
+--failover.
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md tells the rest.`;
 
 /** The subject of the table. */
@@ -233,6 +234,7 @@ async function main(): Promise<void> {
       "large-keys": { type: "boolean", default: false },
       defaults: { type: "boolean", default: false },
       mixes: { type: "boolean", default: false },
+      failover: { type: "boolean", default: false },
       tls: { type: "boolean", default: false },
       help: { type: "boolean", short: "h" },
       sizes: { type: "string", default: "10000,100000,1000000,10000000" },
@@ -265,6 +267,10 @@ async function main(): Promise<void> {
     };
     const text = values.ceiling ? benchCeiling(options) : benchCommands(names, options);
     console.log(`\n${await text}`);
+    return;
+  }
+  if (values.failover) {
+    console.log(`\n${await benchFailover(values.quick ? 5 : FAILOVERS)}`);
     return;
   }
   if (values.mixes) {

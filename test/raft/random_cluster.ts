@@ -79,7 +79,7 @@ export class RandomCluster implements NodeEvents {
   #addNode(id: number, seed: number): ClusterNode {
     const inflightMax = 1 + this.#random.below(4);
     const { preVote, checkQuorum } = this.#rules;
-    const times = { electionTimeoutMs: 200, heartbeatMs: 40 };
+    const times = { electionTimeoutMs: 200, shortLeaseTimeoutMs: 110, heartbeatMs: 40 };
     const options = { ...OPTIONS, ...times, inflightMax, preVote, checkQuorum };
     const node = new ClusterNode(id, options, this, seed * 31 + id);
     node.isDiskManual = true;
@@ -217,6 +217,7 @@ export class RandomCluster implements NodeEvents {
     else if (dice < 976) this.#compact(this.#any());
     else if (dice < 980) this.#leader()?.raft?.transferLeader(0);
     else if (dice < 981) this.#timeJumps();
+    else if (dice < 995) this.#loseConnection(this.#any());
     this.#pumpAll();
   }
 
@@ -243,6 +244,13 @@ export class RandomCluster implements NodeEvents {
     if (status === undefined || !status.leaseValid) return;
     this.#leasesChecked++;
     assert(status.commit >= this.#commitMax, `${node.id} has a lease and is behind`);
+  }
+
+  /** A node hears of a short lease, and its connection to the leader closes, though that lives. */
+  #loseConnection({ raft }: ClusterNode): void {
+    const lease = this.#leader()?.raft?.shortenLease(this.#random.below(40));
+    if (lease !== undefined) raft?.learnShortLease(lease);
+    raft?.reportUnreachable(raft.status().leader);
   }
 
   #timeJumps(): void {

@@ -90,6 +90,10 @@ export class Scenario implements NodeEvents {
         return this.#stream(node, this.#node(words[0]), words[1] !== "fail");
       case "unreachable":
         return node.raft!.reportUnreachable(Number(words[0]));
+      case "shorten": {
+        const lease = node.raft!.shortenLease(0)!;
+        return this.#some("all").forEach(({ raft }) => raft?.learnShortLease(lease));
+      }
       default:
         throw new Error(`Cannot run ${name}: no such command`);
     }

@@ -1,6 +1,7 @@
 import type { Prng } from "../../src/base/prng.ts";
 import type { ClusterAnswer, ClusterRequest } from "../../src/commands/server/cluster_view.ts";
 import { isReplica } from "../../src/raft/membership.ts";
+import { Elections } from "./elections.ts";
 import { fillDisks } from "./full_disks.ts";
 import { SimClient } from "./nodes/client.ts";
 import type { SimNode } from "./nodes/node.ts";
@@ -67,7 +68,20 @@ export class Acceptance {
     if (random.next() < 0.5 && !await this.#join()) return;
     if (random.next() < 0.5 && !await this.#removeWithoutMajority()) return;
     if (random.next() < 0.5 && !await this.#remove()) return;
+    if (random.next() < 0.3 && !await this.#elect()) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+  }
+
+  /** It comes last, as the nodes remember slow disks and processors for a while. */
+  async #elect(): Promise<boolean> {
+    const { random, within, isConverged } = this.#options;
+    if (!await this.#allVote()) return false;
+    await within(LIMIT_MS, isConverged);
+    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    if (voters.length < 3) return true;
+    const elections = new Elections(this.#options, voters);
+    const steps = ["failOverFast", "electOnSlowDisks", "keepLeaderWhileStarved"] as const;
+    return await elections[steps[random.below(steps.length)]]();
   }
 
   /** Just after a minority has failed, the removal of a voter that is still needed is refused. */
@@ -234,7 +248,7 @@ export class Acceptance {
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
     // Between regions, an election timeout is at least three round trips.
-    const electionMs = Math.max(world.electionTimeoutMs, 6 * world.time.distanceMs);
+    const electionMs = Math.max(world.patienceMs, 6 * world.time.distanceMs);
     const isSoonOver = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
     if (leader === undefined || others.length < 2 || !isSoonOver) return true;
     const reads = this.#readFrom(others);

@@ -25,6 +25,9 @@ const WAYS = [
   "mute",
   "stopped",
   "stopped",
+  "suspended",
+  "disconnected",
+  "disconnected",
   "late answers",
   "hands over",
   "hands over",
@@ -55,7 +58,8 @@ export class Hunts {
     const way = WAYS[random.below(WAYS.length)];
     world.note(`hunt: ${leader.name} leads, then ${way}`);
     const hasRival = way === "usurped" || way === "forgotten";
-    const isLong = hasRival || ["late answers", "hands over late", "stopped"].includes(way);
+    const isLong = hasRival ||
+      ["late answers", "hands over late", "stopped", "suspended"].includes(way);
     const forMs = electionTimeoutMs * ((isLong ? 4 : 1.5) + random.next() * 2);
     // A rival would lack what is written in the meantime, and could not win.
     const quietMs = hasRival ? electionTimeoutMs * 3 : 0;
@@ -397,10 +401,11 @@ export class Hunts {
     const { world, random, later } = this.#options;
     const { network, nodes } = world;
     const others = nodes.filter((node) => node !== leader);
-    if (way === "stopped") {
+    if (way === "stopped" || way === "suspended") {
       // When it resumes, clients make it look at an old clock before it hears of its successor.
       if (random.next() < 0.7) { for (const other of others) network.cut(other.name, leader.name); }
-      leader.process?.block(world.scheduler.nowMs + forMs * 0.8);
+      if (way === "suspended") leader.process?.suspend(forMs * 0.8);
+      else leader.process?.block(world.scheduler.nowMs + forMs * 0.8);
     } else if (way === "hands over") {
       const to = others[random.below(others.length)].id;
       // News of its successor comes late, or not at all.
@@ -437,6 +442,10 @@ export class Hunts {
       for (const other of others) {
         if (way !== "deaf") network.cut(leader.name, other.name);
         if (way !== "mute") network.cut(other.name, leader.name);
+      }
+      // To its followers, this looks like its death.
+      if (way === "disconnected") {
+        for (const socket of leader.process?.sockets ?? []) socket.reset();
       }
     }
     later(forMs * (0.8 + random.next()), () => network.heal());

@@ -177,6 +177,8 @@ export class Nemesis {
     "disk full": () => this.#fillDisk(this.#victim()),
     "slow disk": () => this.#slowDisk(this.#victim()),
     "pause": () => this.#pause(this.#victim()),
+    "suspension": () =>
+      this.#suspend(this.#random.next() < 0.3 ? this.#world.nodes : [this.#victim()]),
     "partition": () => this.#partition(),
     "one-way partition": () => this.#oneWay(this.#victim()),
     "isolation": () => this.#isolate(this.#victim()),
@@ -305,6 +307,13 @@ export class Nemesis {
     this.#world.note(`${node.name} is stopped for ${forMs.toFixed(0)} ms`);
     node.process!.block(this.#world.scheduler.nowMs + forMs);
     return true;
+  }
+
+  #suspend(nodes: readonly SimNode[]): boolean {
+    const forMs = 50 + this.#random.next() * 3000;
+    this.#world.note(`${nodes.map(({ name }) => name)}: suspended for ${forMs.toFixed(0)} ms`);
+    for (const { process } of nodes) process?.suspend(forMs);
+    return nodes.some(({ isUp }) => isUp);
   }
 
   #partition(): boolean {

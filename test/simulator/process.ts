@@ -1,4 +1,5 @@
 import type { Clock, Timer } from "../../src/base/clock.ts";
+import { type BootTime, suspendAware } from "../../src/base/suspend.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SimSocket } from "./nodes/net.ts";
 
@@ -49,6 +50,9 @@ export class Process {
   #blockedSinceMs = 0;
   /** Stops that overlap count as one. */
   longestStopMs = 0;
+  /** The length of all suspensions of the machine, and the end of the last one. */
+  #suspendedMs = 0;
+  #wakesMs = 0;
   readonly #waiting: (() => void)[] = [];
   /** Waiting timers, which may have to let messages from others go first. */
   readonly #waitingTimers: (() => void)[];
@@ -58,12 +62,12 @@ export class Process {
     this.host = options.host;
     this.#startMs = options.scheduler.nowMs;
     this.#waitingTimers = options.random() < 0.5 ? [] : this.#waiting;
-    this.clock = {
+    this.clock = suspendAware({
       monotonicMs: () => this.#monotonicMs(),
       wallMs: () => Math.floor(this.#wallMs()),
       wallUs: () => Math.floor(this.#wallMs() * 1000),
       after: (delayMs, run) => this.#after(delayMs, run),
-    };
+    }, () => this.#bootTime());
   }
 
   /** When data that is sent now leaves. */
@@ -88,7 +92,18 @@ export class Process {
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#goOn());
   }
 
+  /** The machine sleeps: the process and the system's monotonic clock stand still. */
+  suspend(forMs: number): void {
+    const { nowMs } = this.#options.scheduler;
+    if (this.isBlocked) return;
+    this.#suspendedMs += forMs;
+    this.#wakesMs = nowMs + forMs;
+    this.block(this.#wakesMs);
+  }
+
   unblock(): void {
+    this.#suspendedMs = this.#sleptMs;
+    this.#wakesMs = 0;
     this.#blockedUntilMs = 0;
     this.#goOn();
   }
@@ -139,9 +154,19 @@ export class Process {
     this.#options.scheduler.after(0, () => this.#goOn());
   }
 
+  /** How long the machine has been suspended so far. */
+  get #sleptMs(): number {
+    return this.#suspendedMs - Math.max(0, this.#wakesMs - this.#options.scheduler.nowMs);
+  }
+
+  #bootTime(): BootTime {
+    const ms = (this.sendMs - this.#startMs) * this.#options.clockRules.rate;
+    return { ms: Math.floor(ms), resolutionMs: 1 };
+  }
+
   #monotonicMs(): number {
     const { scheduler, clockRules } = this.#options;
-    const nowMs = scheduler.nowMs + this.lagMs;
+    const nowMs = scheduler.nowMs + this.lagMs - this.#sleptMs;
     return 1000 + (nowMs - this.#startMs) * clockRules.rate;
   }
 
@@ -155,11 +180,20 @@ export class Process {
     if (!this.isAlive) return { cancel: () => {} };
     let isCancelled = false;
     const realMs = Math.max(0, delayMs) / clockRules.rate + random() * TIMER_JITTER_MS;
-    const happening = scheduler.at(this.sendMs + realMs, () => {
+    let suspendedMs = this.#sleptMs;
+    const fire = () => {
+      // The system's timers leave out the time of a suspension.
+      const lateMs = this.#suspendedMs - suspendedMs;
+      suspendedMs = this.#suspendedMs;
+      if (lateMs > 0) {
+        happening = scheduler.after(lateMs, fire);
+        return;
+      }
       this.enter(() => {
         if (!isCancelled) run();
       }, true);
-    });
+    };
+    let happening = scheduler.at(this.sendMs + realMs, fire);
     return {
       cancel: () => {
         isCancelled = true;

@@ -82,6 +82,12 @@ export class World {
     this.time = new TimeClaims((...broken) => truth.violate(...broken));
   }
 
+  /** The longest of the nodes' shortest election timeouts, which follow their recent delays. */
+  get patienceMs(): number {
+    const each = this.nodes.map(({ server }) => server?.driver.raft.status().patienceMs ?? 0);
+    return Math.max(this.electionTimeoutMs, ...each);
+  }
+
   note(text: string): void {
     this.trace.note(this.scheduler.nowMs, text);
   }

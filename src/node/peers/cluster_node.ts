@@ -288,6 +288,7 @@ export class ClusterNode {
         if (frame.type === FRAME.clientPort) return this.clientPorts.heard(from, frame.payload);
         if (this.#server !== undefined && this.#feed.takes(from, frame, this.#server)) return;
         if (frame.type === FRAME.echo) return this.#times.echo(from, frame.payload);
+        if (frame.type === FRAME.timing) return this.#times.timing(from, frame.payload);
         if (frame.type !== FRAME.records) return this.link.receive(from, frame);
         this.#remember(() => this.#memory.learn(frame.payload, this.#others));
       },

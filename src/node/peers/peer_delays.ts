@@ -1,6 +1,5 @@
 import type { Buffer } from "node:buffer";
 import { maxOf, minOf } from "../../base/arrays.ts";
-import { majorityValue } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Server } from "../../server/server.ts";
 import { FRAME } from "../../transport/frame.ts";
@@ -8,37 +7,49 @@ import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
 const ASK_MS = 1000;
-/** The same while the round trip to some voter is not known. */
+/** The same while the round trip to some voter is not known, or there is a change to report. */
 const ASK_FIRST_MS = 100;
 /** The shortest of so many round trips counts: a busy node may delay some. */
 const SAMPLES = 8;
 
 /**
  * Measures the round trips between the voters, for their election timeouts. A question is the time
- * at which it is sent; the answer is the same time, negative.
+ * at which it is sent; the answer is the same time, negative. With each question goes a report of
+ * the sender's lag (see Lag) and of its lease.
  */
 export class PeerDelays {
   readonly #samples = new Map<NodeId, number[]>();
+  readonly #lagsMs = new Map<NodeId, number>();
   #askedMs = -Infinity;
   #isComplete = false;
+  /** This node's lag and leader at the last question. */
+  #lagMs = 0;
+  #leader: NodeId = 0;
 
   /** Call it often; `nowMs` on the monotonic clock. */
-  tick(nowMs: number, peers: Peers, { driver, leadership }: Server): void {
-    if (nowMs - this.#askedMs < (this.#isComplete ? ASK_MS : ASK_FIRST_MS)) return;
+  tick(nowMs: number, peers: Peers, server: Server): void {
+    const { driver: { raft, lag }, leadership: { leader } } = server;
+    const isSettled = this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
+    if (nowMs - this.#askedMs < (isSettled ? ASK_MS : ASK_FIRST_MS)) return;
     this.#askedMs = nowMs;
-    const { configuration: { voters }, id: self } = driver.raft.status();
+    this.#lagMs = lag.ms;
+    this.#leader = leader;
+    const { configuration: { voters }, id: self } = raft.status();
     if (!voters.includes(self)) return;
-    this.#isComplete = voters.every((id) => id === self || this.#samples.has(id));
+    const measured = voters.filter((id) => id === self || this.#samples.has(id));
+    this.#isComplete = measured.length === voters.length;
+    const roundTripsMs = measured.map((id) => this.#to(id));
+    const hasMajority = measured.length > voters.length / 2;
+    const lease = raft.shortenLease(hasMajority ? toMajority(roundTripsMs, voters) : Infinity);
+    const report = numbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
     for (const { nodeId, knows } of peers.connected()) {
-      // The first release does not know this frame.
+      // The first release does not know these frames.
       if (knows < 2 || !voters.includes(nodeId)) continue;
       peers.send(nodeId, FRAME.echo, numbers(nowMs));
+      peers.send(nodeId, FRAME.timing, report);
     }
-    const delays = voters.map((id) => id === self ? 0 : this.#to(id));
-    // Votes come from the nearest majority, and heartbeats from the leader.
-    const toMajority = -majorityValue(delays.map((delay) => -delay), delays.length);
-    driver.raft.farthestMs = maxOf(delays);
-    driver.raft.delayMs = Math.max(toMajority, this.#to(leadership.leader));
+    raft.farthestMs = maxOf(roundTripsMs);
+    this.#setDelay(server);
   }
 
   /** Answers a question, or notes an answer. */
@@ -55,9 +66,31 @@ export class PeerDelays {
     this.#samples.set(from, [...samples, delayMs].slice(-SAMPLES));
   }
 
+  /** Notes a peer's report of its lag and lease. */
+  receiveReport(from: NodeId, payload: Buffer, server: Server): void {
+    if (payload.length < 3 * NUMBER_BYTES) return;
+    const values = [0, 1, 2].map((at) => payload.readDoubleBE(at * NUMBER_BYTES));
+    if (!values.every((value) => Number.isFinite(value) && value >= 0)) return;
+    const [lagMs, term, timeoutMs] = values;
+    this.#lagsMs.set(from, lagMs);
+    this.#setDelay(server);
+    server.driver.raft.learnShortLease({ term, timeoutMs });
+  }
+
   disconnected(peer: NodeId): void {
     this.#samples.delete(peer);
+    this.#lagsMs.delete(peer);
     this.#isComplete = false;
+  }
+
+  /** Votes come from the fastest majority, and heartbeats from the leader. */
+  #setDelay({ driver: { raft, lag } }: Server): void {
+    const { configuration: { voters }, id: self, leader } = raft.status();
+    const delayTo = (id: NodeId) => this.#to(id) + (this.#lagsMs.get(id) ?? 0);
+    const known = voters.filter((id) =>
+      id === self || this.#samples.has(id) || this.#lagsMs.has(id)
+    );
+    raft.delayMs = Math.max(lag.ms, toMajority(known.map(delayTo), voters), delayTo(leader));
   }
 
   /** The round trip to a voter; 0 if it is not known. */
@@ -65,4 +98,10 @@ export class PeerDelays {
     const samples = this.#samples.get(id);
     return samples === undefined ? 0 : minOf(samples);
   }
+}
+
+/** The delay within which a majority of the voters answers, or all whose delay is known. */
+function toMajority(delaysMs: readonly number[], voters: readonly NodeId[]): number {
+  const sorted = delaysMs.toSorted((a, b) => a - b);
+  return sorted[Math.min(voters.length >> 1, sorted.length - 1)] ?? 0;
 }

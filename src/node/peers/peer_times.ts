@@ -54,6 +54,10 @@ export class PeerTimes {
     }
   }
 
+  timing(from: NodeId, payload: Buffer): void {
+    if (this.#server !== undefined) this.#delays.receiveReport(from, payload, this.#server);
+  }
+
   disconnected(peer: NodeId): void {
     this.#delays.disconnected(peer);
     this.#told.delete(peer);

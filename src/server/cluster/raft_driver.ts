@@ -1,4 +1,6 @@
 import { assert } from "../../base/assert.ts";
+import type { Clock } from "../../base/clock.ts";
+import { RAFT_DEFAULTS } from "../../constants.ts";
 import type {
   Entry,
   HardState,
@@ -14,6 +16,7 @@ import { crashPoint } from "../../storage/crash_point.ts";
 import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { DiskRoom } from "../writes/disk_guard.ts";
+import { Lag } from "./lag.ts";
 
 /** Receives what the driver hands on from the Raft core. */
 export interface RaftEvents {
@@ -55,6 +58,8 @@ type Gathered = Pick<Persist, "entries" | "hardState" | "commit">;
 /** Does what the Raft core asks for: makes entries durable, applies them, answers read points. */
 export class RaftDriver {
   readonly raft: RaftCore;
+  readonly lag = new Lag();
+  readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #log: LogStore;
   readonly #events: RaftEvents;
   readonly #room: Pick<DiskRoom, "takes">;
@@ -62,6 +67,9 @@ export class RaftDriver {
   readonly #unwritten: Persist[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
   #underWay = 0;
+  /** How long the current write has taken, up to `#timedMs` on the clock. */
+  #writeMs = 0;
+  #timedMs = 0;
   #isFull = false;
   #retryAtMs = 0;
   #durableTerm: number;
@@ -72,8 +80,10 @@ export class RaftDriver {
     raft: RaftCore,
     log: LogStore,
     events: RaftEvents,
+    clock: Pick<Clock, "monotonicMs">,
     room: Pick<DiskRoom, "takes"> = { takes: () => true },
   ) {
+    this.#clock = clock;
     this.#room = room;
     this.raft = raft;
     this.#log = log;
@@ -94,6 +104,8 @@ export class RaftDriver {
 
   /** Runs the timers; `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
+    this.lag.running(nowMs);
+    if (this.#underWay > 0) this.#timeWrite(nowMs);
     this.raft.tick(nowMs);
     if (this.#isFull && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + DISK_FULL_RETRY_MS;
@@ -176,7 +188,11 @@ export class RaftDriver {
     while (this.#unwritten.length > 0 && this.#underWay === 0 && (!this.#isFull || isRetry)) {
       const { count, ...gathered } = this.#gather(this.#isFull ? 1 : Infinity);
       this.#underWay = count;
-      if (!this.#append(gathered)) return;
+      const startMs = this.#clock.monotonicMs();
+      const isDurable = this.#append(gathered);
+      this.#timedMs = this.#clock.monotonicMs();
+      this.#writeMs = this.#timedMs - startMs;
+      if (!isDurable) return;
       this.#written();
     }
   }
@@ -240,6 +256,12 @@ export class RaftDriver {
     this.#write();
   }
 
+  /** Times a write on another thread. A pause of this thread says nothing about the disk. */
+  #timeWrite(nowMs: number): void {
+    this.#writeMs += Math.min(Math.max(0, nowMs - this.#timedMs), RAFT_DEFAULTS.heartbeatMs);
+    this.#timedMs = nowMs;
+  }
+
   /** The disk is full: nothing of the current write was written. */
   #foundFull(): void {
     this.#underWay = 0;
@@ -248,6 +270,7 @@ export class RaftDriver {
 
   /** The current write is durable. */
   #written(): void {
+    this.lag.wrote(this.#writeMs);
     const written = this.#unwritten.splice(0, this.#underWay);
     this.#underWay = 0;
     this.#isFull = false;

@@ -7,6 +7,8 @@ export interface SignsOfLifeOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
   readonly clock: Clock;
+  /** Called with the monotonic time whenever signs are sent. */
+  readonly onSent: (nowMs: number) => void;
 }
 
 /**
@@ -23,10 +25,11 @@ export class SignsOfLife {
 
   /** Call it again and again during the work. It sends something as often as heartbeats. */
   give(): void {
-    const { raft, link, clock } = this.#options;
+    const { raft, link, clock, onSent } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#givenMs < RAFT_DEFAULTS.heartbeatMs) return;
     this.#givenMs = nowMs;
     link.send(raft.signsOfLife());
+    onSent(nowMs);
   }
 }

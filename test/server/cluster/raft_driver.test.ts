@@ -35,6 +35,7 @@ const SNAPSHOT: SnapshotMeta = { index: 9, term: 1, configuration: EMPTY_CONFIGU
 /** The events, in order. */
 let events: string[];
 let readies: Ready[];
+let nowMs = 0;
 /** Ends the append in progress; undefined if there is none. */
 let end: ((outcome: AppendOutcome) => void) | undefined;
 let ended: AppendOutcome | undefined;
@@ -87,7 +88,7 @@ beforeEach(() => {
     roleChanged: () => {},
     snapshotsNeeded: () => {},
     install: (snapshot) => events.push(`install ${snapshot.index}`),
-  });
+  }, { monotonicMs: () => nowMs });
 });
 
 /** The core hands out a write, with a message of `term` to send when it is durable. */
@@ -207,4 +208,15 @@ test("a full disk: all is written again, in order, when there is room", () => {
     "persisted 2",
     "send 1",
   ]);
+});
+
+test("the lag is the time of writes on another thread, without the pauses of this one", () => {
+  for (const index of [1, 2]) {
+    driver.tick(nowMs);
+    hand(1, entriesOf(index, index, 1));
+    for (let i = 0; i < 200; i++) driver.tick(nowMs += 10);
+    driver.tick(nowMs += 5000);
+    finish("durable");
+  }
+  expect(driver.lag.ms).toBe(2080);
 });

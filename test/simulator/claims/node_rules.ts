@@ -27,6 +27,7 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   const rules = {
     raft: {
       electionTimeoutMs,
+      shortLeaseTimeoutMs: Math.round(0.55 * electionTimeoutMs),
       heartbeatMs: Math.floor(electionTimeoutMs / (4 + random.below(3))),
       inflightMax: 1 + random.below(4),
       appendBytesMax: [1, 200 + random.below(2000), 1024 * 1024][random.below(3)],

@@ -6,7 +6,7 @@ import { JOINED_ID_BASE } from "../../../src/server/cluster/membership_requests.
 import type { ServeConfig } from "../../../src/server/config.ts";
 import { type NodeStorage, openNodeStorage } from "../../../src/server/node_storage.ts";
 import type { Server } from "../../../src/server/server.ts";
-import type { Uptime } from "../../../src/runtime/uptime.ts";
+import type { Uptime } from "../../../src/base/uptime.ts";
 import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
 import { LogCorruptError } from "../../../src/storage/errors.ts";
 import { isDiskFull } from "../../../src/storage/files.ts";
@@ -211,7 +211,8 @@ export class SimNode {
         uptime: () => this.#uptime(process),
       },
       fatal: (error) => this.#threw(process, error),
-      raft: rules.raft,
+      // Earlier releases never shorten their lease.
+      raft: this.knows < 5 ? { ...rules.raft, shortLeaseTimeoutMs: undefined } : rules.raft,
       logBytesMax: rules.logBytesMax,
       snapshotIdleMs: rules.snapshotIdleMs,
       pieceBytes: rules.pieceBytes,

@@ -1,0 +1,46 @@
+/** A delay counts for one to two of these periods. */
+const PERIOD_MS = 30_000;
+/** Longer delays count as this long: a process or disk that hangs must still be replaced soon. */
+const PAUSE_MS_MAX = 1000;
+const WRITE_MS_MAX = 10_000;
+
+/**
+ * How long this node may take to answer a peer: the second-longest recent write of the log or pause
+ * of the event loop. A single delay, such as the migration of a virtual machine, predicts nothing.
+ */
+export class Lag {
+  /** The two longest delays of the current period, and of the one before; longest first. */
+  #current = [0, 0];
+  #previous = [0, 0];
+  #periodStartMs = -Infinity;
+  #ranMs = Infinity;
+
+  /** The lag in milliseconds. */
+  get ms(): number {
+    const [first, second] = this.#current;
+    return Math.max(second, this.#previous[1], Math.min(first, this.#previous[0]));
+  }
+
+  /** The node can send messages now. Call it at each tick, and during long commands. */
+  running(nowMs: number): void {
+    if (nowMs - this.#periodStartMs >= PERIOD_MS) {
+      this.#periodStartMs = nowMs;
+      this.#previous = this.#current;
+      this.#current = [0, 0];
+    }
+    this.#note(Math.min(nowMs - this.#ranMs, PAUSE_MS_MAX));
+    this.#ranMs = nowMs;
+  }
+
+  /** A write of the log has become durable. */
+  wrote(durationMs: number): void {
+    this.#note(Math.min(durationMs, WRITE_MS_MAX));
+  }
+
+  #note(delayMs: number): void {
+    const longest = this.#current;
+    if (delayMs <= longest[1]) return;
+    longest[1] = Math.min(longest[0], delayMs);
+    longest[0] = Math.max(longest[0], delayMs);
+  }
+}

@@ -1,0 +1,96 @@
+import type { AcceptanceOptions } from "./acceptance.ts";
+import type { SimNode } from "./nodes/node.ts";
+
+/** After this time, voters have measured their delays, and a leader has shortened its lease. */
+const MEASURED_MS = 3000;
+/** Two ticks and the delivery of a closed connection. */
+const NOTICED_MS = 30;
+/** An election on slow disks may take so long, and so many terms: a split vote or two. */
+const ELECTION_MS = 90_000;
+const TERMS_MAX = 4;
+/** How long starved nodes have to adapt, and how long they are watched then. */
+const ADAPTED_MS = 10_000;
+const STARVED_MS = 15_000;
+
+/** What elections must do on fast, slow and starved machines. A failed step returns false. */
+export class Elections {
+  readonly #options: AcceptanceOptions;
+  readonly #voters: readonly SimNode[];
+
+  /** `voters`: all voters, at least three, which run and reach one another. */
+  constructor(options: AcceptanceOptions, voters: readonly SimNode[]) {
+    this.#options = options;
+    this.#voters = voters;
+  }
+
+  /** When the leader is killed, a voter stands as soon as the lease has ended. */
+  async failOverFast(): Promise<boolean> {
+    const { world, within, stuck } = this.#options;
+    if (!world.areClocksFair || world.time.distanceMs > 0) return true;
+    const leader = this.#leader;
+    const term = this.#term;
+    await this.#pass(MEASURED_MS);
+    if (leader === undefined || leader !== this.#leader || term !== this.#term) return true;
+    const others = this.#voters.filter((node) => node !== leader);
+    if (others.some(({ process }) => process?.isBehind)) return true;
+    leader.crash(false, "to be replaced soon");
+    world.count("fast failover");
+    const stands = () => others.some(({ server }) => server?.role !== "follower");
+    if (await within(0.6 * world.electionTimeoutMs + NOTICED_MS, stands)) return true;
+    stuck("a closed connection to the leader starts an election", leader.name);
+    return false;
+  }
+
+  /** Each write takes several election timeouts, and the leader is lost: another one is elected. */
+  async electOnSlowDisks(): Promise<boolean> {
+    const { world, random, within, stuck } = this.#options;
+    const leader = this.#leader;
+    if (leader === undefined || this.#voters.some(({ machine }) => machine.isReal)) return true;
+    const slowMsMax = world.electionTimeoutMs * (2 + 3 * random.next());
+    world.note(`all disks take up to ${slowMsMax.toFixed(0)} ms`);
+    world.count("election on slow disks");
+    const before = this.#term;
+    for (const { machine } of this.#voters) machine.rules.slowMsMax = slowMsMax;
+    leader.crash(true, "to be replaced on slow disks");
+    const hasLeader = () => this.#leader?.server?.ops.applied.term === this.#term;
+    const isElected = await within(ELECTION_MS, hasLeader);
+    for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
+    if (isElected && this.#term - before <= TERMS_MAX) return true;
+    stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
+    return false;
+  }
+
+  /** All processes pause again and again for more than an election timeout: the leader stays. */
+  async keepLeaderWhileStarved(): Promise<boolean> {
+    const { world: { scheduler, electionTimeoutMs }, world, random, stuck } = this.#options;
+    world.note("all processors are overloaded");
+    world.count("starved processors");
+    const endMs = scheduler.nowMs + ADAPTED_MS + STARVED_MS;
+    const starve = (node: SimNode) => {
+      const forMs = electionTimeoutMs * (1 + 1.5 * random.next());
+      if (scheduler.nowMs + forMs > endMs) return;
+      node.process?.block(scheduler.nowMs + forMs);
+      scheduler.after(forMs + electionTimeoutMs * (0.5 + random.next()), () => starve(node));
+    };
+    for (const node of this.#voters) starve(node);
+    await this.#pass(ADAPTED_MS);
+    const before = this.#term;
+    const hadLeader = this.#leader?.server?.leadership.term === before;
+    await this.#pass(STARVED_MS);
+    if (this.#term - before <= (hadLeader ? 0 : TERMS_MAX)) return true;
+    stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
+    return false;
+  }
+
+  get #leader(): SimNode | undefined {
+    return this.#voters.find(({ server }) => server?.leadership.isLeader);
+  }
+
+  get #term(): number {
+    return Math.max(...this.#voters.map(({ server }) => server?.leadership.term ?? 0));
+  }
+
+  async #pass(ms: number): Promise<void> {
+    await this.#options.within(ms, () => false);
+  }
+}
