@@ -96,6 +96,8 @@ export class ServerNodeView implements NodeView {
       names: access.names,
       user: (name) => access.user(name),
       checkPassword: (...pair) => access.checkPassword(...pair),
+      restToken: (...pair) =>
+        this.#options.server.features.restTokens.issue(...pair, randomBytes(32).toString("hex")),
       log: { entries: access.log, reset: () => access.log = [] },
       randomHex: (digits) => randomBytes(Math.ceil(digits / 2)).toString("hex").slice(0, digits),
       nodePassword: access.nodePassword(),

@@ -369,6 +369,7 @@ export class Server {
 
   #enqueue(pending: Pending): void {
     pending.session.loggedBegins(pending.command.path === "read");
+    if (pending.command.waiting !== undefined) pending = this.features.withUser(pending);
     this.#writes.take(asLogged(pending, this.answers.unread));
     this.#turns.schedule();
   }

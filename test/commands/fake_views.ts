@@ -198,6 +198,7 @@ export class FakeNode implements NodeView {
       names: ["default"],
       user,
       checkPassword: (...pair) => this.#checkPassword(...pair),
+      restToken: () => Promise.resolve("token"),
       log: { entries: [], reset: () => {} },
       randomHex: (digits) => "0".repeat(digits),
       nodePassword: this.config.text("requirepass"),

@@ -125,6 +125,7 @@ export function pendingOf(
     command,
     db: 0,
     argv,
+    restriction: undefined,
     piece: undefined,
     silent: false,
     startMs: 0,

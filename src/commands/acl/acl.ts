@@ -17,7 +17,6 @@ import { localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
-import { restToken } from "./rest_token.ts";
 import type { Selector } from "../../storage/beside_keys/users.ts";
 
 /** The most bits that ACL GENPASS generates. */
@@ -47,9 +46,9 @@ function genPass({ node }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 /** ACL RESTTOKEN username password, as in Upstash. */
-function makeRestToken({ node }: LocalContext, argv: readonly Bytes[]): Reply {
+function makeRestToken({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const [, , user, password] = argv;
-  if (node.acl.checkPassword(user, password)) return restToken({ user, password });
+  if (node.acl.checkPassword(user, password)) return node.acl.restToken(user, password);
   return errQuoting(`Wrong password or user "${quoted(user)}" does not exist`);
 }
 

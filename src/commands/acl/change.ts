@@ -69,7 +69,7 @@ function change(
   let user: User = known ??
     (isDefault ? defaultWith(argv[3]) : withRule(NEW_USER, argv[3], knows));
   const given = argv.slice(4);
-  const rules = mergeSelectors(given);
+  const rules = mergeSelectors(given, context.version);
   if (typeof rules === "number") {
     const start = quoted(given[rules]);
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);

@@ -50,6 +50,23 @@ export function readsAllKeys(
   );
 }
 
+/** Whether any rule of the user gives access to a key. */
+export function seesKey({ selectors }: User, key: Bytes): boolean {
+  return selectors.some(({ allKeys, keys }) =>
+    allKeys || keys.some(({ pattern }) => globMatches(pattern, key))
+  );
+}
+
+/** Whether `after` lacks a key pattern of `before`. Undefined is a user without restrictions. */
+export function mayHaveLostKeys(before: User | undefined, after: User | undefined): boolean {
+  const patternsOf = (user: User | undefined) =>
+    user?.selectors.flatMap(({ allKeys, keys }) =>
+      allKeys ? ["*"] : keys.map(({ pattern }) => pattern)
+    ) ?? ["*"];
+  const kept = new Set(patternsOf(after));
+  return !kept.has("*") && patternsOf(before).some((pattern) => !kept.has(pattern));
+}
+
 function denialBy(
   catalog: Catalog,
   selector: Selector,

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/beside_keys/users.ts";
 
 /** An entry of ACL LOG: what was refused, to whom, and how often. */
@@ -25,6 +26,8 @@ export interface AclView {
   user(name: Bytes): User | undefined;
   /** Whether the user is on and has this password. All wrong passwords take the same time. */
   checkPassword(user: Bytes, password: Bytes): boolean;
+  /** The token of ACL RESTTOKEN for a password that `checkPassword` has accepted. */
+  restToken(user: Bytes, password: Bytes): Promise<Reply>;
   /** Newest first. */
   readonly log: { readonly entries: readonly AclLogEntry[]; reset(): void };
   /** Random hexadecimal digits. */

@@ -1,31 +1,51 @@
+import { assert } from "../../base/assert.ts";
 import { type Bytes, isAscii } from "../../base/bytes.ts";
-
-/** A user name and password, as ACL RESTTOKEN encodes them in a token for HTTP. */
-export interface Credentials {
-  readonly user: Bytes;
-  readonly password: Bytes;
-}
-
-const MARK = "balsa:";
+import { OK } from "../../resp/reply.ts";
+import type { DataCommand } from "../command.ts";
+import { since } from "../since.ts";
 
 /**
- * Returns a token for HTTP requests: the user name and password in base64url. It works on every
- * node until the password changes.
+ * The content of a token of ACL RESTTOKEN. A `signed` token has a signature of the user's password
+ * as its secret. A `plain` one has the password itself: releases before version 5 of the state
+ * machine know no other kind.
  */
-export function restToken({ user, password }: Credentials): Bytes {
-  const text = btoa(`${MARK}${user.length}:${user}${password}`);
+export interface RestToken {
+  readonly kind: "signed" | "plain";
+  readonly user: Bytes;
+  readonly secret: Bytes;
+}
+
+/** Names the log command that gives the cluster its key for tokens, and the key's setting. */
+export const TOKEN_KEY_NAME = "\0token-key";
+
+/** `TOKEN_KEY_NAME, key`: the first key in the log is permanent. */
+export const SET_TOKEN_KEY: DataCommand = since(5, {
+  name: "acl|resttoken",
+  arity: 2,
+  path: "write",
+  isStep: true,
+  run({ settings }, argv) {
+    assert(settings !== undefined, "it runs where the state is changed");
+    if (settings.find(TOKEN_KEY_NAME) === undefined) settings.set(TOKEN_KEY_NAME, argv[1]);
+    return OK;
+  },
+});
+
+/** Encodes a token in base64url. */
+export function encodeRestToken({ kind, user, secret }: RestToken): Bytes {
+  const text = btoa(`balsa${kind === "signed" ? "2" : ""}:${user.length}:${user}${secret}`);
   return text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }
 
-/** Decodes a token of `restToken`; undefined for any other text. */
-export function parseRestToken(token: Bytes): Credentials | undefined {
+/** Decodes a token; undefined for any other text. */
+export function parseRestToken(token: Bytes): RestToken | undefined {
   if (!isAscii(token) || !/^[\w-]+$/.test(token) || token.length % 4 === 1) return undefined;
   const text = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
-  const match = /^balsa:(\d{1,9}):/.exec(text);
+  const match = /^balsa(2?):(\d{1,9}):/.exec(text);
   if (match === null) return undefined;
   const start = match[0].length;
-  const end = start + Number(match[1]);
-  return end > text.length
-    ? undefined
-    : { user: text.slice(start, end), password: text.slice(end) };
+  const end = start + Number(match[2]);
+  if (end > text.length) return undefined;
+  const kind = match[1] === "" ? "plain" : "signed";
+  return { kind, user: text.slice(start, end), secret: text.slice(end) };
 }

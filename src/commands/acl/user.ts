@@ -74,15 +74,16 @@ export function defaultUser(password: Bytes): User {
 
 /**
  * Joins the arguments of each selector into one rule, as a selector may span several arguments.
- * Returns the index of an unclosed parenthesis if there is one. As in Redis, a second opening
- * parenthesis starts the selector anew.
+ * Returns the index of an unclosed parenthesis if there is one. Selectors do not nest, so a second
+ * opening parenthesis makes the rule invalid. Before `version` 5 of the state machine it starts the
+ * selector anew.
  */
-export function mergeSelectors(rules: readonly Bytes[]): Bytes[] | number {
+export function mergeSelectors(rules: readonly Bytes[], version: number): Bytes[] | number {
   const merged: Bytes[] = [];
   let open = -1;
   let selector = "";
   for (const [at, rule] of rules.entries()) {
-    if (rule.startsWith("(") && !rule.endsWith(")")) {
+    if ((open < 0 || version < 5) && rule.startsWith("(") && !rule.endsWith(")")) {
       open = at;
       selector = rule;
     } else if (open < 0) {

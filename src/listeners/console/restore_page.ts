@@ -41,7 +41,7 @@ export class RestorePage {
   }
 
   /** POST takes its parameters from the query or, as forms send them, from the body. */
-  post(page: string, parameters: Bytes, access: Access): HttpResponse {
+  post(page: string, parameters: Bytes, access: () => Access): HttpResponse {
     const restores = this.#restores;
     if (restores === undefined) return this.#responses.problem(NO_BACKUPS);
     const given = parametersOf(parameters, PARAMETERS[page]);
@@ -54,7 +54,7 @@ function ask(
   restores: KeyRestores,
   page: string,
   given: ReadonlyMap<string, Bytes>,
-  access: Access,
+  access: () => Access,
 ): HttpProblem | undefined {
   const textOf = (name: string) => {
     const value = given.get(name) ?? "";

@@ -18,9 +18,9 @@ export interface KeyChoice {
 export interface KeyRestores {
   readonly state: RestoreState;
   /** Begins to look for keys, and changes nothing. */
-  find(choice: KeyChoice, access: Access): HttpProblem | undefined;
+  find(choice: KeyChoice, access: () => Access): HttpProblem | undefined;
   /** Writes the keys that were found. */
-  write(id: string, existing: "keep" | "replace", access: Access): HttpProblem | undefined;
+  write(id: string, existing: "keep" | "replace", access: () => Access): HttpProblem | undefined;
   /** Ends a restore. Keys that are written stay. */
   cancel(id: string): HttpProblem | undefined;
 }

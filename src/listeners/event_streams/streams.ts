@@ -1,4 +1,3 @@
-import type { Bytes } from "../../base/bytes.ts";
 import type { BodyStream } from "../../http/response.ts";
 import { type EventSource, EventStream } from "./event_stream.ts";
 import type { HttpCounts } from "../http/counts.ts";
@@ -17,8 +16,8 @@ const STALLED_HEARTBEATS = 2;
 /** The event streams of a listener. Their number is limited, and one timer serves all. */
 export class EventStreams {
   readonly #options: EventStreamsOptions;
-  /** The streams with their owners. */
-  readonly #streams = new Map<EventStream, Bytes | undefined>();
+  /** The streams with the checks of their permissions. */
+  readonly #streams = new Map<EventStream, () => boolean>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #isClosed = false;
   readonly #counts: HttpCounts;
@@ -30,9 +29,12 @@ export class EventStreams {
 
   /**
    * Opens a stream for the source that `make` returns, or returns the error. The source calls
-   * `wake` when it has new events. `owner`: the user, if ACL rules limit that user.
+   * `wake` when it has new events. `isAllowed`: whether the client may still receive them.
    */
-  open(make: (wake: () => void) => EventSource, owner?: Bytes): BodyStream | HttpProblem {
+  open(
+    make: (wake: () => void) => EventSource,
+    isAllowed: () => boolean,
+  ): BodyStream | HttpProblem {
     if (this.#isClosed) return STOPPING;
     if (this.#streams.size >= this.#options.streamsMax) return TOO_MANY;
     // The source may call `wake` before the stream exists. Its events are then read at the first
@@ -43,7 +45,7 @@ export class EventStreams {
       sent: (bytes) => this.#counts.bytesOut += bytes,
       closed: (which, isDropped) => this.#forget(which, isDropped),
     });
-    this.#streams.set(stream, owner);
+    this.#streams.set(stream, isAllowed);
     this.#counts.streams++;
     this.#timer ??= setInterval(() => this.#beat(), this.#options.heartbeatMs / BEATS);
     return stream;
@@ -55,10 +57,10 @@ export class EventStreams {
     for (const stream of [...this.#streams.keys()]) stream.finish(ENDING);
   }
 
-  /** Ends the streams of one user, or without a name those of all users whom ACL rules limit. */
-  endOf(name?: Bytes): void {
-    for (const [stream, owner] of [...this.#streams]) {
-      if (owner !== undefined && (name ?? owner) === owner) stream.finish(RULES_CHANGED);
+  /** Ends the streams that their clients may no longer receive. */
+  endRevoked(): void {
+    for (const [stream, isAllowed] of [...this.#streams]) {
+      if (!isAllowed()) stream.finish(RULES_CHANGED);
     }
   }
 

@@ -45,10 +45,8 @@ export interface HttpApp {
   answer(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
   /** Ends all event streams. Resolves when all earlier requests are answered. */
   stop(): Promise<void>;
-  /**
-   * Ends the streams of a user whose ACL rules have changed; without a name, those of all users.
-   */
-  userChanged(name?: Bytes): void;
+  /** Ends the streams that the current users' rules and passwords do not allow. */
+  usersChanged(): void;
   readonly counts: HttpCounts;
 }
 
@@ -63,7 +61,7 @@ export function makeHttpApp(executor: HttpExecutor, options: HttpOptions): HttpA
   return {
     answer: (request) => listener.answer(request),
     stop: () => listener.stop(),
-    userChanged: (name) => listener.streams.endOf(name),
+    usersChanged: () => listener.streams.endRevoked(),
     counts: listener.counts,
   };
 }
@@ -73,7 +71,10 @@ interface Asked {
   readonly request: HttpRequest;
   readonly target: RequestTarget;
   readonly manner: Manner;
+  /** The permissions when the request began to run. */
   readonly access: Access;
+  /** The permissions at the time of the call, for whatever happens later. */
+  readonly accessNow: () => Access;
 }
 
 class HttpListener {
@@ -170,7 +171,8 @@ class HttpListener {
     if (page === "/health" || page === "/ready") return this.#probe(page, method);
     if (method === "OPTIONS") return this.#cors.preflight(request, methodsOf(page));
     const told = this.#toldBy(headers);
-    const access = this.#authorizer.accessOf(told.authorization, queryToken(target.query));
+    const accessNow = () => this.#authorizer.accessOf(told.authorization, queryToken(target.query));
+    const access = accessNow();
     if (access === "none") return this.#problem(UNAUTHORIZED);
     if (told.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
       return this.#problem(told.foreign);
@@ -180,11 +182,27 @@ class HttpListener {
     const refused = manner.db === 0 ? undefined : this.#refusal(access, ["select", `${manner.db}`]);
     if (refused !== undefined) return this.responses.reply(refused, "json");
     const route = routeOf(page, target.path);
-    const asked = { request, target, manner, access };
+    const asked = { request, target, manner, access, accessNow };
     if (manner.minIndex === 0) return this.#routes.answer(route, asked);
     return this.#executor.reached(manner.minIndex).then((isReached) =>
-      isReached ? this.#routes.answer(route, asked) : this.#problem(notReached(manner.minIndex))
+      isReached
+        ? this.#resume(asked, (current) => this.#routes.answer(route, current))
+        : this.#problem(notReached(manner.minIndex))
     );
+  }
+
+  /** Continues a request that has waited, with the permissions that it has now. */
+  #resume(
+    asked: Asked,
+    run: (asked: Asked) => HttpResponse | Promise<HttpResponse>,
+  ): HttpResponse | Promise<HttpResponse> {
+    const access = asked.accessNow();
+    if (access === "none") return this.#problem(UNAUTHORIZED);
+    const { db } = asked.manner;
+    const refused = db === 0 ? undefined : this.#refusal(access, ["select", `${db}`]);
+    return refused === undefined
+      ? run({ ...asked, access })
+      : this.responses.reply(refused, "json");
   }
 
   /** Returns what the headers tell. A client's next request mostly has the same headers. */
@@ -216,15 +234,18 @@ class HttpListener {
   }
 
   /** Answers GET /cluster, /metrics, /changes, /backup and /backups. */
-  #page({ request, target, access }: Asked, page: string): HttpResponse | Promise<HttpResponse> {
+  #page(
+    { request, target, access, accessNow }: Asked,
+    page: string,
+  ): HttpResponse | Promise<HttpResponse> {
     const { method } = request;
     if (method !== "GET" && method !== "HEAD") {
       return this.#problem(methodNotAllowed(method, METHODS_OF_GET_PATHS));
     }
-    if (page === "/backup") return this.#backup(method, target.query, access);
+    if (page === "/backup") return this.#backup(method, target.query, accessNow);
     if (page === "/backups") return this.#backups(access);
     const refused = page === "/changes"
-      ? typeof access === "string" ? undefined : noPermission("changes")
+      ? seesChanges(access) ? undefined : noPermission("changes")
       : this.#refusal(access, ["info"]);
     if (refused !== undefined) return this.responses.reply(refused, "json");
     if (page === "/cluster") return this.#cluster.answer(target.query);
@@ -238,12 +259,12 @@ class HttpListener {
     const { index } = this.#executor.state();
     const make = changesSource(changes, target.query, request.headers, index);
     if (make instanceof HttpProblem) return this.#problem(make);
-    return this.#stream(method, make, access);
+    return this.#stream(method, make, () => seesChanges(accessNow()));
   }
 
   /** Sends a copy of this node's data, with all that was written before the request. */
-  async #backup(method: string, query: Bytes, access: Access): Promise<HttpResponse> {
-    const refused = this.#backupRefusal(access);
+  async #backup(method: string, query: Bytes, accessNow: () => Access): Promise<HttpResponse> {
+    const refused = this.#backupRefusal(accessNow());
     if (refused !== undefined) return this.responses.reply(refused, "json");
     const format = formatOf(query);
     if (format === undefined) return this.#problem(UNKNOWN_FORMAT);
@@ -256,7 +277,12 @@ class HttpListener {
     if (copies === undefined) return this.#problem(NOT_STARTED);
     const copy = await copies.open(format);
     if (!copy.ok) return this.#problem(new HttpProblem(503, `ERR no backup: ${copy.error}`));
-    const body = backupBody(copies, copy.id, (bytes) => this.counts.bytesOut += bytes);
+    const body = backupBody(
+      copies,
+      copy.id,
+      (bytes) => this.counts.bytesOut += bytes,
+      () => this.#backupRefusal(accessNow()) === undefined,
+    );
     const lines = this.responses.lines({ index: copy.index, position: 0 }, BACKUP_TYPE) +
       `Content-Disposition: attachment; filename="balsa-${copy.index}.${format}"\r\n`;
     return new HttpResponse(200, lines, body);
@@ -273,7 +299,10 @@ class HttpListener {
   }
 
   /** Restores keys, for users who may make a backup and write keys. */
-  async #restore({ request, target, access }: Asked, page: string): Promise<HttpResponse> {
+  async #restore(
+    { request, target, access, accessNow }: Asked,
+    page: string,
+  ): Promise<HttpResponse> {
     const { method } = request;
     if (!restoreMethods(page).split(", ").includes(method) || method === "OPTIONS") {
       return this.#problem(methodNotAllowed(method, restoreMethods(page)));
@@ -283,7 +312,13 @@ class HttpListener {
     if (method !== "POST") return this.#restores.state();
     const body = await this.#bodies.read(request.body);
     if (body instanceof HttpProblem) return this.#problem(body);
-    return this.#restores.post(page, `${target.query}&${fromUint8Array(body)}`, access);
+    // A restore goes on after the response.
+    const restoreAccess = (): Access => {
+      const current = accessNow();
+      return this.#backupRefusal(current) === undefined ? current : "none";
+    };
+    if (restoreAccess() === "none") return this.#problem(UNAUTHORIZED);
+    return this.#restores.post(page, `${target.query}&${fromUint8Array(body)}`, restoreAccess);
   }
 
   #backupRefusal(access: Access): ErrorReply | undefined {
@@ -298,6 +333,7 @@ class HttpListener {
   }
 
   #refusal(access: Access, argv: readonly Bytes[]): ErrorReply | undefined {
+    if (access === "none") return noPermission(argv[0]);
     return typeof access === "string" ? undefined : this.#executor.users.refusal(access, argv);
   }
 
@@ -305,7 +341,7 @@ class HttpListener {
    * Answers `/subscribe/CHANNEL/…`, `/psubscribe/PATTERN/…` and `/monitor`. The body is ignored:
    * the SDK sends `[]`.
    */
-  #subscribe({ request, target: { path }, access }: Asked): HttpResponse {
+  #subscribe({ request, target: { path }, access, accessNow }: Asked): HttpResponse {
     const { method } = request;
     if (method !== "GET" && method !== "HEAD" && method !== "POST") {
       return this.#problem(methodNotAllowed(method, METHODS_OF_STREAMS));
@@ -314,35 +350,36 @@ class HttpListener {
     if (names instanceof HttpProblem) return this.#problem(names);
     const refused = this.#refusal(access, names);
     if (refused !== undefined) return this.responses.reply(refused, "json");
-    const word = names.shift()!.toLowerCase();
+    const isAllowed = () => this.#refusal(accessNow(), names) === undefined;
+    const word = names[0].toLowerCase();
     const { pubsub, monitors } = this.#executor;
     if (pubsub === undefined || monitors === undefined) return this.#problem(NOT_STARTED);
     if (word !== "monitor") {
       const space = word === "subscribe" ? "channel" : "pattern";
-      const make = (wake: () => void) => channelStream(pubsub, space, names, wake);
-      return this.#stream(method, make, access);
+      const make = (wake: () => void) => channelStream(pubsub, space, names.slice(1), wake);
+      return this.#stream(method, make, isAllowed);
     }
     if (access === "read") return this.responses.reply(noPermission(word), "json");
-    return this.#stream(method, (wake) => monitorStream(monitors, wake), access);
+    return this.#stream(method, (wake) => monitorStream(monitors, wake), isAllowed);
   }
 
   #stream(
     method: string,
     make: (wake: () => void) => EventSource,
-    access: Access,
+    isAllowed: () => boolean,
   ): HttpResponse {
     // Without X-Accel-Buffering, nginx would hold events back until its buffer is full.
     const lines = this.responses.lines(undefined, "text/event-stream") +
       "X-Accel-Buffering: no\r\n";
     if (method === "HEAD") return new HttpResponse(200, lines, undefined);
-    const user = typeof access === "string" ? undefined : access.user;
-    const body = this.streams.open(make, user);
+    const body = this.streams.open(make, isAllowed);
     if (body instanceof HttpProblem) return this.#problem(body);
     return new HttpResponse(200, lines, body);
   }
 
   /** Answers `/command/argument/…`. The body is the next argument, followed by the query. */
-  #pathForm({ request, target, manner, access }: Asked): HttpResponse | Promise<HttpResponse> {
+  #pathForm(asked: Asked): HttpResponse | Promise<HttpResponse> {
+    const { request, target, manner, access } = asked;
     const method = request.method;
     const sends = method === "POST" || method === "PUT";
     if (!sends && method !== "GET" && method !== "HEAD") {
@@ -359,7 +396,7 @@ class HttpListener {
       pushAll(argv, options);
       return this.#commands.one(argv, manner, access);
     }
-    const run = (body: Buffer | HttpProblem) => {
+    const run = (body: Buffer | HttpProblem, { access }: Asked) => {
       if (body instanceof HttpProblem) return this.#problem(body);
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return this.#problem(problem);
@@ -368,7 +405,9 @@ class HttpListener {
       return this.#commands.one(argv, manner, access);
     };
     const body = this.#bodies.read(request.body);
-    return body instanceof Promise ? body.then(run) : run(body);
+    return body instanceof Promise
+      ? body.then((whole) => this.#resume(asked, (current) => run(whole, current)))
+      : run(body, asked);
   }
 
   #jsonForm(asked: Asked, path: string): HttpResponse | Promise<HttpResponse> {
@@ -380,7 +419,7 @@ class HttpListener {
     }
     const body = this.#bodies.read(request.body);
     return body instanceof Promise
-      ? body.then((whole) => this.#runJson(asked, path, whole))
+      ? body.then((whole) => this.#resume(asked, (current) => this.#runJson(current, path, whole)))
       : this.#runJson(asked, path, body);
   }
 
@@ -399,6 +438,11 @@ class HttpListener {
       ? this.#commands.pipeline(parsed as Bytes[][], manner, access)
       : this.#commands.transaction(parsed as Bytes[][], manner, access);
   }
+}
+
+/** GET /changes shows all keys, so it is not for users whom ACL rules limit. */
+function seesChanges(access: Access): boolean {
+  return access === "all" || access === "read";
 }
 
 function methodsOf(path: string): string {

@@ -136,10 +136,12 @@ export function backupBody(
   copies: CopiesView,
   id: string,
   sent: (bytes: number) => void,
+  isAllowed: () => boolean,
 ): BodyStream {
   let offset = 0;
   return {
     next() {
+      if (!isAllowed()) return Promise.reject(new Error("the permission was revoked"));
       const piece = copies.read(id, offset);
       if (piece === undefined) return Promise.reject(new Error("the backup is damaged"));
       offset += piece.length;

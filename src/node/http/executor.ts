@@ -54,7 +54,7 @@ export function makeHttpExecutor(
         (json) => ({ json }),
         (error) => ({ error: error instanceof Error ? error.message : String(error) }),
       ),
-    users: makeHttpUsers(() => current()?.features.access, nodePassword),
+    users: makeHttpUsers(() => current()?.features, nodePassword),
     get unread() {
       return current()?.answers.unread;
     },

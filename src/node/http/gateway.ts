@@ -1,6 +1,6 @@
 import type { TlsMaterial } from "../../listeners/stream_server.ts";
 import { hostname } from "node:os";
-import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { utf8Encode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
@@ -96,9 +96,9 @@ export class HttpGateway {
     return new HttpGateway(servers, app, restores);
   }
 
-  /** The ACL rules of a user have changed; without a name, those of all users. */
-  userChanged(name?: Bytes): void {
-    this.#app.userChanged(name);
+  /** The rules or passwords of users have changed. */
+  usersChanged(): void {
+    this.#app.usersChanged();
   }
 
   /** The ports in use, in the order in which they were asked for. */

@@ -1,21 +1,21 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { resolve } from "../../commands/table.ts";
 import { type Access, equalInConstantTime, type HttpUsers } from "../../listeners/http/auth.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { AccessControl } from "../../server/clients/access_control.ts";
+import type { ClientFeatures } from "../../server/clients/features.ts";
 
 const DEFAULT = "default";
 
 /**
  * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user by its
- * password as a token. `access` returns undefined until the node runs; then the node's own password
+ * password as a token. `features` returns undefined until the node runs; then the node's own password
  * counts.
  */
 export function makeHttpUsers(
-  access: () => AccessControl | undefined,
+  features: () => Pick<ClientFeatures, "access" | "restTokens"> | undefined,
   nodePassword: Bytes,
 ): HttpUsers {
+  const access = () => features()?.access;
   const accessOf = (name: Bytes): Access =>
     access()?.restrictionOf(name) === undefined ? "all" : { user: name };
   return {
@@ -30,10 +30,8 @@ export function makeHttpUsers(
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
       }
       if (control === undefined) return "none";
-      const given = parseRestToken(token);
-      if (given !== undefined && control.checkPassword(given.user, given.password)) {
-        return accessOf(given.user);
-      }
+      const user = features()?.restTokens.userOf(token);
+      if (user !== undefined) return accessOf(user);
       const isPassword = control.hasUsers && !control.user(DEFAULT)!.noPass &&
         control.checkPassword(DEFAULT, token);
       return isPassword ? accessOf(DEFAULT) : "none";

@@ -47,7 +47,7 @@ export class KeyRestorer implements KeyRestores {
   readonly #writer: KeyWriter;
   #state: RestoreState;
   #reader: ReaderProcess | undefined;
-  #access: Access = "none";
+  #access: () => Access = () => "none";
 
   constructor(options: KeyRestorerOptions) {
     this.#options = options;
@@ -59,7 +59,7 @@ export class KeyRestorer implements KeyRestores {
     return this.#state;
   }
 
-  find({ key, db, at, cluster, chain }: KeyChoice, access: Access): HttpProblem | undefined {
+  find({ key, db, at, cluster, chain }: KeyChoice, access: () => Access): HttpProblem | undefined {
     const { services } = this.#options;
     if (services.isStopped(SERVICE)) return STOPPED;
     if (this.#isActive) return new HttpProblem(409, "ERR another restore is under way");
@@ -83,7 +83,7 @@ export class KeyRestorer implements KeyRestores {
     return undefined;
   }
 
-  write(id: string, existing: "keep" | "replace", access: Access): HttpProblem | undefined {
+  write(id: string, existing: "keep" | "replace", access: () => Access): HttpProblem | undefined {
     if (this.#state.id !== id || this.#state.phase !== "found") return NOT_FOUND;
     this.#access = access;
     const written = { keys: 0, kept: 0, refused: 0 };
@@ -149,7 +149,7 @@ export class KeyRestorer implements KeyRestores {
       case "reading":
         return this.#update({ share: Number(values[0]) });
       case "names": {
-        const found = await this.#writer.look(state.found ?? NOTHING, values, this.#access);
+        const found = await this.#writer.look(state.found ?? NOTHING, values, this.#access());
         if (isMine()) this.#update({ share: 1, found });
         return this.#reader?.order("next");
       }
@@ -163,7 +163,7 @@ export class KeyRestorer implements KeyRestores {
       case "values": {
         const { existing, written } = state;
         const isReplaced = existing === "replace";
-        const more = await this.#writer.write(values, isReplaced, this.#access, isMine);
+        const more = await this.#writer.write(values, isReplaced, this.#access(), isMine);
         // After a cancellation, too, what was written is told.
         if (this.#state.id !== state.id) return;
         this.#update({

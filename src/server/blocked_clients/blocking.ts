@@ -11,6 +11,7 @@ import { OUTCOME_UNKNOWN } from "../errors.ts";
 import { isUndecided } from "../reads/reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
+import { withoutUser, withUser } from "../writes/run_as.ts";
 import { puttingBack } from "./put_back.ts";
 import { type Attempt, type Waiter, Waiters } from "./waiters.ts";
 import {
@@ -39,6 +40,8 @@ export interface BlockingOptions {
   /** The blocked commands of all nodes. */
   readonly waiters: () => Waiters;
   readonly requestTimeoutMs: number;
+  /** Returns the error for a command that its user may no longer run. */
+  readonly revoked: (pending: Pending) => ErrorReply | undefined;
   /** Sends a command to the log whose reply nobody waits for. */
   readonly enqueue: (pending: Pending) => void;
 }
@@ -102,7 +105,7 @@ export class Blocking implements LocalBlocking {
 
   /** A command that might have blocked is answered at once. */
   answered({ session, command, argv }: Pending): void {
-    if (command.waiting?.mayWait(argv)) this.#lift(session);
+    if (command.waiting?.mayWait(withoutUser(argv))) this.#lift(session);
   }
 
   // --- in the log ------------------------------------------------------------------------------
@@ -124,14 +127,17 @@ export class Blocking implements LocalBlocking {
 
   served(sequence: number, reply: Reply): void {
     const client = this.#inLog.get(sequence);
-    if (client?.isGone === true) this.#putBack(client, reply);
-    this.#leaveLog(sequence, reply);
+    if (client === undefined) return;
+    // Before version 5 the log does not know the user, and serves the command in any case.
+    const refusal = client.isOver ? undefined : this.#options.revoked(client.pending);
+    if (client.isGone || refusal !== undefined) this.#putBack(client, reply);
+    this.#leaveLog(sequence, refusal ?? reply);
   }
 
-  /** Puts back what was popped for a client that had gone before. */
+  /** Puts back what was popped for a client that does not get it. */
   #putBack(client: BlockedClient, reply: Reply): void {
     const { command, argv, db } = client.pending;
-    const words = puttingBack(command.name, argv, reply);
+    const words = puttingBack(command.name, withoutUser(argv), reply);
     if (words !== undefined) this.#send(client, words, db);
   }
 
@@ -162,9 +168,9 @@ export class Blocking implements LocalBlocking {
     // A cancellation in progress would not find the command any more.
     if (client.endings.length > 0) return this.cancelled(waiter.sequence, true);
     client.isDropped = true;
-    const { position, sequence, keys, argv } = waiter;
+    const { position, sequence, keys, user, argv } = waiter;
     const words = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
-    this.#send(client, [...words, ...keys, ...argv], waiter.db);
+    this.#send(client, [...words, ...keys, ...withUser(user, argv)], waiter.db);
   }
 
   rewaited(from: number, to: number): void {
@@ -198,7 +204,7 @@ export class Blocking implements LocalBlocking {
     if (pending.argv[0] === RETRY_NAME) this.retried(Number(pending.argv[1]), RETRY_MS_MIN);
     if (!this.#isWaiting(sequence) || waiting === undefined) return false;
     // An abandoned command has lost its arguments, and needs no time-out.
-    const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(pending.argv);
+    const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutUser(pending.argv));
     const retryMs = waiting.retryMs && RETRY_MS_MIN;
     this.waits(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));
     return true;

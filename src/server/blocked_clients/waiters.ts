@@ -1,5 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { catalogNow } from "../../commands/acl/catalog.ts";
+import { denialOf, isUnrestricted } from "../../commands/acl/check.ts";
+import { denialReply } from "../../commands/acl/denial.ts";
+import { NEW_USER } from "../../commands/acl/user.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
@@ -8,6 +12,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TouchKind } from "../../storage/beside_keys/change_recorder.ts";
 import type { WaitersTable } from "../../storage/beside_keys/waiters.ts";
 import { decodeArguments, encodeArguments } from "../writes/batch.ts";
+import { splitUser, withUser } from "../writes/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
 
 /** A blocked command, whichever node its client is connected to. */
@@ -19,6 +24,8 @@ export interface Waiter {
   readonly incarnation: number;
   readonly sequence: number;
   readonly db: number;
+  /** The user whose rules must still allow the command when it is served. */
+  readonly user?: Bytes;
   /** The command as it is tried again. */
   readonly argv: readonly Bytes[];
   /** The keys that wake it, each once. */
@@ -211,6 +218,21 @@ export function waitingOf({ argv }: Waiter): NonNullable<DataCommand["waiting"]>
   return waiting;
 }
 
+/** The error for a command that the rules of its user do not allow at this point of the log. */
+export function refusalOf(
+  { users }: DataContext,
+  { user: name, argv }: Pick<Waiter, "user" | "argv">,
+): ErrorReply | undefined {
+  if (name === undefined) return undefined;
+  // The default user is not stored until it is changed. A deleted user may do nothing.
+  const user = users?.find(name) ?? (name === "default" ? undefined : NEW_USER);
+  if (user === undefined || isUnrestricted(user)) return undefined;
+  const catalog = catalogNow();
+  assert(catalog !== undefined, "the catalog is loaded before entries are applied");
+  const denial = denialOf(catalog, user, resolve(argv) as DataCommand, argv);
+  return denial && denialReply(denial);
+}
+
 /** "nothing": no other command can be served by this key either, unless it waits for a stream. */
 function tryAgain(
   context: DataContext,
@@ -225,6 +247,8 @@ function tryAgain(
     if (record === undefined) return "nothing";
     if (record.type !== waiting.type) return new Waiting([], 0);
   }
+  const refusal = refusalOf(context, waiter);
+  if (refusal !== undefined) return refusal;
   context.wokenBy = key;
   const reply = waiting.tryServe(context, waiter.argv);
   context.wokenBy = undefined;
@@ -253,14 +277,22 @@ function originOf(
   return `${node}:${incarnation}:${sequence}`;
 }
 
-function encodeWaiter({ node, incarnation, sequence, db, argv, keys }: Waiter): Bytes {
+function encodeWaiter({ node, incarnation, sequence, db, user, argv, keys }: Waiter): Bytes {
   const numbers = [node, incarnation, sequence, db, keys.length].map(String);
-  return encodeArguments([...numbers, ...keys, ...argv]);
+  return encodeArguments([...numbers, ...keys, ...withUser(user, argv)]);
 }
 
 function decodeWaiter(position: number, data: Bytes): Waiter {
   const words = decodeArguments(toBuffer(data));
   const [node, incarnation, sequence, db, keyCount] = words.slice(0, 5).map(Number);
   const keys = words.slice(5, 5 + keyCount);
-  return { position, node, incarnation, sequence, db, keys, argv: words.slice(5 + keyCount) };
+  return {
+    position,
+    node,
+    incarnation,
+    sequence,
+    db,
+    keys,
+    ...splitUser(words.slice(5 + keyCount)),
+  };
 }

@@ -6,7 +6,8 @@ import { READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { BatchCommand } from "../writes/batch.ts";
 import type { Pending } from "../clients/session.ts";
-import { type Attempt, type Waiter, type Waiters, waitingOf } from "./waiters.ts";
+import { splitUser } from "../writes/run_as.ts";
+import { type Attempt, refusalOf, type Waiter, type Waiters, waitingOf } from "./waiters.ts";
 
 /** Identifies a command in the log. */
 export interface Origin {
@@ -81,11 +82,14 @@ export class WaitingCommands {
     if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
     if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
-    const served = command.waiting!.tryServe(this.#context, argv);
+    const request = splitUser(argv);
+    const served = refusalOf(this.#context, request) ??
+      command.waiting!.tryServe(this.#context, request.argv);
     if (!(served instanceof Waiting)) return served;
     const keys = [...new Set(served.keys)];
     const position = this.#waiters.nextPosition();
-    this.#waiters.add({ ...origin, position, db, keys, argv: served.argv ?? argv });
+    const { user } = request;
+    this.#waiters.add({ ...origin, position, db, keys, user, argv: served.argv ?? request.argv });
     return served;
   }
 
@@ -148,7 +152,13 @@ export class WaitingCommands {
   #rewait(origin: Origin, db: number, argv: readonly Bytes[]): Reply {
     const [position, from, keyCount] = argv.slice(1, 4).map(Number);
     const keys = argv.slice(4, 4 + keyCount);
-    const waiter: Waiter = { ...origin, position, db, keys, argv: argv.slice(4 + keyCount) };
+    const waiter: Waiter = {
+      ...origin,
+      position,
+      db,
+      keys,
+      ...splitUser(argv.slice(4 + keyCount)),
+    };
     this.#waiters.add(waiter);
     if (this.#isLocal(origin)) this.#local.rewaited(from, origin.sequence);
     // Data that came in the meantime counts as if it came now.

@@ -3,11 +3,15 @@ import { timingSafeEqual } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import { catalogNow } from "../../commands/acl/catalog.ts";
-import { denialOf, isUnrestricted, readsAllKeys } from "../../commands/acl/check.ts";
-import { type Denial } from "../../commands/acl/denial.ts";
+import {
+  denialOf,
+  isUnrestricted,
+  mayHaveLostKeys,
+  readsAllKeys,
+} from "../../commands/acl/check.ts";
+import { type Denial, denialReply } from "../../commands/acl/denial.ts";
 import { defaultUser, NEW_USER } from "../../commands/acl/user.ts";
 import type { AclLogEntry } from "../../commands/acl/log_view.ts";
-import { globMatches } from "../../commands/glob.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
@@ -15,14 +19,16 @@ import { ACL_LOG_DEFAULT } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/beside_keys/users.ts";
 import type { Answers } from "./answers.ts";
-import { asUser, runsScript, withoutUser } from "../writes/run_as.ts";
-import type { Session } from "./session.ts";
+import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../writes/run_as.ts";
+import type { Pending, Session } from "./session.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
   readonly answers: Answers;
   readonly clock: Clock;
   readonly sessions: ReadonlyMap<number, Session>;
+  /** Called for a session with CLIENT TRACKING that may have lost access to keys. */
+  readonly keysRevoked: (session: Session) => void;
 }
 
 const DEFAULT = "default";
@@ -37,8 +43,8 @@ const NOBODY = hashPassword("");
 export class AccessControl {
   /** The default user's password, unless ACL SETUSER has changed that user. */
   nodePassword: () => Bytes = () => "";
-  /** Called when a user's rules have changed or the user is gone; without a name: for all users. */
-  onChange: (name?: Bytes) => void = () => {};
+  /** Called when a user has changed or is gone. */
+  onChange: () => void = () => {};
   logMax: () => number = () => ACL_LOG_DEFAULT;
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
@@ -50,13 +56,13 @@ export class AccessControl {
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
-    options.users.changed = (name, before) => this.#changed(name, before);
+    options.users.changed = (name) => this.#changed(name);
   }
 
   /** While set, the users are those of an earlier time, and no session is changed. */
   set isSilent(isSilent: boolean) {
     this.#isSilent = isSilent;
-    if (!isSilent) this.#changed(undefined, undefined);
+    if (!isSilent) this.#changed(undefined);
   }
 
   /** The users' names, in the order of their bytes. */
@@ -115,7 +121,7 @@ export class AccessControl {
     }
     session.authenticated = true;
     session.user = name;
-    session.restriction = this.restrictionOf(name);
+    this.#applyRules(session);
     return true;
   }
 
@@ -129,13 +135,32 @@ export class AccessControl {
     argv: readonly Bytes[],
   ): boolean | readonly [RunnableCommand, readonly Bytes[]] {
     const refused = this.refusal(session, command, argv);
-    if (refused === undefined) {
-      if (command.path === "local" || !runsScript(command, argv)) return [command, argv];
-      return asUser(session, command, argv, (denial) => this.note(session, denial, "lua"));
-    }
+    if (refused === undefined) return this.asUser(session, command, argv);
     if (!this.#options.answers.reject(session, command, refused.reply)) return false;
     if (refused.denial !== undefined) this.note(session, refused.denial);
     return true;
+  }
+
+  /** Returns a request as it runs for a restricted user: the calls of a script are checked too. */
+  asUser(
+    session: Session,
+    command: RunnableCommand,
+    request: readonly Bytes[],
+  ): readonly [RunnableCommand, readonly Bytes[]] {
+    const argv = withoutUser(request);
+    if (command.path === "local" || !runsScript(command, argv)) return [command, request];
+    const plain = argv === request ? command : resolve(argv) as typeof command;
+    const script = asUser(session, plain, argv, (denial) => this.note(session, denial, "lua"));
+    return request[0] === FULL_NAME ? asFull(...script) : script;
+  }
+
+  /** The error for a command in progress that is no longer allowed; undefined if it still is. */
+  revoked({ session, command, argv, restriction }: Pending): ErrorReply | undefined {
+    // EXEC checks each of its reads.
+    if (restriction === session.restriction || command.name === "exec") return undefined;
+    const refused = this.refusal(session, command, withoutUser(argv));
+    if (refused?.denial !== undefined) this.note(session, refused.denial);
+    return refused?.reply;
   }
 
   /** Why a user may not run a command, and what goes into the ACL log. */
@@ -154,7 +179,7 @@ export class AccessControl {
       return this.refusal({ restriction: user }, inner, argv.slice(3));
     }
     const denial = denialOf(catalog, user, command, argv);
-    if (denial !== undefined) return { reply: replyTo(denial), denial };
+    if (denial !== undefined) return { reply: denialReply(denial), denial };
     const option = command.name.startsWith("sort") ? foreignSortOption(argv) : undefined;
     if (option === undefined || readsAllKeys(catalog, user, command, argv)) return undefined;
     return {
@@ -201,21 +226,33 @@ export class AccessControl {
     this.log.length = Math.min(this.log.length, this.logMax());
   }
 
-  #changed(name: Bytes | undefined, before: User | undefined): void {
+  #changed(name: Bytes | undefined): void {
     if (this.#isSilent) return;
     for (const session of [...this.#options.sessions.values()]) {
-      if (name === undefined || session.user === name) this.#changedFor(session, before);
+      if (name === undefined || session.user === name) this.#applyRules(session);
     }
-    this.onChange(name);
+    this.onChange();
   }
 
-  #changedFor(session: Session, before: User | undefined): void {
-    const user = this.user(session.user);
+  /** Gives a session its user's current rules. Closes it if it receives what they do not allow. */
+  #applyRules(session: Session): void {
+    const before = session.restriction;
     session.restriction = this.restrictionOf(session.user);
-    const isGone = user === undefined;
-    if (!isGone && (before === undefined || !listensToForbidden(session, user))) return;
-    // A session that has changed its own user still gets the reply.
-    session.close(session.idle);
+    if (session.restriction === undefined) return;
+    const isRefused = (argv: readonly Bytes[]) =>
+      this.refusal(session, resolve(argv) as RunnableCommand, argv) !== undefined;
+    if (this.user(session.user) === undefined || standingRequests(session).some(isRefused)) {
+      this.#disconnect(session);
+    } else if (session.tracking !== undefined && mayHaveLostKeys(before, session.restriction)) {
+      this.#options.keysRevoked(session);
+    }
+  }
+
+  /** A session that has changed its own user still gets the reply, but nothing else. */
+  #disconnect(session: Session): void {
+    const isNow = session.idle || session.blocked !== undefined || session.type === "slave";
+    if (!isNow) session.release();
+    session.close(isNow);
   }
 }
 
@@ -230,15 +267,6 @@ const AT_EXEC = {
   channel: "no permission to access one of the channels used as arguments",
 };
 
-function replyTo({ reason, object }: Denial): ErrorReply {
-  const what = {
-    command: `run the '${object}' command`,
-    key: "access one of the keys used as arguments",
-    channel: "access one of the channels used as arguments",
-  };
-  return new ErrorReply(`NOPERM this user has no permissions to ${what[reason]}`);
-}
-
 /** The first option of a SORT that reads keys which the request does not name. */
 function foreignSortOption(argv: readonly Bytes[]): "BY" | "GET" | undefined {
   for (let i = 2; i + 1 < argv.length; i++) {
@@ -251,12 +279,21 @@ function foreignSortOption(argv: readonly Bytes[]): "BY" | "GET" | undefined {
   return undefined;
 }
 
-/** Whether a session is subscribed to a channel that its user may not subscribe to any more. */
-function listensToForbidden({ subscription }: Session, { selectors }: User): boolean {
-  if (subscription === undefined || selectors.some(({ allChannels }) => allChannels)) return false;
-  const allowed = selectors.flatMap(({ channels }) => channels);
-  return subscription.names("pattern").some((name) => !allowed.includes(name)) ||
-    [...subscription.names("channel"), ...subscription.names("shard")].some((name) =>
-      !allowed.some((pattern) => globMatches(pattern, name))
-    );
+/** The requests for which a session still receives data. */
+function standingRequests(session: Session): (readonly Bytes[])[] {
+  const { subscription, monitor, tracking, replicationCommand } = session;
+  const requests = SUBSCRIBE_COMMANDS.flatMap(([space, command]) =>
+    subscription?.names(space).map((name) => [command, name]) ?? []
+  );
+  if (monitor !== undefined) requests.push(["monitor"]);
+  if (tracking !== undefined) requests.push(["client", "tracking", "on"]);
+  if (replicationCommand === "sync") requests.push(["sync"]);
+  if (replicationCommand === "psync") requests.push(["psync", "?", "-1"]);
+  return requests;
 }
+
+const SUBSCRIBE_COMMANDS = [
+  ["channel", "subscribe"],
+  ["pattern", "psubscribe"],
+  ["shard", "ssubscribe"],
+] as const;

@@ -6,6 +6,7 @@ import type { NodeView } from "../../commands/local_context.ts";
 import { ErrorReply, type Reply, SequenceReply } from "../../resp/reply.ts";
 import { Metrics } from "../monitoring/metrics.ts";
 import { SampleTimer } from "../writes/call_timer.ts";
+import { withoutUser } from "../writes/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnLack, UnreadReplies } from "./unread_replies.ts";
 
@@ -46,6 +47,8 @@ export class Answers {
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
     | undefined;
+  /** Returns the error for a command in progress that its user may no longer run. */
+  revoked: (pending: Pending) => ErrorReply | undefined = () => undefined;
   readonly #options: AnswersOptions;
   readonly #timer: SampleTimer;
   #looks = 0;
@@ -151,6 +154,9 @@ export class Answers {
   ): boolean {
     const { session } = pending;
     const command = pending.command.tries ?? pending.command;
+    if (pending.restriction !== session.restriction && pending.command.path === "read") {
+      reply = this.revoked(pending) ?? reply;
+    }
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, lack) === false) return false;
     const waiting = session.answered();
@@ -159,7 +165,7 @@ export class Answers {
     if (command.isStep) return true;
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
-    this.onCommand?.(session, command, pending.argv, durationMs, reply);
+    this.onCommand?.(session, command, withoutUser(pending.argv), durationMs, reply);
     return true;
   }
 

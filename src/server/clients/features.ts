@@ -35,10 +35,12 @@ import { ObservedCalls } from "../monitoring/observed_calls.ts";
 import { ClientPause } from "./pause.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import { MOVED_NAME } from "../writes/moved_key.ts";
+import { withUser } from "../writes/run_as.ts";
 import { PubSub, type Subscription } from "./pubsub.ts";
 import { PubSubPeers } from "./pubsub_peers.ts";
+import { RestTokens } from "./rest_tokens.ts";
 import { Outlets } from "./script_outlets.ts";
-import type { Session } from "./session.ts";
+import type { Pending, Session } from "./session.ts";
 import { Backlog } from "../replication/backlog.ts";
 import { Effects } from "../replication/effects.ts";
 import { Replicas } from "../replication/replicas.ts";
@@ -116,6 +118,7 @@ export class ClientFeatures {
   readonly monitors: Monitors;
   readonly tracking: Tracking;
   readonly access: AccessControl;
+  readonly restTokens: RestTokens;
   readonly migrations: Migrations;
   /** The server that the cluster follows. */
   readonly source: SourceLink;
@@ -154,10 +157,16 @@ export class ClientFeatures {
     this.clusterRoom = new ClusterRoom(options);
     this.diskLimit = new DiskLimit({ ...options, cluster: this.clusterRoom, letGo });
     this.touches = new Touches(beside.changes.recorder);
-    this.access = new AccessControl({ ...options, users: beside.users });
+    this.access = new AccessControl({
+      ...options,
+      users: beside.users,
+      keysRevoked: (session) => this.tracking.invalidateAll(session),
+    });
+    answers.revoked = (pending) => this.access.revoked(pending);
     this.transactions = new Transactions({
       ...options,
       refusal: (...request) => this.access.refusalAtExec(...request),
+      asUser: (...request) => this.access.asUser(...request),
       touches: this.touches,
       monitor: (...command) => this.monitors.feed(...command),
       noting: (...read) => this.tracking.noting(...read),
@@ -173,11 +182,19 @@ export class ClientFeatures {
       ...options,
       touches: this.touches,
       waiters: () => this.waiters,
+      revoked: (pending) => this.access.revoked(pending),
       enqueue: (pending) => options.writes.enqueue(pending),
     });
     this.drops = new WaiterDrops(options, this.waiters);
     this.versions = new StateVersions(options);
     const runStep = this.runStep.bind(this);
+    const { settings } = beside;
+    this.restTokens = new RestTokens({
+      access: this.access,
+      settings,
+      versions: this.versions,
+      runStep,
+    });
     this.source = new SourceLink({ ...options, versions: this.versions, runStep });
     const backlog = new Backlog();
     this.effects = new Effects(beside.stream, backlog, {
@@ -236,6 +253,14 @@ export class ClientFeatures {
     if (read !== undefined) return read;
     // Earlier releases do not know the mark.
     return this.versions.current < 2 ? undefined : this.memoryLimit.marked(session, command, argv);
+  }
+
+  /** Returns a write that may block with its user, so that all nodes can check it when it wakes. */
+  withUser(pending: Pending): Pending {
+    const { session, command, argv } = pending;
+    const isNamed = this.versions.current >= 5 && command.path === "write" &&
+      command.waiting?.mayWait(argv);
+    return isNamed ? { ...pending, argv: withUser(session.user, argv) } : pending;
   }
 
   /** Whether a request must wait. Its session tries again when it may no longer have to. */

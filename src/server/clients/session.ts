@@ -50,6 +50,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   endTracking: (() => void) | undefined;
   /** MONITOR; undefined when it is off. */
   monitor: { close(): void } | undefined;
+  /** The command by which the client became a replica. */
+  replicationCommand: "sync" | "psync" | undefined;
   /** The commands queued since MULTI; undefined outside of a transaction. */
   transaction: Transaction | undefined;
   /** The watched keys; undefined until the first. */
@@ -177,6 +179,8 @@ export interface Pending {
   readonly command: DataCommand;
   readonly db: number;
   readonly argv: readonly Bytes[];
+  /** The session's rules when the command was checked. */
+  readonly restriction: User | undefined;
   /** Only for a piece of a large command in the outbox: the command that it belongs to. */
   readonly piece: PieceOf | undefined;
   /** CLIENT REPLY OFF or SKIP was on when the command was sent. */
@@ -205,6 +209,7 @@ export function makePending(
     command,
     db: session.db,
     argv,
+    restriction: session.restriction,
     piece: undefined,
     silent,
     startMs,

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { seesKey } from "../../commands/acl/check.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { keysOf } from "../../commands/table.ts";
@@ -201,6 +202,12 @@ export class Tracking implements TouchListener {
     this.#dueBefore = this.#due.length;
   }
 
+  /** Tells a client to drop its whole cache. */
+  invalidateAll(session: Session): void {
+    this.#tell(session, null);
+    this.#dueBefore = this.#due.length;
+  }
+
   #invalidate(key: Bytes): void {
     const readers = this.#readers.get(key);
     if (readers === undefined) return;
@@ -246,8 +253,12 @@ export class Tracking implements TouchListener {
   }
 
   #send(session: Session, keys: readonly Bytes[] | null): void {
-    const { tracking } = session;
+    const { tracking, restriction } = session;
     if (tracking === undefined || session.closed) return;
+    if (restriction !== undefined && keys !== null) {
+      keys = keys.filter((key) => seesKey(restriction, key));
+      if (keys.length === 0) return;
+    }
     let to = session;
     if (tracking.redirect !== 0) {
       const target = this.#options.sessions.get(tracking.redirect);

@@ -52,6 +52,12 @@ export interface TransactionsOptions {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ) => ErrorReply | undefined;
+  /** A queued command as it runs for a restricted user. */
+  readonly asUser: (
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+  ) => readonly [RunnableCommand, readonly Bytes[]];
   /** A read as it runs for a client that tracks keys. */
   readonly noting: (session: Session, command: DataCommand, isOneOfMany: true) => DataCommand;
   /** Reports a command to clients that monitor. */
@@ -156,7 +162,10 @@ export class Transactions {
   /** Returns a queued command, or one in its place that answers why it may not run any more. */
   #checked(session: Session, each: QueuedCommand): QueuedCommand {
     const refused = this.#options.refusal(session, each.command, each.argv);
-    return refused === undefined ? each : { ...each, command: { ...EXEC, run: () => refused } };
+    if (refused !== undefined) return { ...each, command: { ...EXEC, run: () => refused } };
+    // The user may have had no restrictions when a script was queued.
+    const [command, argv] = this.#options.asUser(session, each.command, each.argv);
+    return { ...each, command, argv };
   }
 
   /** Runs an EXEC without data commands. */
@@ -198,6 +207,8 @@ class TransactionRun {
   readonly #argv: readonly Bytes[];
   readonly #watched: readonly WatchedKey[];
   readonly #queue: readonly QueuedCommand[];
+  /** The rules by which the queue was checked. */
+  readonly #restriction: Session["restriction"];
   #isDone = false;
   #isGivenUp = false;
   /** The EXEC holds the session. That ends when it is given up, even if it runs later. */
@@ -221,6 +232,7 @@ class TransactionRun {
     this.#argv = argv;
     this.#watched = watched;
     this.#queue = queue;
+    this.#restriction = session.restriction;
     this.hasLocal = queue.some((each) => each.command.path === "local");
   }
 
@@ -365,6 +377,10 @@ class TransactionRun {
 
   /** Returns a read's reply, or an error in its place if all replies together become too long. */
   #read(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+    if (this.#restriction !== this.#session.restriction) {
+      const revoked = this.#options.refusal(this.#session, command, argv);
+      if (revoked !== undefined) return revoked;
+    }
     const { unread } = this.#options.answers;
     const reply = readWithin(unread, context, command, argv, this.#readBytes);
     const bytes = memoryBytes(reply);

@@ -138,6 +138,7 @@ export class Replicas {
   /** PSYNC id offset, or SYNC without a place. The session gets the stream from now on. */
   begin(session: Session, place?: readonly [id: Bytes, offset: number]): void {
     session.type = "slave";
+    session.replicationCommand = place === undefined ? "sync" : "psync";
     session.replyMode = "off";
     const replica: Replica = {
       session,

@@ -8,7 +8,10 @@ import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/beside_keys/users.ts";
 
-/** Names a script in the log that runs for a restricted user: `AS_NAME, user, word …`. */
+/**
+ * `AS_NAME, user, word …`: a command of the log that every node checks against the user's rules.
+ * It is a script of a restricted user, or (from version 5) a command that may block.
+ */
 export const AS_NAME = "\0as";
 /** `FULL_NAME, word …`: a script, maybe with its user, from a node without room for more data. */
 export const FULL_NAME = "\0full";
@@ -25,6 +28,16 @@ const SCRIPT = /^(eval|evalsha|fcall)(_ro)?$/;
 export function withoutUser(argv: readonly Bytes[]): readonly Bytes[] {
   if (argv[0] === FULL_NAME) return withoutUser(argv.slice(1));
   return argv[0] === AS_NAME ? argv.slice(2) : argv;
+}
+
+/** The words of a command in the log, with its user if it has one. */
+export function withUser(user: Bytes | undefined, argv: readonly Bytes[]): readonly Bytes[] {
+  return user === undefined ? argv : [AS_NAME, user, ...argv];
+}
+
+/** The inverse of `withUser`. */
+export function splitUser(words: readonly Bytes[]): { user?: Bytes; argv: readonly Bytes[] } {
+  return words[0] === AS_NAME ? { user: words[1], argv: words.slice(2) } : { argv: words };
 }
 
 /** A script as it is queued and logged when there is no room for more data. */
@@ -58,7 +71,7 @@ export function resolveScript(words: readonly Bytes[]): RunnableCommand | ErrorR
  * that the script was refused on this node.
  */
 export function asUser(
-  { user, restriction }: { readonly user: Bytes; readonly restriction?: User },
+  session: { readonly user: Bytes; readonly restriction?: User },
   command: DataCommand,
   argv: readonly Bytes[],
   refused: (denial: Denial) => void,
@@ -66,17 +79,21 @@ export function asUser(
   if (command.path === "read") {
     // Reads run on this node alone, and their context has no users.
     const run = (context: DataContext, words: readonly Bytes[]) =>
-      runFor(context, command, words, restriction ?? NEW_USER, refused);
+      session.restriction === undefined
+        ? command.run(context, words)
+        : runFor(context, command, words, session.restriction, refused);
     return [{ ...command, run }, argv];
   }
   const run = (context: DataContext, words: readonly Bytes[]) => runAs(context, words, refused);
-  return [{ ...command, run }, [AS_NAME, user, ...argv]];
+  return [{ ...command, run }, [AS_NAME, session.user, ...argv]];
 }
 
 function resolveAs(words: readonly Bytes[]): DataCommand | ErrorReply {
   const command = resolve(words.slice(2));
   if (command instanceof ErrorReply) return command;
-  assert(command.path === "write", "a script that may write");
+  assert(command.path === "write", "a command that may write");
+  // WaitingCommands checks the user.
+  if (command.waiting !== undefined) return command;
   return { ...command, run: (context, argv) => runAs(context, argv) };
 }
 

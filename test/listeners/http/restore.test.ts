@@ -15,8 +15,8 @@ function noted() {
   let answer: HttpProblem | undefined;
   const restores: KeyRestores = {
     state: STATE,
-    find: (choice, access) => (calls.push(["find", choice, access]), answer),
-    write: (id, existing, access) => (calls.push(["write", id, existing, access]), answer),
+    find: (choice, access) => (calls.push(["find", choice, access()]), answer),
+    write: (id, existing, access) => (calls.push(["write", id, existing, access()]), answer),
     cancel: (id) => (calls.push(["cancel", id]), answer),
   };
   return { calls, restores, refuse: (problem: HttpProblem) => answer = problem };

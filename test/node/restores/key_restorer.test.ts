@@ -59,18 +59,18 @@ test(
   "keys are found, written when they are confirmed, and one restore runs at a time",
   async () => {
     const { data, restorer } = restorerWith(READER);
-    expect(restorer.find({ ...CHOICE, at: "someday" }, "all")?.text).toMatch(
+    expect(restorer.find({ ...CHOICE, at: "someday" }, () => "all")?.text).toMatch(
       /^ERR at must be a time/,
     );
     expect(restorer.state.phase).toBe("none");
-    expect(restorer.find(CHOICE, "all")).toBeUndefined();
-    expect(restorer.find(CHOICE, "all")?.status).toBe(409);
+    expect(restorer.find(CHOICE, () => "all")).toBeUndefined();
+    expect(restorer.find(CHOICE, () => "all")?.status).toBe(409);
     await reached(restorer, "found");
     const { id, found, moment } = restorer.state;
     expect(found).toMatchObject({ keys: 1, existing: 0 });
     expect(moment).toEqual({ index: 7, time: "1970-01-01T00:00:01.000Z" });
-    expect(restorer.write("other", "keep", "all")?.status).toBe(409);
-    expect(restorer.write(id, "keep", "all")).toBeUndefined();
+    expect(restorer.write("other", "keep", () => "all")?.status).toBe(409);
+    expect(restorer.write(id, "keep", () => "all")).toBeUndefined();
     await reached(restorer, "done");
     expect(restorer.state.written).toEqual({ keys: 1, kept: 0, refused: 0 });
     expect(restorer.cancel(id)?.status).toBe(409);
@@ -81,14 +81,14 @@ test(
 
 test("a cancelled restore writes nothing and leaves nothing", async () => {
   const { data, restorer } = restorerWith(READER);
-  restorer.find(CHOICE, "all");
+  restorer.find(CHOICE, () => "all");
   await reached(restorer, "found");
   expect(restorer.cancel(restorer.state.id)).toBeUndefined();
   expect(restorer.state).toMatchObject({ phase: "cancelled", found: { keys: 1 } });
   expect(restorer.state.written).toBeUndefined();
   await emptied(data);
   // The next one begins at once.
-  expect(restorer.find(CHOICE, "all")).toBeUndefined();
+  expect(restorer.find(CHOICE, () => "all")).toBeUndefined();
   await reached(restorer, "found");
   await restorer.stop();
   await emptied(data);
@@ -96,7 +96,7 @@ test("a cancelled restore writes nothing and leaves nothing", async () => {
 
 test("a process that dies is told with its last words", async () => {
   const { data, restorer } = restorerWith(`console.error("no such disk"); process.exit(3)`);
-  restorer.find(CHOICE, "all");
+  restorer.find(CHOICE, () => "all");
   await reached(restorer, "failed");
   expect(restorer.state.error).toMatch(/has failed: .*no such disk/s);
   await emptied(data);

@@ -24,6 +24,7 @@ function prepare(): void {
   waiters = new Waiters(() => {});
   enqueued = [];
   blocking = new Blocking({
+    revoked: () => undefined,
     answers: {
       complete: ({ session }: Pending, reply) => session.deliver(reply),
     } as Partial<Answers> as Answers,

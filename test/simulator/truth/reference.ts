@@ -213,7 +213,8 @@ export class Reference {
     if (FREE_DBS.includes(db)) return;
     // The command throws, and is undone.
     if (words.includes(DEFECT_KEY)) return;
-    const argv = calledBy(words);
+    // A command that may block is logged with its user.
+    const argv = calledBy(words[0] === "\0as" ? words.slice(2) : words);
     if (this.#waiters.run(origin, db, argv)) {
       if (argv[0] !== "\0rewait") return;
       for (const key of argv.slice(4, 4 + Number(argv[3]))) this.#serve(db, key);

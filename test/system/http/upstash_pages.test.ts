@@ -6,7 +6,7 @@ import { type Server, startBalsa, until } from "../harness.ts";
 
 const TOKEN = "2553feg6a2d9842h2a0gcdb5f8efe9934";
 const AUTH = ["-H", `Authorization: Bearer ${TOKEN}`];
-/** The result of ACL RESTTOKEN for the user `app` with the password `pass`. */
+/** The token that earlier releases made for the user `app` with the password `pass`. */
 const APP_TOKEN = btoa("balsa:3:apppass").replaceAll("=", "");
 const APP = ["-H", `Authorization: Bearer ${APP_TOKEN}`];
 const BASE64 = ["-H", "Upstash-Encoding: base64"];
@@ -81,7 +81,7 @@ const EXAMPLES: readonly [path: string, args: readonly string[], want: unknown, 
       error: 'ERR Wrong password or user "upstash" does not exist',
     }, 400],
     ["/acl/setuser/app/on/%3Epass/%7Eapp:*/+@all", AUTH, { result: "OK" }],
-    ["/acl/resttoken/app/pass", AUTH, { result: APP_TOKEN }],
+    ["/acl/resttoken/app/pass", AUTH, { result: expect.stringMatching(/^[\w-]+$/) }],
     ["/set/app:1/x", APP, { result: "OK" }],
     ["/set/foo/x", APP, ANY_ERROR, 400],
     [`/acl/whoami?_token=${APP_TOKEN}`, [], { result: "app" }],

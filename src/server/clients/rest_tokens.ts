@@ -1,0 +1,77 @@
+import { Buffer } from "node:buffer";
+import { createHmac, timingSafeEqual } from "node:crypto";
+import type { Bytes } from "../../base/bytes.ts";
+import {
+  encodeRestToken,
+  parseRestToken,
+  SET_TOKEN_KEY,
+  TOKEN_KEY_NAME,
+} from "../../commands/acl/rest_token.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { SettingsTable } from "../../storage/beside_keys/settings.ts";
+import { hashPassword } from "../../storage/beside_keys/users.ts";
+import type { StateVersions } from "../cluster/state_versions.ts";
+import type { AccessControl } from "./access_control.ts";
+
+export interface RestTokensOptions {
+  readonly access: AccessControl;
+  readonly settings: SettingsTable;
+  readonly versions: StateVersions;
+  readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
+}
+
+/** Issues and verifies the tokens of ACL RESTTOKEN. Each is valid while its password is. */
+export class RestTokens {
+  readonly #options: RestTokensOptions;
+
+  constructor(options: RestTokensOptions) {
+    this.#options = options;
+  }
+
+  /** Returns a token for a verified password. `newKey` is used if the cluster has no key yet. */
+  async issue(user: Bytes, password: Bytes, newKey: Bytes): Promise<Reply> {
+    const { settings, versions, runStep } = this.#options;
+    if (settings.find(TOKEN_KEY_NAME) === undefined) {
+      const argv = [TOKEN_KEY_NAME, newKey];
+      // Members of an earlier release could not verify a signed token.
+      if (await versions.refusalInTime(SET_TOKEN_KEY, argv) !== undefined) {
+        return encodeRestToken({ kind: "plain", user, secret: password });
+      }
+      const reply = await runStep(SET_TOKEN_KEY, argv);
+      if (reply instanceof ErrorReply) return reply;
+    }
+    const secret = signature(settings.find(TOKEN_KEY_NAME)!, user, hashPassword(password));
+    return encodeRestToken({ kind: "signed", user, secret });
+  }
+
+  /** The name of a valid token's user; undefined for any other text. */
+  userOf(text: Bytes): Bytes | undefined {
+    const token = parseRestToken(text);
+    if (token === undefined) return undefined;
+    const { kind, user, secret } = token;
+    const isValid = kind === "plain"
+      ? this.#options.access.checkPassword(user, secret)
+      : this.#isSigned(user, Buffer.from(secret, "latin1"));
+    return isValid ? user : undefined;
+  }
+
+  #isSigned(name: Bytes, given: Buffer): boolean {
+    const user = this.#options.access.user(name);
+    if (user?.isOn !== true) return false;
+    if (user.noPass) return true;
+    const key = this.#options.settings.find(TOKEN_KEY_NAME);
+    return key !== undefined && user.passwords.some((hash) => {
+      const expected = Buffer.from(signature(key, name, hash));
+      return expected.length === given.length && timingSafeEqual(expected, given);
+    });
+  }
+}
+
+/**
+ * Signs a user's password. Without the cluster's key, a token is of no use for guessing the
+ * password, and the hash that ACL LIST shows is of no use for making a token.
+ */
+function signature(key: Bytes, user: Bytes, passwordHash: Bytes): Bytes {
+  return createHmac("sha256", key).update(passwordHash + user, "latin1").digest("hex");
+}
