@@ -43,6 +43,8 @@ export async function* plans(objects: BackupObjects, selection: Selection): Asyn
     for (const snapshot of archive?.snapshots.toReversed() ?? []) {
       if (isAfter(snapshot, until)) continue;
       const plan = await planFrom(archive!, snapshot, until);
+      // After the wall clock was set back, the log of an older snapshot may reach a later time.
+      if (plan === undefined && until !== "latest" && "timeMs" in until) continue;
       if (plan === undefined) break;
       if (until === "latest") await checkLatest(objects.store, plan, chains);
       isFound = true;
@@ -96,7 +98,10 @@ async function planFrom(
     last = until.index;
   } else {
     if (until.timeMs > (await archive.end(log, snapshot)).timeMs) return undefined;
-    last = Math.min(last, archive.snapshots.find((each) => isAfter(each, until))?.index ?? last);
+    const next = archive.snapshots.find((each) =>
+      each.index > snapshot.index && isAfter(each, until)
+    );
+    last = Math.min(last, next?.index ?? last);
   }
   const skipped = archive.broken.findLast((each) =>
     each.index > snapshot.index && !isAfter(each, until)
