@@ -5,6 +5,7 @@ import { isUnused } from "../server/cluster/unused.ts";
 import type { RunningServer, ServeConfig } from "../server/config.ts";
 import { type NodeStorage, openNodeStorage } from "../server/node_storage.ts";
 import { clearDataDirectory } from "../storage/data_directory.ts";
+import { networkFileSystemOf } from "../storage/file_system.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import { Node } from "./node.ts";
 
@@ -28,6 +29,14 @@ export async function startServer(config: ServeConfig, logger: Logger): Promise<
     await storage.close();
     clearDataDirectory(path);
     storage = openNodeStorage(driver, options);
+  }
+  const type = networkFileSystemOf(path);
+  if (type !== undefined) {
+    logger.warn(
+      "the data directory is on a network file system, where locks and fsync may be unreliable " +
+        "and data can be lost: use a local disk or a block volume",
+      { path, type },
+    );
   }
   // ACL rules are checked while log entries are applied, when there is no time to load the catalog.
   await loadCatalog(commands);

@@ -7,11 +7,11 @@ import {
   readdirSync,
   readFileSync,
   readSync,
-  statfsSync,
   statSync,
   writeSync,
 } from "node:fs";
 import { durableFiles, SYSTEM_CALLS } from "./durable_files.ts";
+import { spaceOf } from "./file_system.ts";
 import { errnoOf } from "./files.ts";
 import { removeAside } from "./remove_aside.ts";
 
@@ -37,12 +37,6 @@ export const SYSTEM_DISK: Disk = {
       throw error;
     }
   },
-  freeBytes(path) {
-    const { bavail, bsize } = statfsSync(path);
-    return bavail * bsize;
-  },
-  totalBytes(path) {
-    const { blocks, bsize } = statfsSync(path);
-    return blocks * bsize;
-  },
+  freeBytes: (path) => spaceOf(path).freeBytes,
+  totalBytes: (path) => spaceOf(path).totalBytes,
 };
