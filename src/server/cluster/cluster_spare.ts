@@ -58,20 +58,21 @@ export class ClusterSpare {
       return;
     }
     const { voters } = configuration;
-    const all = voters.map((voter) => {
+    const all = voters.filter((voter) => voter === id || isConnected(voter)).map((voter) => {
       if (voter === id) return this.#options.diskRoom.spareBytes;
-      if (!isConnected(voter)) return -Infinity;
       const spare = this.#reported.get(voter);
       return spare === undefined ? Infinity : this.#left(spare);
     });
-    const bytes = all.sort((a, b) => b - a)[Math.floor(all.length / 2)];
+    // Without a connected majority, commands fail for that reason, and not for lack of space.
+    const bytes = all.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
     this.#leader = { bytes, loggedBytes: this.#options.diskRoom.loggedBytes };
   }
 
   /** What this node reports. */
   get units(): number {
-    const bytes = this.#isOwnNeeded ? this.#leader?.bytes : this.#options.diskRoom.spareBytes;
-    return 1 + Math.max(0, Math.min(Math.floor((bytes ?? 0) / UNIT_BYTES), UNITS_MAX));
+    const ofMajority = this.#isOwnNeeded ? this.#leader?.bytes : undefined;
+    const bytes = ofMajority ?? this.#options.diskRoom.spareBytes;
+    return 1 + Math.max(0, Math.min(Math.floor(bytes / UNIT_BYTES), UNITS_MAX));
   }
 
   /** Whether that has changed much since the last report. */

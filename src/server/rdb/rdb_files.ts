@@ -12,7 +12,7 @@ const FLUSH_WAIT_MS = 30_000;
 const FLUSH_LOOK_MS = 2;
 
 export interface RdbFilesOptions {
-  readonly ops: Pick<CachedRedisOperations, "applied" | "durable" | "schedule">;
+  readonly ops: Pick<CachedRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
   readonly clock: Clock;
   readonly disk: Disk;
   /** The directory for files, which is emptied of them when the node starts. */
@@ -80,7 +80,8 @@ export class RdbFiles {
       await sleep(clock, FLUSH_LOOK_MS);
       if (Atomics.load(new Int32Array(stop), 0) !== 0) throw new Error("the node stops");
       if (clock.monotonicMs() < deadlineMs) continue;
-      throw new SqliteError("the latest writes cannot be written to state.db", "SQLITE_FULL");
+      const code = ops.diskFull ? "SQLITE_FULL" : "SQLITE_BUSY";
+      throw new SqliteError("the latest writes cannot be written to state.db", code);
     }
   }
 }

@@ -12,9 +12,9 @@ beforeEach(() => {
   spare = new ClusterSpare({ diskRoom });
 });
 
-const tick = (leader: number) => {
+const tick = (leader: number, connected = reachable) => {
   const status = { id: 1, leader, configuration: { voters: [1, 2, 3] } } as unknown as RaftStatus;
-  spare.tick(status, (node) => reachable.has(node));
+  spare.tick(status, (node) => connected.has(node));
 };
 
 /** What a node with this room reports. */
@@ -64,4 +64,18 @@ test("the room is news when it has changed much, and not while there is plenty",
   spare.reported();
   diskRoom.spareBytes = 2000 * MIB;
   expect(spare.isNews).toBe(false);
+});
+
+test("a lost majority or a missing leader is not reported as a lack of space", () => {
+  tick(1, new Set());
+  expect(spare.hasRoomFor(9 * MIB)).toBe(true);
+  expect(spare.units).toBeGreaterThanOrEqual(unitsOf(10 * MIB));
+  tick(0);
+  expect(spare.units).toBe(unitsOf(10 * MIB));
+});
+
+test("a voter that is down does not stand in for one without space", () => {
+  spare.received(2, unitsOf(0));
+  tick(1, new Set([2]));
+  expect(spare.hasRoomFor(MIB)).toBe(false);
 });
