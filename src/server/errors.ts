@@ -24,8 +24,11 @@ export const NOT_DONE = new ErrorReply(
   "CLUSTERDOWN No leader could be reached in time: the command was not carried out",
 );
 export const BEHIND = new ErrorReply(
-  "CLUSTERDOWN This node could not apply the log in time (is its disk full?): " +
-    "the command was not carried out",
+  "CLUSTERDOWN This node could not apply the log in time: the command was not carried out",
+);
+export const BEHIND_FOR_SPACE = new ErrorReply(
+  "MISCONF This node lacks the disk space to store the latest writes, so it cannot answer this " +
+    "read: use another node, or free space on this one.",
 );
 export const STOPPING = new ErrorReply(
   "SHUTDOWN The server is stopping, the command was not carried out",

@@ -1,3 +1,4 @@
+import { assert } from "../base/assert.ts";
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { drawRun, type Entropy, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { CachedRedisOperations } from "../storage/keys/cached_operations.ts";
@@ -12,10 +13,14 @@ import { type LogWriter, WorkerLogWriter } from "../storage/log/writer.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
-import { type SnapshotInfo, snapshotPath } from "../storage/snapshots/snapshot.ts";
-import { makeSnapshotAside, type SnapshotTask } from "../storage/snapshots/maker.ts";
+import { checkStateAside, type CheckTask } from "../storage/snapshots/check.ts";
+import { SnapshotMaker } from "../storage/snapshots/maker.ts";
+import {
+  SqliteStateFile,
+  type StateFile,
+  type StateFileOptions,
+} from "../storage/snapshots/state_file.ts";
 import { SnapshotStore } from "../storage/snapshots/store.ts";
-import type { AppliedState } from "../storage/redis_operations.ts";
 import { readAppliedState } from "../storage/flush/tables.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
 import { type BesideKeys, makeBesideKeys } from "./beside_keys.ts";
@@ -30,7 +35,10 @@ export interface NodeStorage {
   readonly ops: CachedRedisOperations;
   /** The parts of the state that are not keys. */
   readonly beside: BesideKeys;
+  /** The received snapshot. */
   readonly snapshots: SnapshotStore;
+  /** The snapshots of this node's own state. */
+  readonly maker: SnapshotMaker;
   readonly reserve: DiskReserve;
   /** Resolves once everything committed in state.db survives a power loss, not only a crash. */
   syncState(): Promise<void>;
@@ -39,13 +47,6 @@ export interface NodeStorage {
    * be at the snapshot's position. An error is final: the next start installs the snapshot.
    */
   installSnapshot(): Promise<void>;
-  /**
-   * Makes a snapshot of the durable state. `configuration`: the members, in hex, for a state that
-   * does not know of any change of them.
-   */
-  makeSnapshot(configuration: string): Promise<SnapshotInfo>;
-  /** The position of the state machine in a snapshot that is here. */
-  appliedIn(snapshot: SnapshotInfo): AppliedState;
   /** Writes RDB files of the state at one log index. */
   readonly rdb: RdbFiles;
   /** Bytes of state.db and its WAL. */
@@ -62,7 +63,8 @@ export interface StorageOutside {
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
   checkpointer(state: SqlDatabase, driver: SqliteDriver): Checkpointer;
   logWriter(log: SqlDatabase, driver: SqliteDriver): LogWriter;
-  makeSnapshot(task: Omit<SnapshotTask, "temporary">): Promise<SnapshotInfo>;
+  stateFile(options: StateFileOptions): StateFile;
+  checkState(task: CheckTask): Promise<void>;
   writeRdb(task: RdbTask): Promise<RdbFile>;
 }
 
@@ -74,7 +76,8 @@ export const SYSTEM_STORAGE: StorageOutside = {
   openDirectory: openDataDirectory,
   checkpointer: (state, driver) => new WorkerCheckpointer(state, driver.name),
   logWriter: (log, driver) => new WorkerLogWriter(log.path, driver.name),
-  makeSnapshot: makeSnapshotAside,
+  stateFile: (options) => new SqliteStateFile(options),
+  checkState: checkStateAside,
   writeRdb: writeRdbAside,
 };
 
@@ -190,52 +193,44 @@ function assemble(
   open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "beside" | "reserve">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
-  const { disk } = outside;
+  const { disk, clock } = outside;
   const { log, ops, snapshots } = open;
   const rdb = new RdbFiles({
     ops,
-    clock: outside.clock,
+    clock,
     disk,
     directory: snapshotsPath,
     task: { statePath, driver: driver.name },
     run: outside.writeRdb,
   });
+  // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL over.
+  const syncState = () => syncIfThere(disk, `${statePath}-wal`);
+  const file = outside.stateFile({ driver, path: statePath, disk, clock });
+  const check = () => outside.checkState({ statePath, driver: driver.name });
+  const maker = new SnapshotMaker({ file, clock, sync: syncState, check });
   return {
     ...open,
     rdb,
+    maker,
     directory,
     disk,
-    // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL
-    // over.
-    syncState: () => syncIfThere(disk, `${statePath}-wal`),
+    syncState,
     async installSnapshot() {
       await rdb.stop();
       await ops.replace(() => {
+        assert(!maker.isActive, "no snapshot reads the state that is replaced");
+        file.close();
         snapshots.install(statePath);
         const sql = openState(driver, statePath);
         return { sql, checkpointer: outside.checkpointer(sql, driver) };
       });
     },
-    makeSnapshot: (configuration) =>
-      outside.makeSnapshot({
-        statePath,
-        directory: snapshotsPath,
-        driver: driver.name,
-        configuration,
-      }),
-    appliedIn(info) {
-      const path = snapshotPath(snapshotsPath, info);
-      const copy = driver.open(path, { synchronous: "normal", readOnly: true });
-      try {
-        return readAppliedState(copy);
-      } finally {
-        copy.close();
-      }
-    },
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {
+      maker.stop();
       await rdb.stop();
       await ops.close();
+      file.close();
       await log.stopWriter();
       log.close();
       directory.close();

@@ -325,7 +325,10 @@ export class Server {
       const overdueMs = this.#patience.overdueMs(nowMs);
       this.#writes.abandonOverdue(overdueMs);
       this.#reads.abandonOverdue(overdueMs);
-      this.#waiters.tick(nowMs);
+      // Without disk space, the entries that reads wait for would not come in time.
+      const isStuck = this.driver.diskFull || this.#options.snapshots?.missingSpace !== undefined;
+      if (isStuck) this.#reads.refuseUnapplied(nowMs);
+      this.#waiters.tick(isStuck ? Infinity : nowMs);
       this.features.tick(nowMs);
       this.metrics.sample(nowMs);
       this.driver.tick(nowMs);

@@ -8,6 +8,8 @@ const LIMIT_MS = 10_000;
 const REST_MS = 8000;
 const TERMS_MAX = 2;
 const PROBE_MS = 250;
+/** Limit for the answer to a read at a node whose disk is full. */
+const READ_MS = 1500;
 
 /**
  * The disk of the leader fills, then the disks of all voters. A voter with room must take over, and
@@ -33,6 +35,18 @@ export async function fillDisks(
     stuck("leadership rests while disks are full", `${when}: ${term() - before} terms`);
     return false;
   };
+  const answersRead = async (node: SimNode): Promise<boolean> => {
+    let isWritten = false;
+    let isAnswered = false;
+    SimClient.probe(world, workload, leader() ?? node, () => isWritten = true);
+    // Without a majority that writes, the node is not behind.
+    if (!await within(LIMIT_MS, () => isWritten)) return true;
+    const read = workload.hunted("read", "linearizable");
+    SimClient.once(world, workload, node, read, () => isAnswered = true);
+    if (await within(READ_MS, () => isAnswered)) return true;
+    stuck("a node with a full disk answers or refuses reads at once", node.name);
+    return false;
+  };
 
   world.note(`${full.name} leads, and its disk fills`);
   world.count("disks full one by one");
@@ -43,6 +57,7 @@ export async function fillDisks(
     return false;
   }
   if (!await rests("one is full")) return false;
+  if (!await answersRead(full)) return false;
   world.note("all disks fill");
   for (const { machine } of voters) machine.rules.fullShare = 1;
   if (!await rests("all are full")) return false;

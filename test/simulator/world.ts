@@ -219,6 +219,7 @@ const EVENTS: ReadonlySet<string> = new Set([
   "snapshot installed",
   "snapshot received",
   "snapshot made",
+  "too little free disk space: open snapshots are given up",
   "log purged",
   TIME_UNKNOWN,
   "time of day follows the wall clock",

@@ -193,7 +193,10 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
   if (offset === undefined || offset < 0) return err("invalid offset");
   const data = copies.read(argv[1], offset);
   if (data === "") copies.close(argv[1]);
-  return data ?? err("no such backup: it was not read for a minute, or is damaged");
+  return data ?? err(
+    "no such backup: it was not read for a minute, is damaged, or was given up for lack of disk " +
+      "space; see the log of the node, and try again",
+  );
 }
 
 async function carryOut({ node }: LocalContext, request: ClusterRequest): Promise<Reply> {

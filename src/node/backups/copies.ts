@@ -8,11 +8,10 @@ import type { CopiesView, CopyFormat, CopyView } from "../../commands/server/clu
 import { SNAPSHOT_CHUNK_BYTES } from "../../constants.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { RdbReader } from "../../server/rdb/rdb_reader.ts";
-import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
-import type { SnapshotReader } from "../../storage/snapshots/store.ts";
+import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import { type CopyInfo, encodeCopyHeader } from "./copy_file.ts";
 
-/** Each copy that is read keeps a file as large as the data. */
+/** Each copy that is read keeps a snapshot open, or an RDB file. */
 const COPIES_MAX = 4;
 /** A copy that nobody reads for this long is given up. */
 const IDLE_MS = 60_000;
@@ -29,7 +28,7 @@ interface Copy {
   readonly header: Buffer;
   readonly reader: Pick<SnapshotReader, "readChunk" | "close">;
   /** What is to be checked. An RDB file has a checksum of its own. */
-  readonly info: SnapshotInfo | undefined;
+  readonly snapshot: SnapshotReader | undefined;
   /** The hash of the data up to `hashedBytes`, for a client that reads from start to end. */
   readonly hash: Hash;
   hashedBytes: number;
@@ -69,7 +68,7 @@ export class Copies implements CopiesView {
     const reader = await fresh();
     const info = describe(storage, reader, clock.wallMs());
     const header = encodeCopyHeader(info);
-    const id = this.#add({ header, reader, info });
+    const id = this.#add({ header, reader, snapshot: reader });
     return { id, bytes: header.length + info.bytes, index: info.index };
   }
 
@@ -77,11 +76,11 @@ export class Copies implements CopiesView {
     const { disk, rdb } = this.#options.storage;
     const file = await rdb.write(false, target);
     const reader = new RdbReader(disk, file);
-    const id = this.#add({ header: Buffer.alloc(0), reader, info: undefined });
+    const id = this.#add({ header: Buffer.alloc(0), reader, snapshot: undefined });
     return { id, bytes: file.bytes, index: file.index, counts: file };
   }
 
-  #add(opened: Pick<Copy, "header" | "reader" | "info">): string {
+  #add(opened: Pick<Copy, "header" | "reader" | "snapshot">): string {
     const id = String(++this.#lastId);
     const usedMs = this.#options.clock.monotonicMs();
     this.#open.set(id, { ...opened, hash: createHash("sha256"), hashedBytes: 0, usedMs });
@@ -121,12 +120,13 @@ export class Copies implements CopiesView {
 
   /** Checks the whole file with its last piece. */
   #isSound(copy: Copy, at: number, data: Uint8Array): boolean {
-    const { info } = copy;
-    if (info === undefined || at !== copy.hashedBytes || data.length === 0) return true;
+    const { snapshot } = copy;
+    if (snapshot === undefined || at !== copy.hashedBytes || data.length === 0) return true;
+    const { info } = snapshot;
     copy.hash.update(data);
     copy.hashedBytes += data.length;
     if (copy.hashedBytes < info.bytes || copy.hash.digest("hex") === info.sha256) return true;
-    this.#options.storage.snapshots.drop(info);
+    snapshot.reportDamage();
     this.#options.logger.error("a backup has changed on this disk: it is given up", {
       index: info.index,
     });
@@ -137,10 +137,10 @@ export class Copies implements CopiesView {
 /** What a snapshot of this node holds. A state without a time gets that of the wall clock. */
 export function describe(
   storage: NodeStorage,
-  { info }: SnapshotReader,
+  { info, applied }: SnapshotReader,
   wallMs: number,
 ): CopyInfo {
-  const { version, logTimeMs, wall } = storage.appliedIn(info);
+  const { version, logTimeMs, wall } = applied;
   const cluster = storage.log.identity?.clusterId ?? "";
   const timeMs = logTimeMs === 0 ? wallMs : logTimeMs + wall.offsetMs;
   return { ...info, cluster, version, timeMs, logTimeMs };

@@ -120,7 +120,7 @@ export async function installCopy(
 
 /** Puts a snapshot in place of the data. */
 async function put(storage: NodeStorage, info: SnapshotInfo): Promise<void> {
-  storage.snapshots.adopt(info, "leader");
+  storage.snapshots.adopt(info);
   storage.log.reset(metaOf(info));
   await storage.installSnapshot();
 }

@@ -1,7 +1,7 @@
 import type { Entry, LogReader } from "../../raft/types.ts";
 import { batchTime } from "../../server/writes/batch.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
-import type { SnapshotReader } from "../../storage/snapshots/store.ts";
+import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { CopyInfo } from "./copy_file.ts";
 import { wholeMs } from "./layout.ts";
 

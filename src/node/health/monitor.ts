@@ -31,7 +31,9 @@ export interface HealthMonitorOptions {
   readonly backup: () => BackupStatus | undefined;
   /** Called with the last index that the leader has backed up. */
   readonly onBackupIndex: (index: number) => void;
-  readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "stateBytes", number>>;
+  /** `snapshotBytes`: the free space that it takes to receive a snapshot of the present data. */
+  readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
+  readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
   readonly certificateExpiresMs: () => number | undefined;
   readonly apart: () => string | undefined;
 }
@@ -42,7 +44,7 @@ export class HealthMonitor {
   readonly #reports = new Map<NodeId, HealthReport & { readonly receivedMs: number }>();
   /** Outlives the connection, as a node with wrong data stops. */
   readonly #divergedAt = new Map<NodeId, number>();
-  #lowSpace: NodeFacts["lowSpace"];
+  #space: Pick<NodeFacts, "lowSpace" | "snapshotSpace" | "blockedSnapshot"> = {};
   /** The commit index at the start of the current lag period, and of the one before. */
   #commits = { current: 0, previous: 0, sinceMs: -Infinity };
   #checkedMs = -Infinity;
@@ -108,10 +110,14 @@ export class HealthMonitor {
   }
 
   #checkDisk(): void {
-    const { freeBytes, totalBytes, stateBytes } = this.#options.disk();
-    // A snapshot is a copy of the data.
-    const neededBytes = Math.max(stateBytes, Math.min(totalBytes * FREE_SHARE_MIN, FREE_BYTES_MIN));
-    this.#lowSpace = freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
+    const { freeBytes, totalBytes, snapshotBytes } = this.#options.disk();
+    const below = (neededBytes: number) =>
+      freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
+    this.#space = {
+      lowSpace: below(Math.min(totalBytes * FREE_SHARE_MIN, FREE_BYTES_MIN)),
+      snapshotSpace: below(snapshotBytes),
+      blockedSnapshot: this.#options.blockedSnapshot(),
+    };
   }
 
   #receive(from: NodeId, json: Bytes): void {
@@ -139,7 +145,7 @@ export class HealthMonitor {
     return {
       applied: ops.applied.index,
       digest: ops.applied.digest,
-      lowSpace: this.#lowSpace,
+      ...this.#space,
       exceededLimits: dataLimits.all.filter((limit) => dataLimits.refusesWrites(limit))
         .map(({ databases: [db, ...more], maxBytes }) =>
           more.length === 0 ? { db, maxBytes } : { maxBytes }

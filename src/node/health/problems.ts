@@ -26,6 +26,7 @@ export const SEVERITIES = {
   upgrade_incomplete: "warning",
   disk_full: "warning",
   disk_space_low: "warning",
+  snapshot_blocked: "warning",
   backup_flags_differ: "warning",
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
@@ -208,16 +209,41 @@ function* disks(facts: HealthFacts): Problems {
     yield problem("cluster_disk_full", message, remedy);
   }
   for (const member of facts.status.members) {
-    const low = facts.members.get(member.id)?.own?.lowSpace;
+    const { lowSpace, snapshotSpace, blockedSnapshot } = facts.members.get(member.id)?.own ?? {};
+    const has = ({ freeBytes }: { readonly freeBytes: number }) =>
+      `${nameOf(member)} has ${sizeOf(freeBytes)} of free disk space`;
+    if (blockedSnapshot !== undefined) {
+      const message = `${has(blockedSnapshot)}, and cannot catch up: it needs ` +
+        `${sizeOf(blockedSnapshot.neededBytes)} to receive a snapshot`;
+      yield problem("snapshot_blocked", message, snapshotRemedy(facts, member), member.id);
+    }
     if (member.isDiskFull) {
       const message = `${nameOf(member)} has a disk that is nearly full`;
       yield problem("disk_full", message, remedy, member.id);
-    } else if (low !== undefined) {
-      const message = `${nameOf(member)} has ${sizeOf(low.freeBytes)} of free disk space, ` +
-        `and should have ${sizeOf(low.neededBytes)}`;
+    } else if (lowSpace !== undefined) {
+      const message = `${has(lowSpace)}, and should have ${sizeOf(lowSpace.neededBytes)}`;
       yield problem("disk_space_low", message, remedy, member.id);
+    } else if (snapshotSpace && !blockedSnapshot && facts.status.members.length > 1) {
+      const message = `${has(snapshotSpace)}, and would need ` +
+        `${sizeOf(snapshotSpace.neededBytes)} to receive a snapshot if it fell far behind`;
+      const otherwise = "Otherwise such a node must join again with an empty data directory.";
+      yield problem("disk_space_low", message, `${remedy} ${otherwise}`, member.id);
     }
   }
+}
+
+/** A node may give up its data only if the other voters can admit it again without its vote. */
+function snapshotRemedy(facts: HealthFacts, blocked: MemberView): string {
+  const voters = facts.status.members.filter(({ role }) => role === "voter");
+  const others = voters.filter((voter) =>
+    voter.id !== blocked.id && !isDown(voter, facts) && !voter.isDiskFull &&
+    facts.members.get(voter.id)?.own?.blockedSnapshot === undefined
+  );
+  return "Delete other files there, or enlarge the volume. " +
+    (others.length * 2 > voters.length
+      ? "If its old data take the space: stop the node, empty its data directory, and start it " +
+        "at the same address with --join. It then replaces itself as a new member."
+      : "Keep its data directory: the other voters are no majority without it.");
 }
 
 function* backups(facts: HealthFacts): Problems {

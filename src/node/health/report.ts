@@ -7,13 +7,18 @@ export const REPORT_AGE_MS_MAX = 3000;
 
 const number = v.pipe(v.number(), v.finite());
 const optionalNumber = v.optional(number);
+const optionalSpace = v.optional(v.object({ freeBytes: number, neededBytes: number }));
 
 /** What only the node itself knows. */
 const NodeFactsSchema = v.object({
   applied: number,
   digest: number,
   /** Absent unless free space is low. */
-  lowSpace: v.optional(v.object({ freeBytes: number, neededBytes: number })),
+  lowSpace: optionalSpace,
+  /** Absent unless a snapshot would not fit beside the node's own data. */
+  snapshotSpace: optionalSpace,
+  /** Absent unless the node needs a snapshot now, and has refused it for lack of space. */
+  blockedSnapshot: optionalSpace,
   /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */

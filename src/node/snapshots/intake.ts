@@ -28,6 +28,8 @@ export interface IntakeOptions {
  * are handled in order from a queue, which the sender's window bounds.
  */
 export class SnapshotIntake {
+  /** The last offer, if it was refused for lack of space: its index, and the space it needs. */
+  refused: { readonly index: number; readonly neededBytes: number } | undefined;
   readonly #options: IntakeOptions;
   #connection: PeerConnection | undefined;
   #receiver: SnapshotReceiver | undefined;
@@ -122,6 +124,7 @@ export class SnapshotIntake {
   async #offered(connection: PeerConnection, info: SnapshotInfo): Promise<void> {
     const { store, clock, logger } = this.#options;
     if (store.current?.sha256 === info.sha256 && store.holds(info)) {
+      this.refused = undefined;
       return this.#answer(connection, info.bytes, true);
     }
     if (this.#receiver?.info.sha256 !== info.sha256) {
@@ -131,11 +134,18 @@ export class SnapshotIntake {
       this.#unsyncedBytes = 0;
     }
     const { offset } = this.#receiver;
-    const needed = info.bytes - offset + diskReserveBytes(store.disk, store.directory);
-    if (store.disk.freeBytes(store.directory) < needed) {
+    const { index, bytes } = info;
+    const neededBytes = bytes - offset + diskReserveBytes(store.disk, store.directory);
+    const freeBytes = store.disk.freeBytes(store.directory);
+    if (freeBytes < neededBytes) {
+      const fields = { freeBytes, neededBytes };
+      if (this.refused === undefined) {
+        logger.warn("too little free disk space for a snapshot", fields);
+      }
+      this.refused = { index, neededBytes };
       return this.#answer(connection, offset, false, "no room on the disk for the snapshot");
     }
-    const { index, bytes } = info;
+    this.refused = undefined;
     logger.info("receiving a snapshot", { index, bytes, offset, from: connection.remote.nodeId });
     if (offset === bytes) await this.#finish(connection, this.#receiver);
     else this.#answer(connection, offset, false);
@@ -167,7 +177,7 @@ export class SnapshotIntake {
       return this.#answer(connection, 0, false);
     }
     this.#receiver = undefined;
-    store.adopt(info, "leader");
+    store.adopt(info);
     crashPoint("receive_done");
     logger.info("snapshot received", { index: info.index, bytes: info.bytes });
     this.#answer(connection, info.bytes, true);

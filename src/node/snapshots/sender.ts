@@ -1,7 +1,7 @@
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../../constants.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
-import { DamagedSnapshot, type SnapshotReader } from "../../storage/snapshots/store.ts";
+import { SnapshotGivenUp, type SnapshotReader } from "../../storage/snapshots/reader.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
@@ -39,7 +39,7 @@ export class SnapshotSender {
 
   /**
    * Resolves once the peer has the whole snapshot. Rejects if it cannot get it now, and with
-   * DamagedSnapshot if it never can.
+   * SnapshotGivenUp if it never can.
    */
   async run(): Promise<void> {
     for (let fruitless = 0, retryMs = RETRY_MS_MIN;;) {
@@ -57,6 +57,11 @@ export class SnapshotSender {
       if (this.#isStopped) throw new Error("it was stopped");
       retryMs *= 2;
     }
+  }
+
+  /** Whether the peer has acknowledged a part of the snapshot. */
+  get hasProgress(): boolean {
+    return this.#best > 0;
   }
 
   /** Stops the transfer; `run` rejects. */
@@ -140,7 +145,7 @@ export class SnapshotSender {
 
 /** Whether another attempt would end the same way. */
 function isFinal(error: unknown): boolean {
-  return error instanceof PeerRefusal || error instanceof DamagedSnapshot;
+  return error instanceof PeerRefusal || error instanceof SnapshotGivenUp;
 }
 
 /** The peer refuses the snapshot for now. The message says why. */

@@ -4,22 +4,22 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
-import { decodeConfiguration, encodeConfiguration, isReplica } from "../../raft/membership.ts";
+import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { NodeId, PeerStatus, SnapshotMeta } from "../../raft/types.ts";
-import { diskReserveBytes } from "../../server/writes/disk_guard.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
-import type { SnapshotService } from "../../server/cluster/snapshot_service.ts";
+import type { MissingSpace, SnapshotService } from "../../server/cluster/snapshot_service.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
-import { DamagedSnapshot, type SnapshotReader } from "../../storage/snapshots/store.ts";
+import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
 import { SnapshotIntake } from "./intake.ts";
-import { SnapshotSender } from "./sender.ts";
+import { PeerRefusal, SnapshotSender } from "./sender.ts";
+import { SnapshotSource } from "./source.ts";
 
 export interface SnapshotsOptions {
   readonly storage: NodeStorage;
@@ -29,7 +29,7 @@ export interface SnapshotsOptions {
   /** Opens a connection to a member for a snapshot transfer. */
   readonly open: (node: NodeId, handler: FrameHandler) => Promise<PeerConnection>;
   readonly fatal: (error: unknown) => void;
-  /** How long an unused snapshot is kept. */
+  /** How long a received snapshot, or a part of one, is kept without use. */
   readonly snapshotIdleMs?: number;
   /** The backup needs the log after this index. */
   readonly backupHold?: () => number;
@@ -52,6 +52,10 @@ interface Transfer {
 
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 10_000;
+/** Making a snapshot reads all data, so the pause after a failure is this many times as long. */
+const RETRY_MAKINGS = 4;
+/** An interrupted transfer keeps its snapshot open for this long, so that it can resume. */
+const RESUME_MS = 30_000;
 const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
 /** Pause between checks whether the log is written, before a snapshot replaces it. */
@@ -71,15 +75,16 @@ export interface SnapshotCounts {
 /** Makes, sends, receives and installs the snapshots of one node: see README.md. */
 export class Snapshots implements SnapshotService {
   readonly counts: SnapshotCounts = { made: 0, sent: 0, installed: 0 };
+  missingSpace: MissingSpace | undefined;
   readonly #options: SnapshotsOptions;
   readonly #repeated: RepeatedLines;
   readonly #intake: SnapshotIntake;
+  readonly #source: SnapshotSource;
+  /** The snapshots of interrupted transfers. */
+  readonly #interrupted = new Map<NodeId, { reader: SnapshotReader; untilMs: number }>();
   readonly #transfers = new Map<NodeId, Transfer>();
   readonly #retryMs = new Map<NodeId, number>();
   #server: Server | undefined;
-  #making: Promise<SnapshotInfo> | undefined;
-  /** The snapshot that is being made needs the log after this index. */
-  #makingIndex = Infinity;
   #usedMs = 0;
   #isInstalling = false;
   #isStopped = false;
@@ -94,6 +99,11 @@ export class Snapshots implements SnapshotService {
       logger,
       fatal,
     });
+    this.#source = new SnapshotSource({
+      ...options,
+      isUnavailable: () => this.#isStopped || this.#isInstalling,
+      onMade: () => this.counts.made++,
+    });
   }
 
   attach(server: Server): void {
@@ -107,7 +117,7 @@ export class Snapshots implements SnapshotService {
 
   /** Snapshots in progress need the log after this index; Infinity: none does. */
   hold(): number {
-    let hold = this.#makingIndex;
+    let hold = this.#source.hold;
     for (const { index } of this.#transfers.values()) hold = Math.min(hold, index);
     return hold;
   }
@@ -122,9 +132,12 @@ export class Snapshots implements SnapshotService {
       if (!isWanted) transfer.sender?.stop();
       if (transfer.isOver && !isWanted) this.#transfers.delete(id);
     }
-    const isBusy = this.#transfers.size > 0 || this.#making !== undefined ||
-      this.#intake.isActive || this.#isInstalling;
-    if (isBusy) this.#usedMs = nowMs;
+    for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
+    this.#source.tick(nowMs);
+    this.missingSpace = this.#findMissingSpace();
+    // Refused offers do not count: an earlier snapshot may be what takes the space.
+    const isBusy = this.#intake.isActive && this.missingSpace === undefined;
+    if (isBusy || this.#isInstalling) this.#usedMs = nowMs;
     const { snapshotIdleMs = SNAPSHOT_IDLE_MS } = this.#options;
     if (nowMs - this.#usedMs < snapshotIdleMs) return;
     this.#usedMs = nowMs;
@@ -132,16 +145,29 @@ export class Snapshots implements SnapshotService {
     this.#intake.discard();
   }
 
-  /** Makes a snapshot now, and purges the log up to it. */
+  #findMissingSpace(): MissingSpace | undefined {
+    const { refused } = this.#intake;
+    const { ops, disk, directory } = this.#options.storage;
+    // Another leader may have had the entries in its log.
+    if (refused === undefined || ops.applied.index >= refused.index) return undefined;
+    const freeBytes = disk.freeBytes(directory.path);
+    const { neededBytes } = refused;
+    return freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
+  }
+
+  /** Makes state.db durable with all that is applied by now, and purges the log up to there. */
   async take(): ReturnType<ClusterView["snapshot"]> {
-    const { storage, logger } = this.#options;
+    const { storage, purger, logger } = this.#options;
     try {
-      await this.#flushed(storage.ops.applied.index);
-      await this.#making?.catch(() => {});
-      if (this.#isStopped || this.#isInstalling) throw new Error("it is being installed");
-      const info = await this.#make();
-      if (!this.#isNeededBefore(info.index)) await this.#purgeTo(metaOf(info));
-      return { ok: true, index: info.index };
+      await this.#flush();
+      const meta = purger.durable;
+      await storage.syncState();
+      crashPoint("snapshot_synced");
+      this.#checkAvailable();
+      this.counts.made++;
+      logger.info("snapshot made", { index: meta.index });
+      if (!this.#isNeededBefore(meta.index)) await this.#purgeTo(meta);
+      return { ok: true, index: meta.index };
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("snapshot failed", { reason });
@@ -151,28 +177,28 @@ export class Snapshots implements SnapshotService {
 
   /** Opens a snapshot with all that this node has applied by now. The log stays as it is. */
   async fresh(): Promise<SnapshotReader> {
-    const { snapshots, ops } = this.#options.storage;
-    const { index } = ops.applied;
-    if (!await this.#flushed(index)) throw new Error("state.db is not written in time");
-    for (;;) {
-      if (this.#isStopped || this.#isInstalling) throw new Error("the node is busy: try again");
-      const { current } = snapshots;
-      if (current !== undefined && current.index >= index) return snapshots.read(current);
-      // The one that is being made may be older.
-      await this.#make();
-    }
+    const index = await this.#flush();
+    return await this.#source.open((info) => info.index >= index);
   }
 
-  /** Waits until state.db has all entries up to `index`. Resolves to false if it takes too long. */
-  async #flushed(index: number): Promise<boolean> {
+  /** Waits until state.db has all entries that are applied now. Returns the last one's index. */
+  async #flush(): Promise<number> {
     const { storage: { ops }, clock } = this.#options;
+    const { index } = ops.applied;
     const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
-    while (ops.durable.index < index) {
-      if (this.#isStopped || clock.monotonicMs() >= deadlineMs) return false;
+    for (this.#checkAvailable(); ops.durable.index < index; this.#checkAvailable()) {
+      if (clock.monotonicMs() >= deadlineMs) {
+        if (!ops.diskFull) throw new Error("state.db is not written in time");
+        throw new SqliteError("state.db cannot be written: the disk is full", "SQLITE_FULL");
+      }
       ops.schedule.isUrgent = true;
       await sleep(clock, 10);
     }
-    return true;
+    return index;
+  }
+
+  #checkAvailable(): void {
+    if (this.#isStopped || this.#isInstalling) throw new Error("the node is busy: try again");
   }
 
   /** An error of the log or the state stops the node, unlike one of a snapshot's file. */
@@ -278,7 +304,7 @@ export class Snapshots implements SnapshotService {
     // Transfers read files that are about to change.
     for (const { sender } of this.#transfers.values()) sender?.stop();
     await this.#intake.pause();
-    await this.#making?.catch(() => {});
+    await this.#source.giveUp("this node installs a newer one");
     while (this.#server!.driver.hasUnwritten) {
       if (this.#isStopped) return;
       await sleep(clock, WRITE_WAIT_MS);
@@ -330,7 +356,7 @@ export class Snapshots implements SnapshotService {
       }
       transfer.index = Infinity;
       if (transfer.isFed) return;
-      await this.#pause(peer, retryMs);
+      await this.#pause(peer, Math.max(retryMs, this.#source.makingMs * RETRY_MAKINGS));
       if (this.#isLeader) this.#server!.snapshotSent(peer, undefined);
     } finally {
       transfer.isOver = true;
@@ -350,70 +376,42 @@ export class Snapshots implements SnapshotService {
   }
 
   async #send(peer: NodeId, transfer: Transfer): Promise<SnapshotInfo> {
-    const { storage, open, clock, logger } = this.#options;
-    const info = await this.#recent();
-    const isWanted = transfer.isFed
-      ? this.#transfers.get(peer) === transfer
-      : this.#isAwaitedBy(peer);
-    if (this.#isInstalling || !isWanted) throw new Error("this node is no longer to send it");
-    transfer.index = info.index;
-    const reader = storage.snapshots.read(info);
-    const { index, bytes } = info;
-    this.#repeated.tell("info", "sending a snapshot", { node: peer, index, bytes });
+    const { storage: { log }, open, clock } = this.#options;
+    // The log must continue from the snapshot.
+    const reader = await this.#source.open(({ index, term }) => log.term(index) === term);
+    const { info } = reader;
+    let isResumable = false;
     try {
+      const isWanted = transfer.isFed
+        ? this.#transfers.get(peer) === transfer
+        : this.#isAwaitedBy(peer);
+      if (this.#isInstalling || !isWanted) throw new Error("this node is no longer to send it");
+      const { index, bytes } = info;
+      transfer.index = index;
+      this.#repeated.tell("info", "sending a snapshot", { node: peer, index, bytes });
       transfer.sender = new SnapshotSender((handler) => open(peer, handler), reader, clock);
       await transfer.sender.run();
+      this.#release(peer);
+      return info;
     } catch (error) {
-      if (error instanceof DamagedSnapshot) {
-        logger.error("snapshot is damaged: a new one is made", { index, reason: error.message });
-        storage.snapshots.drop(info);
-      }
+      isResumable = transfer.sender?.hasProgress === true && !(error instanceof PeerRefusal);
       throw error;
     } finally {
-      reader.close();
+      if (isResumable) {
+        this.#release(peer);
+        this.#interrupted.set(peer, { reader, untilMs: clock.monotonicMs() + RESUME_MS });
+      } else reader.close();
     }
-    return info;
+  }
+
+  /** Closes the snapshot of an interrupted transfer to this peer. */
+  #release(peer: NodeId): void {
+    this.#interrupted.get(peer)?.reader.close();
+    this.#interrupted.delete(peer);
   }
 
   get #isLeader(): boolean {
     return !this.#isStopped && this.#server!.leadership.isLeader;
-  }
-
-  /** A snapshot from which the log continues: the current one, or a new one. */
-  #recent(): Promise<SnapshotInfo> {
-    const { snapshots, log } = this.#options.storage;
-    const { current } = snapshots;
-    if (current !== undefined && log.term(current.index) === current.term) {
-      return Promise.resolve(current);
-    }
-    return this.#make();
-  }
-
-  /** Makes one snapshot at a time. Callers in the meantime get the same one. */
-  #make(): Promise<SnapshotInfo> {
-    this.#making ??= this.#makeOne().finally(() => {
-      this.#making = undefined;
-      this.#makingIndex = Infinity;
-    });
-    return this.#making;
-  }
-
-  async #makeOne(): Promise<SnapshotInfo> {
-    const { storage, clock, logger } = this.#options;
-    const { log, ops, directory, disk, snapshots } = storage;
-    const needed = storage.stateBytes() + diskReserveBytes(disk, directory.path);
-    if (disk.freeBytes(directory.path) < needed) {
-      throw new SqliteError("Cannot make a snapshot: no room on the disk", "SQLITE_FULL");
-    }
-    this.#makingIndex = ops.durable.index;
-    const startMs = clock.monotonicMs();
-    const configuration = Buffer.from(encodeConfiguration(log.snapshot.configuration));
-    const info = await storage.makeSnapshot(configuration.toString("hex"));
-    snapshots.adopt(info, "here");
-    this.counts.made++;
-    const ms = Math.round(clock.monotonicMs() - startMs);
-    logger.info("snapshot made", { index: info.index, bytes: info.bytes, ms });
-    return info;
   }
 }
 

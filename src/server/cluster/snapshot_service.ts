@@ -1,7 +1,15 @@
 import type { NodeId, SnapshotMeta } from "../../raft/types.ts";
 
+/** The free disk space, and the larger amount that something needs. */
+export interface MissingSpace {
+  readonly freeBytes: number;
+  readonly neededBytes: number;
+}
+
 /** Makes, sends, receives and installs snapshots for a server. */
 export interface SnapshotService {
+  /** Set while this node cannot catch up, because a snapshot does not fit on its disk. */
+  readonly missingSpace: MissingSpace | undefined;
   /** These peers of this leader need a snapshot. `Server.snapshotSent` is called for each later. */
   needed(peers: readonly NodeId[]): void;
   /** Whether a received snapshot at this position is ready. */

@@ -7,7 +7,7 @@ import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
-import { BEHIND, NOT_DONE } from "../errors.ts";
+import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
 import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
 import type { BesideKeys } from "../beside_keys.ts";
 import type { Leadership } from "../cluster/leadership.ts";
@@ -268,6 +268,14 @@ export class Reads {
     this.#run([pending]);
   }
 
+  /** Refuses the reads that wait for entries, while this node lacks the disk space for them. */
+  refuseUnapplied(nowMs: number): void {
+    for (const round of this.#confirmed) {
+      round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND_FOR_SPACE, Infinity);
+    }
+    this.#confirmed = this.#confirmed.filter(({ reads }) => reads.length > 0);
+  }
+
   /** Answers overdue reads with an error. */
   abandonOverdue(nowMs: number): void {
     this.#roomWaiters.tick(nowMs);
@@ -284,13 +292,13 @@ export class Reads {
     if (this.#gathered.length > 0) this.#options.schedule();
   }
 
-  /** Returns the reads that have time left, and answers the others. */
-  #dropOverdue(reads: Pending[], nowMs: number, reply: ErrorReply): Pending[] {
-    if (reads.every(({ deadlineMs }) => deadlineMs > nowMs)) return reads;
+  /** Returns the reads whose deadline is after `untilMs`, and answers the others. */
+  #dropOverdue(reads: Pending[], nowMs: number, reply: ErrorReply, untilMs = nowMs): Pending[] {
+    if (reads.every(({ deadlineMs }) => deadlineMs > untilMs)) return reads;
     return reads.filter((pending) => {
       // An earlier read that went to the log is answered first.
       const { session, deadlineMs } = pending;
-      if (Math.max(deadlineMs, session.readsKeptUntilMs) > nowMs || session.pendingLog > 0) {
+      if (Math.max(deadlineMs, session.readsKeptUntilMs) > untilMs || session.pendingLog > 0) {
         return true;
       }
       if (!this.#defer(pending)) {

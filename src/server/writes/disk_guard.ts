@@ -16,7 +16,7 @@ const CHECK_SHARE = 1 / 8;
 /** The number of parts of the reserve that are taken up again at each check. */
 const PARTS_PER_LOOK = 16;
 /** Data that state.db does not have yet is written twice, as it goes through the -wal file. */
-const WRITES_OF_A_FLUSH = 2;
+export const WRITES_OF_A_FLUSH = 2;
 /** A command is written twice to the log, and then twice to state.db. */
 const WRITES_OF_A_COMMAND = 4;
 

@@ -5,11 +5,10 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { crashPoint } from "../crash_point.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
-import { syncFile, writeWhole } from "../files.ts";
-import { createPrivate } from "../sqlite/private_file.ts";
-import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+import { writeWhole } from "../files.ts";
 
-const HASH_CHUNK_BYTES = 1024 * 1024;
+/** The bytes that are hashed between two turns of the loop. */
+export const HASH_CHUNK_BYTES = 1024 * 1024;
 
 /** Identifies a snapshot, on every node. */
 export interface SnapshotInfo {
@@ -21,53 +20,6 @@ export interface SnapshotInfo {
   readonly bytes: number;
   /** The SHA-256 of the file, in hex. */
   readonly sha256: string;
-}
-
-/** Reads the applied position and members from a copy of state.db. */
-export type ReadApplied = (
-  copy: SqlDatabase,
-) => Pick<SnapshotInfo, "index" | "term" | "configuration">;
-
-/**
- * Makes a snapshot of the live state.db at `statePath` in `directory`, and returns its description.
- * It uses a second, read-only connection, so it may run in a worker or another process while the
- * state changes. The file is durable and complete when this returns. It is synchronous and slow:
- * some seconds for each gigabyte.
- */
-export function makeSnapshot(
-  driver: SqliteDriver,
-  statePath: string,
-  directory: string,
-  readApplied: ReadApplied,
-  temporary = temporaryPath(directory),
-  disk = SYSTEM_DISK,
-): SnapshotInfo {
-  disk.makeDirectory(directory);
-  try {
-    const source = driver.open(statePath, { synchronous: "normal", readOnly: true });
-    try {
-      createPrivate(temporary);
-      source.prepare("VACUUM INTO ?").run(temporary);
-    } finally {
-      source.close();
-    }
-    // The position in the copy. The live state may have advanced since.
-    const copy = driver.open(temporary, { synchronous: "normal", readOnly: true });
-    let applied: ReturnType<ReadApplied>;
-    try {
-      applied = readApplied(copy);
-    } finally {
-      copy.close();
-    }
-    crashPoint("snapshot_copied");
-    syncFile(disk, temporary);
-    const { index, term, configuration } = applied;
-    const { bytes, sha256 } = hashFile(temporary, disk);
-    return publish(directory, temporary, { index, term, configuration, bytes, sha256 }, disk);
-  } catch (error) {
-    removeDatabase(disk, temporary);
-    throw error;
-  }
 }
 
 /** A new name for an unfinished snapshot. */
@@ -101,7 +53,7 @@ export function publish(
   const isKnown = disk.size(description) !== undefined;
   try {
     disk.rename(temporary, file);
-    crashPoint("snapshot_named");
+    crashPoint("receive_named");
     writeWhole(disk, `${description}.tmp`, toBuffer(utf8Encode(JSON.stringify(info) + "\n")));
     disk.syncDirectory(directory);
     disk.rename(`${description}.tmp`, description);
@@ -111,7 +63,7 @@ export function publish(
     if (!isKnown) { for (const path of [description, file]) disk.remove(path); }
     throw error;
   }
-  crashPoint("snapshot_described");
+  crashPoint("receive_described");
   return info;
 }
 
@@ -178,8 +130,4 @@ export function installSnapshot(
   crashPoint("install_renamed");
   disk.remove(descriptionPath(directory, info));
   disk.syncDirectory(directory);
-}
-
-function removeDatabase(disk: Disk, path: string): void {
-  for (const suffix of ["", "-wal", "-shm", "-journal"]) disk.remove(path + suffix);
 }

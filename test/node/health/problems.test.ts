@@ -45,6 +45,8 @@ function factsOf(members: readonly Member[], more: More = {}): HealthFacts {
 const THREE = [{}, {}, {}];
 const DOWN: Member = { isConnected: false, own: null };
 const BACKS_UP: Member = { own: { backupPlace: "s3://b" } };
+const SPACE = { freeBytes: 1, neededBytes: 2 };
+const BLOCKED: Member = { own: { snapshotSpace: SPACE, blockedSnapshot: SPACE } };
 const third = (member: Member) => factsOf([{}, {}, member]);
 const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
   factsOf([BACKS_UP, ...others], { status: { backup: { ...BACKUP, ...more } } });
@@ -81,6 +83,8 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     "database_limit_reached",
   ],
   ["min-replicas-to-write", third({ own: { unmetReplicasMin: 3 } }), "too_few_replicas"],
+  ["no space for a snapshot", third({ own: { snapshotSpace: SPACE } }), "disk_space_low@3"],
+  ["a refused snapshot", third(BLOCKED), "snapshot_blocked@3"],
   ["low space", third({ own: { lowSpace: { freeBytes: 1, neededBytes: 2 } } }), "disk_space_low@3"],
   [
     "a full disk",
@@ -142,4 +146,18 @@ test("parseReport ignores fields of later releases, and refuses what is no repor
   expect(parseReport(JSON.stringify({ facts: { ...OWN, later: 1 }, more: 2 })))
     .toEqual({ facts: OWN });
   for (const text of ["", "null", "{", '{"facts":{}}']) expect(parseReport(text)).toBeUndefined();
+});
+
+test("a node alone needs no space for a snapshot", () => {
+  expect(problemsOf(factsOf([{ own: { snapshotSpace: SPACE } }]))).toEqual([]);
+});
+
+test("a blocked node is told to give up its data only if the others are a majority", () => {
+  const remedy = (...others: Member[]) =>
+    problemsOf(factsOf([...others, BLOCKED])).find(({ code }) => code === "snapshot_blocked")
+      ?.remedy;
+  expect(remedy({}, {})).toContain("empty its data directory");
+  for (const others of [[{}], [{}, DOWN], [{}, BLOCKED], [{}, { isDiskFull: true }]]) {
+    expect(remedy(...others)).toContain("Keep its data directory");
+  }
 });

@@ -3,7 +3,7 @@ import type { DataContext } from "../../../src/commands/data_context.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
 import { makeBesideKeys } from "../../../src/server/beside_keys.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
-import { BEHIND, NOT_DONE } from "../../../src/server/errors.ts";
+import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../../../src/server/errors.ts";
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import type { LogClock } from "../../../src/server/cluster/log_clock.ts";
 import { NO_ROOM_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
@@ -104,6 +104,16 @@ test("reads wait for their point and for the entries up to it", () => {
   applied.index = 12;
   reads.runConfirmed();
   expect(session.replies).toEqual(["a"]);
+  expect(session.pendingReads).toBe(0);
+});
+
+test("a node without disk space answers the reads that it can, and refuses the others", () => {
+  for (const [name, index] of [["a", 10], ["b", 12], ["c", 10]] as const) {
+    ask(name);
+    reads.pointReceived(ids().at(-1)!, index);
+    reads.refuseUnapplied(0);
+  }
+  expect(session.replies).toEqual(["a", BEHIND_FOR_SPACE, "c"]);
   expect(session.pendingReads).toBe(0);
 });
 

@@ -348,6 +348,11 @@ class SimSession extends Session {
     }
     this.#world.answered(() => {
       const text = replyText(reply);
+      if (
+        text.startsWith("-MISCONF") && !this.#world.nodes.some(({ machine }) => machine.wasFull)
+      ) {
+        this.#world.truth.violate("only a full disk is reported as one", text);
+      }
       // A node that installed a snapshot has not seen what has changed.
       const isBlind = this.node.snapshotsInstalled !== this.#snapshots;
       if (isExec && text === "nil" && !isBlind) this.#workload.mustHaveChanged(operation, held);

@@ -9,9 +9,9 @@ import { type Checkpointer, InlineCheckpointer } from "../../../src/storage/flus
 import { openDataDirectory } from "../../../src/storage/data_directory.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { type Disk } from "../../../src/storage/disk_interface.ts";
-import { temporaryPath } from "../../../src/storage/snapshots/snapshot.ts";
 import { writeRdbNow } from "../../../src/server/rdb/task.ts";
-import { makeSnapshotNow } from "../../../src/storage/snapshots/maker.ts";
+import { checkState } from "../../../src/storage/snapshots/check.ts";
+import { SqliteStateFile } from "../../../src/storage/snapshots/state_file.ts";
 import {
   type SqlDatabase,
   type SqliteDriver,
@@ -22,6 +22,7 @@ import { type DiskFaults, SimDisk, systemError } from "./disk.ts";
 import { SimCheckpointer } from "./checkpointer.ts";
 import { SimLogWriter } from "./log_writer.ts";
 import { simDriver } from "./sqlite.ts";
+import { simStateFile } from "./state_file.ts";
 
 /** How often a reading of the clock finds that time has passed, and how much. */
 const WORK_SHARE_MAX = 0.3;
@@ -53,6 +54,8 @@ export interface Machine {
   wipe(): void;
   /** Whether its disk consists of real files. */
   readonly isReal: boolean;
+  /** Whether its disk has ever been found full. */
+  readonly wasFull: boolean;
 }
 
 export interface MachineOptions {
@@ -78,6 +81,7 @@ function noFaults(): DiskRules {
 /** A machine whose disk is in memory. */
 export class MemoryMachine implements Machine, DiskFaults {
   readonly isReal = false;
+  wasFull = false;
   readonly rules = noFaults();
   readonly driver: SqliteDriver;
   readonly disk: SimDisk;
@@ -114,15 +118,8 @@ export class MemoryMachine implements Machine, DiskFaults {
       checkpointer: (sql) => checkpointerOf(sql, process, () => this.random()),
       logWriter: (log) =>
         new SimLogWriter(log, process, () => this.random(), () => this.rules.stallMs),
-      makeSnapshot: async (task) => {
-        const temporary = temporaryPath(task.directory);
-        await sleep(process.clock, 1 + this.random() * 30);
-        // Another connection sees nothing of a transaction in progress.
-        while (this.disk.names.get(task.statePath)?.database?.isInside) {
-          await sleep(process.clock, 1);
-        }
-        return makeSnapshotNow(this.driver, { ...task, temporary }, this.disk);
-      },
+      stateFile: ({ path }) => simStateFile(this, path, process.clock),
+      checkState: () => sleep(process.clock, 1 + this.random() * 30),
       writeRdb: async (task) => {
         await sleep(process.clock, 1 + this.random() * 30);
         return writeRdbNow(this.driver, task, this.disk);
@@ -173,7 +170,9 @@ export class MemoryMachine implements Machine, DiskFaults {
 
   get isFull(): boolean {
     const { fullShare } = this.rules;
-    return fullShare > 0 && this.random() < fullShare;
+    const isFull = fullShare > 0 && this.random() < fullShare;
+    this.wasFull ||= isFull;
+    return isFull;
   }
 
   random(): number {
@@ -219,6 +218,7 @@ function ioError(operation: string): Error {
 /** A machine with real files as its disk: its processes are killed, but its power does not fail. */
 export class RealMachine implements Machine {
   readonly isReal = true;
+  readonly wasFull = false;
   readonly rules = noFaults();
   readonly driver: SqliteDriver;
   readonly #options: MachineOptions;
@@ -255,10 +255,14 @@ export class RealMachine implements Machine {
       },
       checkpointer: (sql) => checkpointerOf(sql, process, random),
       logWriter: (log) => new SimLogWriter(log, process, random, () => this.rules.stallMs),
-      makeSnapshot: async (task) => {
+      stateFile: (options) => {
+        const file = new SqliteStateFile(options);
+        this.#closers.push(() => file.close());
+        return file;
+      },
+      checkState: async ({ statePath }) => {
         await sleep(process.clock, 5);
-        const temporary = temporaryPath(task.directory);
-        return makeSnapshotNow(this.driver, { ...task, temporary });
+        checkState(this.driver, statePath);
       },
       writeRdb: async (task) => {
         await sleep(process.clock, 5);

@@ -23,8 +23,6 @@ const CHANGES = /^\s*(INSERT|UPDATE|DELETE|REPLACE|CREATE)\b/i;
 const NO_FRAMES: SqlRow = { busy: 0, log: 0, checkpointed: 0 };
 /** How likely the kernel writes back a commit of a `normal` database by itself. */
 const WRITEBACK_SHARE = 0.2;
-/** Makes some snapshots larger than one chunk of a transfer. */
-const PADDING_BYTES = 300 * 1024;
 
 /**
  * The twin of storage/sqlite.ts: SQLite in memory, whose commits can fail. A power loss undoes the
@@ -250,7 +248,6 @@ class Connection implements SqlDatabase {
     if (sql.startsWith("BEGIN")) return done(() => database.begin());
     if (sql === "COMMIT") return done(() => database.commit());
     if (sql === "ROLLBACK") return done(() => database.rollback());
-    if (sql === "VACUUM INTO ?") return ([path]) => this.#vacuumInto(String(path));
     if (sql.startsWith("PRAGMA wal_checkpoint")) return () => NO_FRAMES;
     const get = /^PRAGMA (\w+)$/.exec(sql);
     if (get !== null && this.#pragmas.has(get[1])) {
@@ -262,17 +259,6 @@ class Connection implements SqlDatabase {
   #setPragma(name: string, value: string, sql: string): void {
     if (["application_id", "user_version"].includes(name)) this.#database.raw.exec(sql);
     else this.#pragmas.set(name, /^-?\d+$/.test(value) ? Number(value) : value);
-  }
-
-  #vacuumInto(path: string): undefined {
-    const { disk, faults } = this.#machine;
-    const bytes = dump(this.#database.raw, faults.random() < 0.2 ? PADDING_BYTES : 0);
-    const fd = disk.open(path, "w");
-    try {
-      disk.write(fd, bytes, 0, bytes.length, 0);
-    } finally {
-      disk.close(fd);
-    }
   }
 }
 
@@ -287,7 +273,7 @@ interface Dump {
 type SavedValue = string | number | null | { readonly blob: string };
 
 /** Encodes a whole database as bytes. */
-function dump(raw: SqlDatabase, paddingBytes: number): Uint8Array {
+export function dump(raw: SqlDatabase, paddingBytes: number): Uint8Array {
   const schema = raw.prepare("SELECT type, name, sql FROM sqlite_schema WHERE sql IS NOT NULL")
     .all();
   const tables = schema.filter(({ type }) => type === "table").map(({ name }) => ({

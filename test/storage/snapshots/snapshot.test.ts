@@ -1,21 +1,21 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, readdirSync, truncateSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import {
   hashFile,
   installSnapshot,
-  makeSnapshot,
+  publish,
   type SnapshotInfo,
   snapshotPath,
+  temporaryPath,
 } from "../../../src/storage/snapshots/snapshot.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { type Disk } from "../../../src/storage/disk_interface.ts";
 import { SnapshotReceiver } from "../../../src/storage/snapshots/receiver.ts";
-import { DamagedSnapshot, SnapshotStore } from "../../../src/storage/snapshots/store.ts";
+import { SnapshotStore } from "../../../src/storage/snapshots/store.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
-import { flipByte, temporaryDirectory } from "../log/fixture.ts";
+import { temporaryDirectory } from "../log/fixture.ts";
 
 const driver = await loadSqlite();
 let temporary: ReturnType<typeof temporaryDirectory>;
@@ -36,51 +36,32 @@ afterEach(() => {
   temporary.remove();
 });
 
-function readApplied(copy: SqlDatabase) {
-  const index = Number(copy.prepare("SELECT i FROM applied").get()?.i);
-  return { index, term: 2, configuration: "00ff" };
-}
-
-/** Adds a row, sets the applied index and creates a snapshot. */
-function snapshotAt(index: number): SnapshotInfo {
+/** Adds a row, sets the applied index and stores a copy as if it were received. */
+function snapshotAt(index: number, disk = SYSTEM_DISK): SnapshotInfo {
   state.exec(`BEGIN; UPDATE applied SET i = ${index}`);
   state.prepare("INSERT INTO kv VALUES (?, ?)").run(index, new Uint8Array(50_000).fill(index));
   state.exec("COMMIT");
-  return makeSnapshot(driver, statePath, directory, readApplied);
+  state.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+  mkdirSync(directory, { recursive: true });
+  const path = temporaryPath(directory);
+  writeFileSync(path, readFileSync(statePath));
+  const info = { index, term: 2, configuration: "00ff", ...hashFile(path) };
+  return publish(directory, path, info, disk);
 }
 
-async function transfer(
-  from: SnapshotStore,
-  info: SnapshotInfo,
-  to: SnapshotStore,
-): Promise<boolean> {
-  const reader = from.read(info);
+function chunkOf(info: SnapshotInfo, offset: number, length: number): Uint8Array {
+  return readFileSync(snapshotPath(directory, info)).subarray(offset, offset + length);
+}
+
+async function transfer(info: SnapshotInfo, to: SnapshotStore): Promise<boolean> {
   const receiver = await SnapshotReceiver.open(to.directory, info);
   while (receiver.offset < info.bytes) {
-    receiver.write(receiver.offset, reader.readChunk(receiver.offset, 10_000));
+    receiver.write(receiver.offset, chunkOf(info, receiver.offset, 10_000));
   }
-  reader.close();
   const ok = await receiver.finish();
   receiver.close();
   return ok;
 }
-
-test("makeSnapshot copies the committed state and its own applied index", () => {
-  state.exec("BEGIN; INSERT INTO kv VALUES ('committed', 1); COMMIT");
-  state.exec("BEGIN; UPDATE applied SET i = 99; INSERT INTO kv VALUES ('open', 1)");
-  const info = makeSnapshot(driver, statePath, directory, readApplied);
-  state.exec("ROLLBACK");
-  expect([info.index, info.term]).toEqual([0, 2]);
-  expect(hashFile(snapshotPath(directory, info)))
-    .toEqual({ bytes: info.bytes, sha256: info.sha256 });
-  const copy = driver.open(snapshotPath(directory, info), {
-    synchronous: "normal",
-    readOnly: true,
-  });
-  expect(copy.prepare("SELECT k FROM kv").all().map((row) => row.k)).toEqual(["committed"]);
-  copy.close();
-  expect(readdirSync(directory).length).toBe(2);
-});
 
 test("a snapshot whose description finds no room leaves no file behind", () => {
   const full: Disk = {
@@ -89,9 +70,7 @@ test("a snapshot whose description finds no room leaves no file behind", () => {
       throw Object.assign(new Error("ENOSPC: write"), { code: "ENOSPC" });
     },
   };
-  const make = () =>
-    makeSnapshot(driver, statePath, directory, readApplied, join(directory, "make-0.tmp"), full);
-  expect(make).toThrow("ENOSPC");
+  expect(() => snapshotAt(5, full)).toThrow("ENOSPC");
   expect(readdirSync(directory)).toEqual([]);
 });
 
@@ -108,29 +87,12 @@ describe("SnapshotStore", () => {
     expect(readdirSync(directory).length).toBe(2);
   });
 
-  test("keeps an older snapshot while a transfer reads it", () => {
-    const store = new SnapshotStore(directory);
-    const old = snapshotAt(5);
-    store.adopt(old, "here");
-    const reader = store.read(old);
-    const second = store.read(old);
-    const info = snapshotAt(10);
-    store.adopt(info, "here");
-    expect(store.current).toEqual(info);
-    reader.close();
-    expect(second.readChunk(0, 15)).toEqual(new TextEncoder().encode("SQLite format 3"));
-    second.close();
-    expect(existsSync(snapshotPath(directory, old))).toBe(false);
-    store.adopt({ ...old }, "here");
-    expect(store.current).toEqual(info);
-  });
-
   test("goes back to an older snapshot when a leader sends that one", () => {
     const store = new SnapshotStore(directory);
     const old = snapshotAt(5);
     const info = snapshotAt(10);
-    store.adopt(info, "leader");
-    store.adopt(old, "leader");
+    store.adopt(info);
+    store.adopt(old);
     expect(store.holds(old)).toBe(true);
     expect(existsSync(snapshotPath(directory, info))).toBe(false);
     expect(new SnapshotStore(directory).current).toEqual(old);
@@ -144,48 +106,17 @@ describe("SnapshotStore", () => {
     const newest = snapshotAt(20);
     expect(new SnapshotStore(directory, undefined, { ...old, term: 99 }).current).toEqual(newest);
   });
-
-  test("gives chunks within the file only", () => {
-    const store = new SnapshotStore(directory);
-    const info = snapshotAt(5);
-    const reader = store.read(info);
-    expect(reader.readChunk(info.bytes - 10, 100).length).toBe(10);
-    expect(reader.readChunk(info.bytes, 100).length).toBe(0);
-    reader.close();
-    expect(() => reader.readChunk(0, 1)).toThrow(/closed/);
-  });
-
-  test("tells a file that has changed, and gives it up", async () => {
-    const store = new SnapshotStore(directory);
-    const [info, other] = [snapshotAt(5), snapshotAt(6)];
-    store.adopt(info, "here");
-    const reader = store.read(info);
-    await reader.verify(SYSTEM_CLOCK);
-    flipByte(snapshotPath(directory, info), info.bytes >> 1);
-    await expect(reader.verify(SYSTEM_CLOCK)).rejects.toThrow(DamagedSnapshot);
-    truncateSync(snapshotPath(directory, info), info.bytes >> 1);
-    await expect(reader.verify(SYSTEM_CLOCK)).rejects.toThrow(DamagedSnapshot);
-    expect(() => reader.readChunk(0, info.bytes)).toThrow(DamagedSnapshot);
-    store.drop(other);
-    expect(store.current).toEqual(info);
-    store.drop(info);
-    expect(store.current).toBeUndefined();
-    reader.close();
-    expect(existsSync(snapshotPath(directory, info))).toBe(false);
-  });
 });
 
 describe("SnapshotReceiver", () => {
   test("takes a snapshot in chunks, and goes on after a restart", async () => {
-    const from = new SnapshotStore(directory);
     const info = snapshotAt(7);
     const targetPath = join(temporary.path, "target");
     let target = new SnapshotStore(targetPath);
-    const reader = from.read(info);
     const first = await SnapshotReceiver.open(targetPath, info);
-    expect(first.write(0, reader.readChunk(0, 20_000))).toBe(true);
-    expect(first.write(30_000, reader.readChunk(30_000, 100))).toBe(false);
-    expect(first.write(10_000, reader.readChunk(10_000, 20_000))).toBe(false);
+    expect(first.write(0, chunkOf(info, 0, 20_000))).toBe(true);
+    expect(first.write(30_000, chunkOf(info, 30_000, 100))).toBe(false);
+    expect(first.write(10_000, chunkOf(info, 10_000, 20_000))).toBe(false);
     expect(first.write(20_000, new Uint8Array(info.bytes))).toBe(false);
     expect(first.offset).toBe(20_000);
     first.close();
@@ -193,14 +124,12 @@ describe("SnapshotReceiver", () => {
     const second = await SnapshotReceiver.open(targetPath, info);
     expect(second.offset).toBe(20_000);
     second.close();
-    expect(await transfer(from, info, target)).toBe(true);
-    target.adopt(info, "here");
+    expect(await transfer(info, target)).toBe(true);
+    target.adopt(info);
     expect(new SnapshotStore(targetPath).current).toEqual(info);
-    reader.close();
   });
 
   test("discards what does not match its hash and starts over", async () => {
-    const from = new SnapshotStore(directory);
     const info = snapshotAt(7);
     const target = new SnapshotStore(join(temporary.path, "target"));
     const receiver = await SnapshotReceiver.open(target.directory, info);
@@ -209,7 +138,7 @@ describe("SnapshotReceiver", () => {
     expect(receiver.offset).toBe(0);
     receiver.close();
     expect(target.current).toBeUndefined();
-    expect(await transfer(from, info, target)).toBe(true);
+    expect(await transfer(info, target)).toBe(true);
   });
 });
 

@@ -53,6 +53,14 @@ test("full disks in a cluster: another node leads, nothing acknowledged is lost"
   const others = (await write("without")).filter((_, i) => nodes[i] !== leader);
   expect(others).toEqual([true, true]);
 
+  // A node that cannot store the latest writes says so, instead of letting a read time out.
+  await until(async () => {
+    fill(leader);
+    await write("ahead");
+    const reply = await leader.command("GET", "before:0");
+    return reply instanceof RespError && /^MISCONF .*use another node/.test(reply.text);
+  }, "a refused read");
+
   // A node without disk space refuses writes, as it could not record their outcome.
   const [without] = nodes.filter((node) => node !== leader);
   await until(async () => {

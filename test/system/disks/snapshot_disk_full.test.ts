@@ -3,8 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, until } from "../harness.ts";
-import { RespError } from "../resp_client.ts";
-import { MIB, smallDisk, takeAll, testWithMount as test, unmountAll } from "./small_disk.ts";
+import { MIB, smallDisk, testWithMount as test, unmountAll } from "./small_disk.ts";
 
 afterAll(() => {
   cleanupAll();
@@ -40,17 +39,12 @@ test("a node without room for the snapshot joins once there is some", async () =
   await cluster.kill();
 }, 180_000);
 
-test("RAFT.SNAPSHOT without room for it fails, and succeeds once there is some", async () => {
+test("RAFT.SNAPSHOT needs no space for a copy of the data", async () => {
   const disk = smallDisk();
   const cluster = await TestCluster.start({ nodes: 1, data: [join(disk, "data")] });
   const [node] = cluster.nodes;
-  for (let i = 0; i < 20; i++) await node.command("SET", `key:${i}`, "x".repeat(MIB / 2));
-  const filler = takeAll(disk);
-  const refusal = await node.command("RAFT.SNAPSHOT");
-  expect(refusal).toBeInstanceOf(RespError);
-  expect(String((refusal as RespError).text)).toContain("disk full");
-  expect(await node.command("DBSIZE")).toBe(20);
-  rmSync(filler);
-  await until(async () => Number(await node.command("RAFT.SNAPSHOT")) > 20, "a snapshot");
+  for (let i = 0; i < 80; i++) orThrow(await node.command("SET", `key:${i}`, "x".repeat(MIB / 2)));
+  expect(await node.command("RAFT.SNAPSHOT")).toBeGreaterThan(80);
+  expect(await node.command("DBSIZE")).toBe(80);
   await cluster.kill();
 }, 180_000);

@@ -1,0 +1,114 @@
+import { Buffer } from "node:buffer";
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import { encodeConfiguration } from "../../raft/membership.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { diskReserveBytes, WRITES_OF_A_FLUSH } from "../../server/writes/disk_guard.ts";
+import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
+import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
+
+/** Snapshots leave this multiple of the disk's reserve free, so that writes are not refused. */
+const RESERVES_KEPT = 2;
+/** They also leave this share of the space that they hold, as a large flush takes much at once. */
+const HELD_SHARE_KEPT = 1 / 4;
+/** Snapshots that hold less than this share of the reserve are not the cause of a shortage. */
+const HARMLESS_SHARE = 1 / 4;
+/** After snapshots are given up, checkpoints get this time to empty the -wal file. */
+const RECOVERY_MS = 2000;
+
+export interface SnapshotSourceOptions {
+  readonly storage: NodeStorage;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Whether state.db is being closed or replaced. */
+  readonly isUnavailable: () => boolean;
+  readonly onMade: () => void;
+}
+
+/** Opens snapshots of this node's data, and gives them up before they fill the disk. */
+export class SnapshotSource {
+  /** The snapshot that is being made needs the log after this index. */
+  hold = Infinity;
+  /** How long it took to make the last snapshot, in milliseconds. */
+  makingMs = 0;
+  readonly #options: SnapshotSourceOptions;
+  #making: Promise<unknown> | undefined;
+  /** The value of `#stateBytes` before the first of the open snapshots. */
+  #bytesBefore = 0;
+  #recoveredMs = -Infinity;
+
+  constructor(options: SnapshotSourceOptions) {
+    this.#options = options;
+  }
+
+  /** Opens a suitable snapshot that others read, or else makes one. The caller closes it. */
+  async open(isSuitable: (info: SnapshotInfo) => boolean): Promise<SnapshotReader> {
+    const { storage, clock, isUnavailable } = this.#options;
+    for (;;) {
+      if (isUnavailable()) throw new Error("the node is busy: try again");
+      const shared = storage.maker.share(isSuitable);
+      if (shared !== undefined) return shared;
+      const waitMs = this.#recoveredMs - clock.monotonicMs();
+      if (this.#making !== undefined) await this.#making;
+      else if (waitMs > 0) await sleep(clock, waitMs);
+      else break;
+    }
+    const made = this.#make().finally(() => {
+      this.#making = undefined;
+      this.hold = Infinity;
+    });
+    this.#making = made.catch(() => {});
+    return await made;
+  }
+
+  /** Gives up all snapshots. Resolves when nothing reads state.db for them any more. */
+  async giveUp(reason: string): Promise<void> {
+    const { maker } = this.#options.storage;
+    maker.giveUp(reason);
+    await this.#making;
+    // It may have opened its image only in the meantime.
+    maker.giveUp(reason);
+  }
+
+  /** Checks the free space. `nowMs` is monotonic time. */
+  tick(nowMs: number): void {
+    const { storage: { maker, ops, disk, directory }, logger } = this.#options;
+    if (!maker.isActive) return;
+    const reserveBytes = diskReserveBytes(disk, directory.path);
+    const heldBytes = this.#stateBytes() - this.#bytesBefore;
+    if (heldBytes < reserveBytes * HARMLESS_SHARE && !ops.diskFull) return;
+    const freeBytes = disk.freeBytes(directory.path);
+    const neededBytes = ops.memory.dirtyBytes * WRITES_OF_A_FLUSH + ops.growthBytes +
+      reserveBytes * RESERVES_KEPT + heldBytes * HELD_SHARE_KEPT;
+    if (freeBytes >= neededBytes && !ops.diskFull) return;
+    logger.warn("too little free disk space: open snapshots are given up", {
+      freeBytes,
+      heldBytes,
+    });
+    maker.giveUp(
+      "the writes since its start need the free disk space; enlarge the volume, or try again " +
+        "when there are fewer writes",
+    );
+    this.#recoveredMs = nowMs + RECOVERY_MS;
+  }
+
+  /** The space that state.db and its -wal file take after the next checkpoint. */
+  #stateBytes(): number {
+    const { storage } = this.#options;
+    return storage.stateBytes() + storage.ops.growthBytes;
+  }
+
+  async #make(): Promise<SnapshotReader> {
+    const { storage: { log, ops, maker }, clock, logger, onMade } = this.#options;
+    if (!maker.isActive) this.#bytesBefore = this.#stateBytes();
+    this.hold = ops.durable.index;
+    const startMs = clock.monotonicMs();
+    const configuration = Buffer.from(encodeConfiguration(log.snapshot.configuration));
+    const reader = await maker.make(configuration.toString("hex"));
+    this.makingMs = Math.round(clock.monotonicMs() - startMs);
+    onMade();
+    const { index, bytes } = reader.info;
+    logger.info("snapshot made", { index, bytes, ms: this.makingMs });
+    return reader;
+  }
+}

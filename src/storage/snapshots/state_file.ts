@@ -1,0 +1,182 @@
+import { Buffer } from "node:buffer";
+import { assert } from "../../base/assert.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { Disk } from "../disk_interface.ts";
+import { readAppliedState } from "../flush/tables.ts";
+import type { AppliedState } from "../redis_operations.ts";
+import { readPragma } from "../sqlite/open.ts";
+import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+
+/** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
+const WAL_HEADER_BYTES = 32;
+const FRAME_HEADER_BYTES = 24;
+/** The number of frame headers that are read between two turns of the loop. */
+const FRAMES_PER_STEP = 1024;
+
+/** The bytes of state.db as of one commit. They do not change until `close`. */
+export interface StateImage {
+  readonly applied: AppliedState;
+  readonly bytes: number;
+  /** Must resolve before the first `fill`. Ends early after `close`. */
+  prepare(): Promise<void>;
+  /** Fills `chunk` from `offset` on, within `bytes`. */
+  fill(chunk: Uint8Array, offset: number): void;
+  close(): void;
+}
+
+/** Reads state.db as bytes while it is in use. The simulator has a twin. */
+export interface StateFile {
+  /** Opens the image of the last commit. */
+  openImage(): Promise<StateImage>;
+  /** Call it only when all images and all connections to the database are closed. */
+  close(): void;
+}
+
+export interface StateFileOptions {
+  readonly driver: SqliteDriver;
+  readonly path: string;
+  readonly disk: Disk;
+  readonly clock: Clock;
+}
+
+/** Reads images from state.db and its -wal file, without a copy: see README.md. */
+export class SqliteStateFile implements StateFile {
+  readonly #options: StateFileOptions;
+  /**
+   * POSIX locks belong to the process: closing this descriptor would drop those that SQLite has on
+   * the file. So it stays open as long as the database.
+   */
+  #fd: number | undefined;
+
+  constructor(options: StateFileOptions) {
+    this.#options = options;
+  }
+
+  openImage(): Promise<StateImage> {
+    return new Promise((resolve) => {
+      const { disk, path } = this.#options;
+      this.#fd ??= disk.open(path, "r");
+      resolve(new WalImage(this.#options, this.#fd));
+    });
+  }
+
+  close(): void {
+    if (this.#fd !== undefined) this.#options.disk.close(this.#fd);
+    this.#fd = undefined;
+  }
+}
+
+/** The frames of a commit that state.db may lack: from `first` to before `end`, counted from 0. */
+interface Frames {
+  readonly first: number;
+  readonly end: number;
+}
+
+class WalImage implements StateImage {
+  readonly applied: AppliedState;
+  readonly bytes: number;
+  readonly #options: StateFileOptions;
+  /** Its read transaction keeps checkpoints and commits from overwriting the image. */
+  readonly #sql: SqlDatabase;
+  readonly #frames: Frames;
+  readonly #pageBytes: number;
+  readonly #stateFd: number;
+  readonly #walFd: number;
+  /** The position in the -wal file of each page that is read from there, by its number from 0. */
+  readonly #inWal = new Map<number, number>();
+  #isClosed = false;
+
+  constructor(options: StateFileOptions, stateFd: number) {
+    this.#options = options;
+    this.#stateFd = stateFd;
+    this.#sql = connect(options);
+    try {
+      this.#frames = beginReading(this.#sql, options);
+      this.applied = readAppliedState(this.#sql);
+      this.#pageBytes = Number(readPragma(this.#sql, "page_size"));
+      this.bytes = Number(readPragma(this.#sql, "page_count")) * this.#pageBytes;
+      // SQLite has no locks on this file.
+      this.#walFd = options.disk.open(`${options.path}-wal`, "r");
+    } catch (error) {
+      this.#sql.close();
+      throw error;
+    }
+  }
+
+  async prepare(): Promise<void> {
+    const { first, end } = this.#frames;
+    const number = Buffer.alloc(4);
+    for (let frame = first; frame < end && !this.#isClosed; frame++) {
+      const position = WAL_HEADER_BYTES + frame * (FRAME_HEADER_BYTES + this.#pageBytes);
+      this.#readWal(number, position);
+      this.#inWal.set(number.readUInt32BE() - 1, position + FRAME_HEADER_BYTES);
+      if ((frame + 1) % FRAMES_PER_STEP === 0) await sleep(this.#options.clock, 0);
+    }
+  }
+
+  fill(chunk: Uint8Array, offset: number): void {
+    const end = offset + chunk.length;
+    assert(!this.#isClosed && end <= this.bytes, "an open image is read within its size");
+    // The file may end earlier: with pages that are in the -wal file, or free and never written.
+    chunk.fill(0, this.#read(this.#stateFd, chunk, offset));
+    const pageBytes = this.#pageBytes;
+    for (let page = Math.floor(offset / pageBytes); page * pageBytes < end; page++) {
+      const position = this.#inWal.get(page);
+      if (position === undefined) continue;
+      const start = page * pageBytes;
+      const from = Math.max(start, offset);
+      const part = chunk.subarray(from - offset, start + pageBytes - offset);
+      this.#readWal(part, position + from - start);
+    }
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#options.disk.close(this.#walFd);
+    this.#sql.close();
+  }
+
+  #readWal(into: Uint8Array, position: number): void {
+    if (this.#read(this.#walFd, into, position) === into.length) return;
+    throw new Error(`${this.#options.path}-wal is too short`);
+  }
+
+  /** Returns the number of bytes read, which is less only at the end of the file. */
+  #read(fd: number, into: Uint8Array, position: number): number {
+    let done = 0;
+    while (done < into.length) {
+      const read = this.#options.disk.read(fd, into, done, into.length - done, position + done);
+      if (read === 0) break;
+      done += read;
+    }
+    return done;
+  }
+}
+
+function connect({ driver, path }: StateFileOptions): SqlDatabase {
+  return driver.open(path, { synchronous: "normal", readOnly: true });
+}
+
+/**
+ * Begins a read transaction, and returns the frames that it sees. Only a connection outside of a
+ * transaction can count them, so this tries again if another thread has committed in between.
+ */
+function beginReading(sql: SqlDatabase, options: StateFileOptions): Frames {
+  const observer = connect(options);
+  try {
+    for (;;) {
+      const version = readPragma(observer, "data_version");
+      sql.exec("BEGIN");
+      sql.prepare("SELECT count(*) FROM sqlite_schema").all();
+      const [{ log, checkpointed }] = observer.prepare("PRAGMA wal_checkpoint(NOOP)").all();
+      // A count of -1 means that the -wal file was locked.
+      if (Number(log) >= 0 && readPragma(observer, "data_version") === version) {
+        return { first: Number(checkpointed), end: Number(log) };
+      }
+      sql.exec("ROLLBACK");
+    }
+  } finally {
+    observer.close();
+  }
+}
