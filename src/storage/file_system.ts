@@ -7,16 +7,19 @@ const NETWORK_TYPES =
   /^(nfs4?|cifs|smb3|smbfs|9p|afs|ceph|lustre|gpfs|beegfs|glusterfs|davfs|fuse\.(sshfs|glusterfs|ceph(-fuse)?|s3fs|gcsfuse|rclone|juicefs|mfs|blobfuse2?|mountpoint-s3))$/;
 /** No file system with blocks up to this size counts in smaller units. */
 const USUAL_BLOCK_BYTES = 4096;
+/** The type of FUSE file systems on Linux, which include virtiofs. */
+const FUSE_TYPE = 0x65735546;
 
-/** The fields of `statfs` that give the space. Older runtimes lack `frsize`. */
+/** The fields of `statfs` that give the space. Older runtimes lack `frsize`, and Deno sets it to `bsize`. */
 export interface BlockCounts {
+  readonly type: number;
   readonly bsize: number;
   readonly frsize?: number;
   readonly blocks: number;
   readonly bavail: number;
 }
 
-/** The results of `askUnitBytes`, by path. */
+/** The results of `askUnitBytes`, by block size and path. */
 const unitBytes = new Map<string, number>();
 
 /**
@@ -25,21 +28,32 @@ const unitBytes = new Map<string, number>();
  */
 export function spaceOf(
   path: string,
-  { bsize, frsize, blocks, bavail }: BlockCounts = statfsSync(path),
+  counts: BlockCounts = statfsSync(path),
 ): { readonly freeBytes: number; readonly totalBytes: number } {
-  const unit = frsize || (bsize > USUAL_BLOCK_BYTES && askUnitBytes(path)) || bsize;
-  return { freeBytes: bavail * unit, totalBytes: blocks * unit };
+  const unit = unitOf(path, counts);
+  return { freeBytes: counts.bavail * unit, totalBytes: counts.blocks * unit };
 }
 
-/** Gets `frsize` from the program `stat`, once. 0 if that fails. */
-function askUnitBytes(path: string): number {
-  if (process.platform !== "linux") return 0;
-  let bytes = unitBytes.get(path);
+function unitOf(path: string, { type, bsize, frsize }: BlockCounts): number {
+  if (frsize && frsize !== bsize) return frsize;
+  if (bsize <= USUAL_BLOCK_BYTES || process.platform !== "linux") return bsize;
+  const key = `${bsize} ${path}`;
+  let bytes = unitBytes.get(key);
   if (bytes === undefined) {
-    const { stdout } = spawnSync("stat", ["-f", "-c", "%S", "--", path], { encoding: "utf8" });
-    unitBytes.set(path, bytes = Number(stdout) || 0);
+    bytes = askUnitBytes(path) || (type === FUSE_TYPE ? USUAL_BLOCK_BYTES : bsize);
+    unitBytes.set(key, bytes);
   }
   return bytes;
+}
+
+/** Gets `frsize` from the program `stat`. 0 if it cannot run, as in a minimal container. */
+function askUnitBytes(path: string): number {
+  try {
+    const words = ["-f", "-c", "%S", "--", path];
+    return Number(spawnSync("stat", words, { encoding: "utf8" }).stdout) || 0;
+  } catch {
+    return 0;
+  }
 }
 
 /**

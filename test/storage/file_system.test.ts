@@ -5,19 +5,25 @@ import process from "node:process";
 import { networkTypeIn, spaceOf } from "../../src/storage/file_system.ts";
 import { testWhere } from "../machine.ts";
 
-const VIRTIOFS = { bsize: 1024 * 1024, blocks: 1000, bavail: 10 };
+const VIRTIOFS = { type: 0x65735546, bsize: 1024 * 1024, blocks: 1000, bavail: 10 };
 
 test("spaceOf counts blocks in units of frsize", () => {
   expect(spaceOf("/", { ...VIRTIOFS, frsize: 4096 }))
     .toEqual({ freeBytes: 40_960, totalBytes: 4_096_000 });
-  expect(spaceOf("/", { bsize: 512, frsize: 0, blocks: 4, bavail: 2 }).freeBytes).toBe(1024);
+  expect(spaceOf("/", { type: 1, bsize: 512, frsize: 0, blocks: 4, bavail: 2 }).freeBytes).toBe(
+    1024,
+  );
 });
 
 testWhere(process.platform === "linux", "Linux")(
-  "spaceOf finds frsize if the runtime lacks it",
+  "spaceOf finds frsize if the runtime lacks it or repeats bsize",
   () => {
     const unitBytes = spaceOf(tmpdir()).totalBytes / statfsSync(tmpdir()).blocks;
-    expect(spaceOf(tmpdir(), VIRTIOFS).freeBytes).toBe(10 * unitBytes);
+    for (const frsize of [undefined, VIRTIOFS.bsize]) {
+      expect(spaceOf(tmpdir(), { ...VIRTIOFS, type: 1, frsize }).freeBytes).toBe(10 * unitBytes);
+    }
+    // `stat` fails for this path.
+    expect(spaceOf("/no/such/path", VIRTIOFS).freeBytes).toBe(40_960);
   },
 );
 
