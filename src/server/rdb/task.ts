@@ -50,9 +50,10 @@ export function writeRdbAside(task: RdbTask): Promise<RdbFile> {
   return new Promise((resolve, reject) => {
     const worker = startWorker("rdb_worker.ts", task, import.meta.url);
     worker.once("message", (result: RdbTaskResult) => {
-      worker.terminate();
       if ("file" in result) resolve(result.file);
       else reject(new SqliteError(result.message, result.code));
+      // This comes last, as Deno reports the exit within the call.
+      worker.terminate();
     });
     const died = (cause: unknown) =>
       reject(new Error("Cannot write an RDB file: the worker died", { cause }));
