@@ -92,9 +92,11 @@ trap 'rm -rf "$work" "$bundle"' EXIT
 # Makes $1 for the platform $2, which is this one when it is "".
 compile_with_bun() {
   # Bytecode, and chunks that are read when they are needed, save most of the start. Threads start
-  # from files of their own. A bunfig.toml where the program is started is not meant for it.
+  # from files of their own. A .env or bunfig.toml where the program starts is not meant for it.
   (cd "$bundle/package" && "$compiler" build --compile --bytecode --splitting --format=esm \
-    --no-compile-autoload-bunfig --external better-sqlite3 ${2:+--target="$2"} \
+    --no-compile-autoload-dotenv --no-compile-autoload-bunfig \
+    --no-compile-autoload-tsconfig --no-compile-autoload-package-json \
+    --external better-sqlite3 ${2:+--target="$2"} \
     ./balsa.js ./*_worker.js --outfile "$1")
 }
 

@@ -1,5 +1,6 @@
 import process from "node:process";
 import { nearest } from "./nearest.ts";
+import { envFileWarnings } from "./env_files.ts";
 import { UsageError } from "./usage_error.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
@@ -100,6 +101,7 @@ const VERSION_WORDS = ["-v", "-V", "--version"];
  * returns 2.
  */
 export async function runCommandLine(args: readonly string[]): Promise<number> {
+  for (const line of envFileWarnings()) console.error(`balsa: ${line}`);
   try {
     return await dispatch(args);
   } catch (error) {

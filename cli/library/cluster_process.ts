@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
+import { BUN_WITHOUT_FILES } from "../../src/runtime/self_command.ts";
 import { environmentName } from "../flags.ts";
 import { READY_TEXT } from "../serve/banner.ts";
 import { STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
@@ -88,8 +89,8 @@ export class ClusterProcess {
 function programOf(): string[] {
   const isSource = import.meta.url.endsWith(".ts");
   const main = fileURLToPath(new URL(isSource ? "../main.ts" : "./balsa.js", import.meta.url).href);
-  const flags = RUNTIME_NAME === "deno" ? ["run", "--allow-all", "--quiet"] : [];
-  return [process.execPath, ...flags, main];
+  const flags = { bun: BUN_WITHOUT_FILES, deno: ["run", "--allow-all", "--quiet"], node: [] };
+  return [process.execPath, ...flags[RUNTIME_NAME], main];
 }
 
 /** The environment of this process, without settings for another Balsa server. */

@@ -1,3 +1,4 @@
+import { devNull } from "node:os";
 import process from "node:process";
 import { RUNTIME_NAME } from "./runtime.ts";
 
@@ -13,8 +14,13 @@ export function selfCommand(): SelfCommand {
   const script = process.argv[1];
   if (isCompiled(script)) return { program, args: [] };
   if (RUNTIME_NAME === "deno") return { program, args: ["run", "--allow-all", "--quiet", script] };
-  return { program, args: [...process.execArgv, script] };
+  // The child inherits what this process has loaded, and must not load what was left out for it.
+  const flags = RUNTIME_NAME === "bun" ? ["--no-env-file"] : [];
+  return { program, args: [...process.execArgv, ...flags, script] };
 }
+
+/** The flags with which Bun reads neither .env nor bunfig.toml from the working directory. */
+export const BUN_WITHOUT_FILES: readonly string[] = ["--no-env-file", `--config=${devNull}`];
 
 /** Bun's compiled executables see their own files under this root. */
 const BUN_ROOT = /^(?:\/\$bunfs\/|[A-Za-z]:[\\/]~BUN[\\/])/;
