@@ -1,18 +1,7 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
-import {
-  ascii,
-  bits,
-  contentOf,
-  context,
-  der,
-  integer,
-  oid,
-  partsOf,
-  sequence,
-  TAG,
-  time,
-} from "./der.ts";
+import { contentOf, partsOf } from "../../src/base/der_parts.ts";
+import { ascii, bits, context, der, integer, oid, sequence, TAG, time } from "./der.ts";
 
 /** An authority that signs certificates. */
 export interface Authority {

@@ -32,7 +32,7 @@ export async function check(args: readonly string[]): Promise<number> {
   }
   if (positionals.length > 0) throw new UsageError(`check takes flags only: ${positionals[0]}`);
   const endpoints = settings.addr.map((text) => endpointOf(text, settings));
-  const stop = toldToStop();
+  const stop = toldToStop(["SIGHUP"]);
   let lists: boolean;
   try {
     lists = await Promise.race([hasLists(endpoints, settings.timeout), stop.then(neverBegun)]);

@@ -93,7 +93,13 @@ class DevCluster {
   async run(): Promise<number> {
     const told = toldToStop();
     // When the output is closed, there is no terminal left to press Ctrl-C in.
+    process.stderr.on("error", () => {});
     process.stdout.on("error", () => this.#failed.resolve("the output was closed"));
+    process.on("SIGHUP", () => {
+      // This fails if the signal came from a terminal that was closed.
+      process.stdout.write("received SIGHUP: the nodes reload their certificates\n");
+      for (const node of this.#nodes) node.hangUp();
+    });
     for (const node of this.#nodes) node.start();
     void this.#watch.run();
     const reason = await Promise.race([told.then(() => undefined), this.#failed.promise]);

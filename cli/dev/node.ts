@@ -3,7 +3,7 @@ import process from "node:process";
 import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { DevNodePlan } from "./plan.ts";
 import { READY_TEXT } from "../serve/banner.ts";
-import { STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
+import { passHangup, STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
 
 /** Settings that make sense for a single node only. */
 const DROPPED = ["BALSA_ADVERTISE", "BALSA_CONFIG", "BALSA_JOIN", "BALSA_OLD_CLUSTER_SECRET"];
@@ -69,6 +69,10 @@ export class DevNode {
   stop(): Promise<void> {
     this.#child?.stdin?.end();
     return this.#ended;
+  }
+
+  hangUp(): void {
+    if (this.#child !== undefined) passHangup(this.#child);
   }
 
   kill(): void {

@@ -4,7 +4,7 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { isBunExecutable } from "../../src/runtime/self_command.ts";
 import { isSqliteNewEnough } from "../../src/runtime/sqlite_version.ts";
-import { STOP_AT_STDIN_END } from "./stop_signals.ts";
+import { passHangup, STOP_AT_STDIN_END } from "./stop_signals.ts";
 
 /**
  * A program that can run a node when this runtime's SQLite is too old, as Apple's is for Bun on
@@ -72,6 +72,7 @@ export function serveElsewhere(
     stdio: ["pipe", "inherit", "inherit"],
   });
   child.stdin.on("error", () => {}); // the process may have ended already
+  process.on("SIGHUP", () => passHangup(child));
   void stopping.then(() => child.stdin.end());
   return new Promise((resolve, reject) => {
     child.on("error", reject);

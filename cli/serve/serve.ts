@@ -21,6 +21,9 @@ const READY_LOOK_MS = 100;
 
 /** `balsa serve`: runs a node until it is stopped. Returns the exit code. */
 export async function serve(args: readonly string[]): Promise<number> {
+  // A node outlives its terminal: neither the signal nor failing output ends it.
+  process.on("SIGHUP", () => {});
+  for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
   const unknown = unknownVariables(process.env).map(describeUnknown);
   try {
     return await serveWith(args, unknown);
@@ -126,6 +129,10 @@ async function run(
   const signalled = toldToStop();
   try {
     let server = await startServer(config, logger);
+    process.on("SIGHUP", () => {
+      logger.info("received SIGHUP");
+      server.reloadCertificates();
+    });
     const stopping = signalled.then((reason) => {
       logger.info("stopping", { reason });
       return server.stop();

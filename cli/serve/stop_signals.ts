@@ -1,3 +1,4 @@
+import type { ChildProcess } from "node:child_process";
 import process from "node:process";
 
 /** A single Ctrl-C may arrive twice: from the terminal and from npm. */
@@ -5,18 +6,18 @@ const SAME_SIGNAL_MS = 500;
 
 /**
  * Environment variable. "1": the process stops when its standard input ends, so that it ends with
- * its parent.
+ * its parent. Input before that counts as SIGHUP.
  */
 export const STOP_AT_STDIN_END = "BALSA_STOP_AT_STDIN_END";
 
 /**
- * Resolves at the first SIGTERM, SIGINT or SIGHUP, with the name of the signal. A second signal
- * exits the process at once.
+ * Resolves at the first SIGTERM, SIGINT or one of `more`, with the name of the signal. A second
+ * signal exits the process at once.
  */
-export function toldToStop(): Promise<string> {
+export function toldToStop(more: readonly NodeJS.Signals[] = []): Promise<string> {
   return new Promise((resolve) => {
     let firstMs: number | undefined;
-    for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
+    for (const signal of ["SIGTERM", "SIGINT", ...more] as const) {
       process.on(signal, () => {
         if (firstMs !== undefined && performance.now() - firstMs > SAME_SIGNAL_MS) process.exit(1);
         firstMs ??= performance.now();
@@ -26,7 +27,12 @@ export function toldToStop(): Promise<string> {
     if (process.env[STOP_AT_STDIN_END] === "1") {
       process.stdin.on("end", () => resolve("end of standard input"));
       process.stdin.on("error", () => resolve("end of standard input"));
-      process.stdin.resume();
+      process.stdin.on("data", () => process.emit("SIGHUP", "SIGHUP"));
     }
   });
+}
+
+/** Passes SIGHUP on to a child. The signal itself would kill a child that is still starting. */
+export function passHangup({ stdin }: ChildProcess): void {
+  if (stdin?.writable) stdin.write("\n");
 }

@@ -41,7 +41,7 @@ class BunClient implements ClientSocket {
   /** What the socket has not taken yet. */
   #waiting: Uint8Array[] = [];
   writableLength = 0;
-  #listeners: Record<string, Listener | undefined> = {};
+  #listeners: Record<string, Listener[] | undefined> = {};
   onData: (chunk: Buffer) => void = () => {};
   /** Whether this side is to be closed, and whether the client has closed its own. */
   #isEnding = false;
@@ -73,10 +73,10 @@ class BunClient implements ClientSocket {
     return this.writableLength > 0;
   }
 
-  /** One listener an event. */
+  /** `data` has one listener only. */
   on(event: string, listener: (value: never) => void): void {
     if (event === "data") this.onData = listener as (chunk: Buffer) => void;
-    else this.#listeners[event] = listener as Listener;
+    else (this.#listeners[event] ??= []).push(listener as Listener);
   }
 
   /** Writes bytes, or text with a byte a character. */
@@ -169,7 +169,7 @@ class BunClient implements ClientSocket {
   }
 
   #tell(event: string, value?: unknown): void {
-    this.#listeners[event]?.(value);
+    for (const listener of this.#listeners[event] ?? []) listener(value);
   }
 }
 

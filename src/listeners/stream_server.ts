@@ -1,11 +1,13 @@
 import type { Buffer } from "node:buffer";
-import { createServer } from "node:net";
+import { createServer, type Socket } from "node:net";
 import {
   createServer as createTlsServer,
   type Server as TlsServer,
   type TLSSocket,
 } from "node:tls";
+import { SYSTEM_CLOCK, type Timer } from "../base/clock.ts";
 import { BunServer } from "./bun_server.ts";
+import type { ConnectionLimits } from "./connection_limit.ts";
 
 /** A client's connection: what listeners use of a net.Socket. */
 export interface ClientSocket {
@@ -62,44 +64,107 @@ export interface TlsMaterial {
 /** After such a silence the system asks whether the client is still there. */
 const KEEP_ALIVE_MS = 300_000;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
+/** How long a refused client has to finish its TLS handshake and read the error. */
+const REFUSED_TIMEOUT_MS = 2000;
+
+/** What a listener does with new connections. */
+export interface Admission {
+  readonly limits: ConnectionLimits;
+  accept(socket: ClientSocket): void;
+  /** Called for each connection over the limit. Returns the bytes that it is sent. */
+  refusal(): string;
+  /** Closes an idle connection in favour of a new one. Returns false if there is none. */
+  evict?(): boolean;
+}
 
 /** A server of TCP connections, or of TLS connections where there is a certificate. */
 export function createStreamServer(
-  accept: (socket: ClientSocket) => void,
+  admission: Admission,
   tls: TlsMaterial | undefined,
 ): StreamServer {
-  if (tls === undefined && BunServer.isHere) return new BunServer(accept, KEEP_ALIVE_MS);
-  return createNodeServer(accept, tls);
+  if (tls !== undefined) return createSecureServer(admission, tls);
+  const accept = (socket: ClientSocket) => {
+    const verdict = admit(admission, socket);
+    if (verdict === "served") return admission.accept(socket);
+    refuse(socket, admission.refusal());
+    if (verdict === "dropped") socket.destroy();
+  };
+  return BunServer.isHere ? new BunServer(accept, KEEP_ALIVE_MS) : createNodeServer(accept);
 }
 
-/** The same on sockets of node:net and node:tls, which all runtimes have. */
-export function createNodeServer(
-  accept: (socket: ClientSocket) => void,
-  tls?: TlsMaterial,
-): StreamServer {
-  const options = {
-    noDelay: true,
-    allowHalfOpen: true,
-    keepAlive: true,
-    keepAliveInitialDelay: KEEP_ALIVE_MS,
-  };
-  if (tls === undefined) return createServer(options, accept);
+/** Counts a new connection. One that is "dropped" is not counted, and must be closed at once. */
+function admit(admission: Admission, socket: ClientSocket): "served" | "refused" | "dropped" {
+  const { served, refused } = admission.limits;
+  if (!served.isFull || admission.evict?.()) {
+    served.add(socket);
+    return "served";
+  }
+  if (refused.isFull) return "dropped";
+  refused.add(socket);
+  closeAfter(socket, REFUSED_TIMEOUT_MS);
+  return "refused";
+}
+
+/** Sends an error, and closes the connection soon even if the client does not. */
+export function refuse(socket: ClientSocket, error: string): void {
+  socket.on("error", () => {});
+  // Unread input would reset the connection, and the client could lose the error.
+  socket.on("data", () => {});
+  closeAfter(socket, REFUSED_TIMEOUT_MS);
+  socket.write(error, "latin1");
+  socket.end();
+}
+
+function closeAfter(socket: ClientSocket, timeoutMs: number): Timer {
+  const timer = SYSTEM_CLOCK.after(timeoutMs, () => socket.destroy());
+  socket.on("close", () => timer.cancel());
+  return timer;
+}
+
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
+
+/** A server of TCP connections on node:net, which all runtimes have. */
+export function createNodeServer(accept: (socket: ClientSocket) => void): StreamServer {
+  return createServer({ ...SOCKET_OPTIONS, allowHalfOpen: true }, accept);
+}
+
+function createSecureServer(admission: Admission, tls: TlsMaterial): StreamServer {
+  /** By the addresses of both ends, as no runtime leads from a TLS socket to its TCP socket. */
+  const handshakes = new Map<string, { readonly timer: Timer; readonly error?: string }>();
   const server = createTlsServer({
-    ...options,
+    ...SOCKET_OPTIONS,
     ...tls,
-    // In TLS a client that ends its side ends the connection.
-    allowHalfOpen: false,
     minVersion: "TLSv1.2",
-    handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     requestCert: tls.authClients !== "no",
     rejectUnauthorized: tls.authClients === "yes",
   }, (socket) => {
-    if (tls.authClients === "optional" && isStranger(socket)) socket.destroy();
-    else accept(socket);
+    const ends = endsOf(socket);
+    const handshake = handshakes.get(ends);
+    handshakes.delete(ends);
+    handshake?.timer.cancel();
+    if (handshake === undefined || (tls.authClients === "optional" && isStranger(socket))) {
+      socket.on("error", () => {}).destroy();
+    } else if (handshake.error !== undefined) refuse(socket, handshake.error);
+    else admission.accept(socket);
+  });
+  server.on("connection", (socket: Socket) => {
+    socket.on("error", () => {});
+    const verdict = admit(admission, socket);
+    const error = verdict === "served" ? undefined : admission.refusal();
+    if (verdict === "dropped") return void socket.destroy();
+    const ends = endsOf(socket);
+    // The option handshakeTimeout only reports an error, and not on every runtime.
+    const handshake = { timer: closeAfter(socket, HANDSHAKE_TIMEOUT_MS), error };
+    handshakes.set(ends, handshake);
+    socket.on("close", () => handshakes.get(ends) === handshake && handshakes.delete(ends));
   });
   // A client that fails the handshake is its own problem; a port scanner would fill the log.
-  server.on("tlsClientError", () => {});
+  server.on("tlsClientError", (_error, socket) => socket.destroy());
   return server;
+}
+
+function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
 
 /** Whether the client has shown a certificate that none of the authorities has signed. */

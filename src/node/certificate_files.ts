@@ -1,12 +1,14 @@
 import { Buffer } from "node:buffer";
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemFile } from "../runtime/text_file.ts";
+import { checkLoads, type Defect, defectsOf } from "./certificate_check.ts";
 import { CERTIFICATE_NOTICE_MS } from "./health/problems.ts";
+import type { CertificateFacts } from "./health/report.ts";
 
 const LOOK_MS = 2000;
 const DAY_MS = 86_400_000;
@@ -17,33 +19,39 @@ export class CertificateError extends Error {
 }
 
 /**
- * The certificate files of a node. They are read again every few seconds and compared by content. A
- * pair that does not load, which may be half written, is logged, and the former one stays.
+ * The certificate files of a node. They are read again every few seconds and compared by content.
+ * New files replace those in use only if they load and have no defect that those do not have. At
+ * the start there is no alternative, so a certificate with defects is used, and reported.
  */
 export class CertificateFiles {
-  /** The end of the validity of the certificate in use, as Unix time. */
-  expiresMs = Infinity;
   #material: TlsMaterial;
-  /** The last content that did not load: it is logged once. */
-  #refused = "";
-  /** When the end of the certificate is looked at next. */
-  #endLookMs = -Infinity;
+  /** The end of the validity of the certificate in use, as Unix time. */
+  #expiresMs = Infinity;
+  /** The defects of the certificate in use. */
+  #defects: readonly Defect[] = [];
+  /** Why the current content of the files is not in use; undefined if it is. */
+  #rejection: string | undefined;
+  /** When the certificate in use is checked and its defects are logged next. */
+  #reviewMs = -Infinity;
   readonly #config: TlsConfig;
   readonly #logger: Logger;
+  readonly #changed: (material: TlsMaterial) => void;
   readonly #timer: ReturnType<typeof setInterval>;
 
   /** `changed` is called with each new certificate. Throws CertificateError. */
   constructor(config: TlsConfig, logger: Logger, changed: (material: TlsMaterial) => void) {
     this.#config = config;
     this.#logger = logger;
+    this.#changed = changed;
     try {
       this.#material = read(config);
-      check(this.#material);
+      checkLoads(this.#material);
+      createSecureContext(this.#material);
+      this.#review();
     } catch (error) {
       throw new CertificateError(`Cannot use the TLS certificate: ${reasonOf(error)}`);
     }
-    this.#tellOfEnd();
-    this.#timer = setInterval(() => this.#look(changed), LOOK_MS);
+    this.#timer = setInterval(() => this.#look(), LOOK_MS);
     this.#timer.unref?.();
   }
 
@@ -51,46 +59,93 @@ export class CertificateFiles {
     return this.#material;
   }
 
+  /** The facts for the health model. */
+  get facts(): CertificateFacts {
+    // The expiry of the node's own certificate is a problem of its own.
+    const isExpired = this.#expiresMs < SYSTEM_CLOCK.wallMs();
+    const defects = this.#defects.filter(({ kind }) => !isExpired || kind !== "expired");
+    return {
+      certificateExpiresMs: this.#expiresMs,
+      certificateDefect: defects.length === 0 ? undefined : textOf(defects),
+      certificateRejection: this.#rejection,
+    };
+  }
+
+  /** Reads the files at once, and logs the outcome even if it is not new. */
+  reload(): void {
+    const before = this.#material;
+    this.#rejection = undefined;
+    this.#look();
+    if (this.#material === before && this.#rejection === undefined) {
+      this.#logger.info("the TLS certificate is unchanged");
+    }
+  }
+
   stop(): void {
     clearInterval(this.#timer);
   }
 
-  #tellOfEnd(): void {
+  #defectsOf(material: TlsMaterial, former?: TlsMaterial): readonly Defect[] {
+    const { port, httpPort, peers } = this.#config;
+    const isServer = [port, httpPort, peers].some((each) => each !== "off");
     const nowMs = SYSTEM_CLOCK.wallMs();
-    if (nowMs < this.#endLookMs) return;
-    this.#endLookMs = nowMs + DAY_MS;
-    const { validTo: until } = new X509Certificate(this.#material.cert);
-    this.expiresMs = Date.parse(until);
-    const leftMs = this.expiresMs - nowMs;
-    if (leftMs > CERTIFICATE_NOTICE_MS) return;
-    this.#logger.warn(`the TLS certificate ${leftMs > 0 ? "expires soon" : "has expired"}`, {
-      until,
-    });
+    return defectsOf(material, { nowMs, isServer, isForPeers: peers !== "off", former });
   }
 
-  #look(changed: (material: TlsMaterial) => void): void {
-    this.#tellOfEnd();
-    let content = "";
+  /** Checks the certificate in use. Logs its defects when they change, and once a day. */
+  #review(): void {
+    const nowMs = SYSTEM_CLOCK.wallMs();
+    const before = textOf(this.#defects);
+    const isDue = nowMs >= this.#reviewMs;
+    if (!isDue && before === "" && nowMs < this.#expiresMs) return;
+    this.#defects = this.#defectsOf(this.#material);
+    const reason = textOf(this.#defects);
+    if (!isDue && reason === before) return;
+    this.#reviewMs = nowMs + DAY_MS;
+    const { validTo: until } = new X509Certificate(this.#material.cert);
+    this.#expiresMs = Date.parse(until);
+    if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
+    else if (this.#expiresMs - nowMs <= CERTIFICATE_NOTICE_MS) {
+      this.#logger.warn("the TLS certificate expires soon", { until });
+    }
+  }
+
+  /** Rejected files are checked each time, as their validity may begin. */
+  #look(): void {
     try {
+      this.#review();
       const material = read(this.#config);
-      content = contentOf(material);
-      if (content === contentOf(this.#material) || content === this.#refused) return;
-      check(material);
-      changed(material);
-      this.#material = material;
-      this.#refused = "";
-      this.#endLookMs = -Infinity;
-      this.#logger.info("new TLS certificate loaded");
-      this.#tellOfEnd();
+      if (contentOf(material) !== contentOf(this.#material)) this.#replace(material);
+      this.#rejection = undefined;
     } catch (error) {
       const reason = reasonOf(error);
-      if (this.#refused === (content || reason)) return;
-      this.#refused = content || reason;
+      if (this.#rejection === reason) return;
+      this.#rejection = reason;
       this.#logger.error("the changed TLS certificate does not load: the former one stays", {
         reason,
       });
     }
   }
+
+  /** Throws the reason if the files are rejected. */
+  #replace(material: TlsMaterial): void {
+    checkLoads(material);
+    const added = this.#defectsOf(material, this.#material).filter(({ kind }) =>
+      !this.#defects.some((known) => known.kind === kind)
+    );
+    if (added.length > 0) throw new Error(textOf(added));
+    // What this runtime's TLS library refuses besides.
+    createSecureContext(material);
+    this.#changed(material);
+    this.#material = material;
+    this.#logger.info("new TLS certificate loaded");
+    this.#reviewMs = -Infinity;
+    this.#review();
+  }
+}
+
+function textOf(defects: readonly Defect[]): string {
+  return defects.map(({ text }) => text).join("; ");
 }
 
 /** Reads the files for TLS with a server that is followed. Throws CertificateError. */
@@ -123,16 +178,6 @@ function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
   const text = readPemFile(path);
   if (text.toString("latin1").includes(`${kind}-----`)) return text;
   throw new Error(`${path} has no line like -----BEGIN ${kind}-----: it must be in PEM`);
-}
-
-/** Throws what is wrong with a certificate. Not every runtime does when it takes one. */
-function check({ cert, key, ca }: TlsMaterial): void {
-  if (ca !== undefined) new X509Certificate(ca);
-  if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) {
-    throw new Error("the key is not that of the certificate");
-  }
-  // What TLS itself refuses, such as a key that is too short.
-  createSecureContext({ cert, key, ca });
 }
 
 function contentOf({ cert, key, ca }: TlsMaterial): string {

@@ -21,6 +21,7 @@ import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
 import { BackupWriter } from "./backups/writer.ts";
 import { HealthMonitor } from "./health/monitor.ts";
+import type { CertificateFacts } from "./health/report.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
@@ -48,8 +49,8 @@ export interface NodeCoreOptions {
   readonly backups?: BackupObjects;
   /** Size of the pieces into which the log splits large commands; has a default. */
   readonly pieceBytes?: number;
-  /** The end of the TLS certificate's validity, as Unix time; undefined without TLS. */
-  readonly certificateExpiresMs?: () => number | undefined;
+  /** The state of the TLS certificate; undefined without TLS. */
+  readonly certificate?: () => CertificateFacts | undefined;
 }
 
 /** A node without its listeners: storage, Raft core, server, and its part in the cluster. */
@@ -181,7 +182,7 @@ export class NodeCore {
   }
 
   #makeHealth(server: Server): HealthMonitor {
-    const { storage, certificateExpiresMs = () => undefined } = this.#options;
+    const { storage, certificate = () => undefined } = this.#options;
     return new HealthMonitor({
       server,
       services: this.services,
@@ -195,7 +196,7 @@ export class NodeCore {
           storage.ops.growthBytes + diskReserveBytes(storage.disk, storage.directory.path),
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
-      certificateExpiresMs,
+      certificate,
       apart: () => this.cluster.apart,
     });
   }

@@ -33,6 +33,7 @@ import { EXEC_NAME } from "../server/writes/transaction_entry.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
+import { DescriptorBudget } from "./descriptor_budget.ts";
 import { readiness } from "./http/executor.ts";
 import { HttpGateway, type HttpPort } from "./http/gateway.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
@@ -65,6 +66,8 @@ export class Node implements RunningServer {
   readonly #parameters: ConfigStore;
   readonly #settings: Settings;
   readonly #limits: Limits;
+  readonly #descriptors = new DescriptorBudget();
+  readonly #respConnections = this.#descriptors.forResp(() => this.#limits.clientsMax);
   readonly #dumps: Dumps;
   readonly #slowLog = new SlowLog();
   readonly #latencyMonitor = new LatencyMonitor();
@@ -101,16 +104,21 @@ export class Node implements RunningServer {
     this.#logger = logger;
     this.#driver = driver;
     this.#storage = storage;
-    this.#parameters = new ConfigStore({
-      maxclients: String(config.clientsMax),
-      timeout: String(Math.ceil(config.clientIdleTimeoutMs / 1000)),
-      requirepass: utf8Encode(config.password),
-      port: String(config.port === "off" ? 0 : config.port),
-      bind: config.host,
-      dir: utf8Encode(config.dataDirectory),
-      loglevel: LOGLEVELS[config.logLevel],
-      ...tlsParameters(config.tls),
-    }, config.parameters);
+    this.#parameters = new ConfigStore(
+      {
+        maxclients: String(config.clientsMax),
+        timeout: String(Math.ceil(config.clientIdleTimeoutMs / 1000)),
+        requirepass: utf8Encode(config.password),
+        port: String(config.port === "off" ? 0 : config.port),
+        bind: config.host,
+        dir: utf8Encode(config.dataDirectory),
+        loglevel: LOGLEVELS[config.logLevel],
+        ...tlsParameters(config.tls),
+      },
+      config.parameters,
+      this.#descriptors.maxclients,
+    );
+    this.#descriptors.warn(logger, config.clientsMax);
     this.#settings = new Settings({
       config: this.#parameters,
       storage,
@@ -141,16 +149,17 @@ export class Node implements RunningServer {
     const names = config.dnsServers ? namesOf(config.dnsServers) : SYSTEM.names;
     const outside = { ...SYSTEM, net: this.#net(), names };
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
-    const certificateExpiresMs = () => this.#certificates?.expiresMs;
-    const around = { outside, fatal, beginAnew, backups, certificateExpiresMs };
+    const certificate = () => this.#certificates?.facts;
+    const around = { outside, fatal, beginAnew, backups, certificate };
     this.#core = new NodeCore({ config, logger, storage, ...around });
   }
 
   /** The network between nodes. */
   #net(): Net {
     const { tls } = this.#config;
-    if (tls === undefined || tls.peers === "off") return SYSTEM.net;
-    return secureNet(tls.peers, () => this.#certificates!.material);
+    const { strangersMax } = this.#descriptors;
+    if (tls === undefined || tls.peers === "off") return { ...SYSTEM.net, strangersMax };
+    return secureNet(tls.peers, () => this.#certificates!.material, strangersMax);
   }
 
   get #server(): Server | undefined {
@@ -218,6 +227,16 @@ export class Node implements RunningServer {
     await this.#listen();
   }
 
+  reloadCertificates(): void {
+    this.#certificates?.reload();
+    const { sourceTls } = this.#config;
+    try {
+      if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
+    } catch (error) {
+      this.#logger.error("the former files for TLS replication stay", { reason: String(error) });
+    }
+  }
+
   stop(): Promise<void> {
     this.#stopping ??= this.#stop().then(
       () => this.#settleStopped.resolve(),
@@ -251,6 +270,7 @@ export class Node implements RunningServer {
       loopDelayMs: this.#loopDelayMs,
       turns: this.#turns,
       history: this.#history,
+      connections: this.#descriptors.forHttp(),
     }, httpPorts);
   }
 
@@ -269,6 +289,7 @@ export class Node implements RunningServer {
       tls,
       logger: this.#logger,
       limits: this.#limits,
+      connections: this.#respConnections,
       nextSessionId: () => ++this.#sessionIds,
       turns: this.#turns,
     });

@@ -161,6 +161,8 @@ export interface RunningServer {
   readonly httpsAddress?: ListenAddress;
   /** Resolves once the node can serve reads and writes; rejects if it cannot start. */
   readonly ready: Promise<void>;
+  /** Reads the TLS certificate files again, and logs the outcome. */
+  reloadCertificates(): void;
   /** Finishes the commands in progress and closes the databases. */
   stop(): Promise<void>;
   /** Resolves when the node has stopped, by SHUTDOWN or stop(); rejects if it failed. */

@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { connect, createServer, type Socket } from "node:net";
+import { listenBacklog } from "../runtime/descriptors.ts";
 import type { HostPort } from "./address.ts";
 
 /** The TLS that a connection speaks. */
@@ -39,6 +40,8 @@ export interface PeerListener {
 export interface Net {
   /** Absent: connections are in clear. */
   readonly tls?: TlsNeed;
+  /** How many connections may be open beyond one for each member; STRANGERS_MAX if absent. */
+  readonly strangersMax?: number;
   /** `isClear`: without TLS, whatever `tls` says. */
   connect(to: HostPort, isClear?: boolean): PeerSocket;
   /**
@@ -53,6 +56,8 @@ export interface Net {
   ): Promise<PeerListener>;
 }
 
+/** The default of `Net.strangersMax`. */
+export const STRANGERS_MAX = 256;
 /** The first byte of a TLS connection. Without TLS it is 0: the first frames are short. */
 export const TLS_FIRST_BYTE = 0x16;
 /** TCP notices when a peer is gone without a word, even if nothing is sent to it. */
@@ -72,7 +77,7 @@ export function listenTcp(
   const server = createServer(KEEP_ALIVE, accept);
   return new Promise((resolve, reject) => {
     server.once("error", reject);
-    server.listen({ host, port }, () => {
+    server.listen({ host, port, backlog: listenBacklog() }, () => {
       server.off("error", reject);
       server.on("error", failed);
       const address = server.address();

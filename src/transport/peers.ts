@@ -6,7 +6,7 @@ import { RepeatedLines } from "../base/repeated_lines.ts";
 import { FRAME, type Frame } from "./frame.ts";
 import type { PeerIdentity, Purpose } from "./handshake.ts";
 import { splitAddress } from "./address.ts";
-import type { Net, PeerListener, PeerSocket } from "./net.ts";
+import { type Net, type PeerListener, type PeerSocket, STRANGERS_MAX } from "./net.ts";
 import {
   type ConnectionOptions,
   HANDSHAKE_TIMEOUT_MS,
@@ -63,9 +63,8 @@ const PINGS_UNHEARD_MAX = 3;
 /** Why a node refuses peers until it has founded or joined a cluster. */
 export const IN_NO_CLUSTER = "this node is in no cluster yet";
 /** The other side says why it ends TLS in an alert, but not every runtime passes it on. */
-const TLS_ENDED = "it ended the connection during TLS: it may not trust this node's certificate";
-/** How many connections may be open beyond one for each member. */
-const STRANGERS_MAX = 256;
+const TLS_ENDED = "it ended the connection during TLS: it may not trust this node's certificate, " +
+  "which must be signed by its authority and allow clientAuth";
 
 interface Member {
   readonly id: number;
@@ -290,7 +289,8 @@ export class Peers {
   }
 
   #accept(socket: PeerSocket): void {
-    if (this.#stopped || this.#connections.size - this.#members.size > STRANGERS_MAX) {
+    const { strangersMax = STRANGERS_MAX } = this.#options.net;
+    if (this.#stopped || this.#connections.size - this.#members.size > strangersMax) {
       socket.on("error", () => {});
       socket.destroy();
       return;

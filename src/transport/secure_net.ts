@@ -15,6 +15,7 @@ import {
   listenTcp,
   type Net,
   type PeerSocket,
+  STRANGERS_MAX,
   SYSTEM_NET,
   TLS_FIRST_BYTE,
   type TlsNeed,
@@ -31,22 +32,26 @@ export interface PeerCertificate {
 
 /** How long a connection may take until its first byte, or until TLS is set up. */
 const SETUP_TIMEOUT_MS = 5000;
-/** How many connections may be in that state. */
-const SETUPS_MAX = 256;
 
 /**
  * The system's network with TLS, in which both ends show a certificate. The listener takes
  * connections in clear too, and leaves it to the handshake to refuse them. `certificate` returns
  * the same object until the certificate changes; connections that are open keep theirs.
+ * `strangersMax` also limits the connections that are not set up yet.
  */
-export function secureNet(tls: TlsNeed, certificate: () => PeerCertificate): Net {
+export function secureNet(
+  tls: TlsNeed,
+  certificate: () => PeerCertificate,
+  strangersMax = STRANGERS_MAX,
+): Net {
   return {
     tls,
+    strangersMax,
     connect: (to, isClear = false) =>
       isClear ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
     listen: (at, accept, failed, refused = () => {}) => {
       const door = new Door(certificate, accept, refused);
-      return listenTcp(at, (socket) => door.open(socket), failed);
+      return listenTcp(at, (socket) => door.open(socket, strangersMax), failed);
     },
   };
 }
@@ -93,10 +98,10 @@ class Door {
     this.#refused = refused;
   }
 
-  open(socket: Socket): void {
+  open(socket: Socket, setupsMax: number): void {
     const from = originOf(socket);
     socket.on("error", () => {});
-    if (this.#setups.size >= SETUPS_MAX) return void socket.destroy();
+    if (this.#setups.size >= setupsMax) return void socket.destroy();
     this.#setups.set(from, SYSTEM_CLOCK.after(SETUP_TIMEOUT_MS, () => socket.destroy()));
     socket.once("close", () => this.#settle(from));
     socket.once("data", (chunk: Buffer) => {

@@ -41,7 +41,7 @@ test("the log speaks of a certificate that expires soon, and of one that has exp
     const folder = new CertificateFolder(scratchDirectory(), Date.now());
     await folder.certify(await folder.makeAuthority(), { name: "a", hosts: ["a"] }, days);
     const lines: string[] = [];
-    const log = (message: string) => void lines.push(message);
+    const log = (message: string, fields = {}) => void lines.push(message, JSON.stringify(fields));
     const logger: Logger = { debug: log, info: log, warn: log, error: log };
     const files = new CertificateFiles(
       { ...NO_PORTS, certFile: folder.pathOf("a"), keyFile: folder.pathOf("a", "key") },

@@ -24,16 +24,19 @@ export class ConfigStore {
   /** The parameters that were given at the start. */
   readonly #named = new Set<ConfigParameter>();
   readonly #listeners: ConfigListener[] = [];
+  readonly #clientsMax: number;
 
   /**
    * Both arguments map names to values that replace the defaults, also of immutable parameters.
    * `named` holds the values that were given at the start by these names. Throws on an invalid
-   * value.
+   * value. `clientsMax` is the highest `maxclients` that the system allows.
    */
   constructor(
     initial: Readonly<Record<string, Bytes>> = {},
     named: Readonly<Record<string, Bytes>> = {},
+    clientsMax = Infinity,
   ) {
+    this.#clientsMax = clientsMax;
     for (const parameter of CONFIG_PARAMETERS) {
       this.#byName.set(parameter.name, parameter);
       if (parameter.alias !== undefined) this.#byName.set(parameter.alias, parameter);
@@ -42,7 +45,7 @@ export class ConfigStore {
     for (const [name, value] of Object.entries({ ...initial, ...named })) {
       const parameter = this.#byName.get(name);
       assert(parameter !== undefined, `no parameter ${name}`);
-      this.#values.set(parameter, canonical(parameter, value));
+      this.#values.set(parameter, this.#fitted(parameter, canonical(parameter, value)));
       if (Object.hasOwn(named, name)) this.#named.add(parameter);
     }
     this.#atStart = new Map(this.#values);
@@ -94,6 +97,13 @@ export class ConfigStore {
     for (const [name, [parameter, text]] of wanted) {
       const parsed = parameter.type.parse(text, this.#valueOf(parameter));
       if ("error" in parsed) return failed(name, parsed.error);
+      if (this.#fitted(parameter, parsed.value) !== parsed.value) {
+        return failed(
+          name,
+          "The operating system is not able to handle the specified number of " +
+            `clients, try with ${this.#clientsMax}`,
+        );
+      }
       changes.push({ parameter, value: parsed.value });
     }
     return changes;
@@ -109,7 +119,14 @@ export class ConfigStore {
     // Another release may have parameters and values that this release does not know.
     if (parameter === undefined || atStart === undefined) return;
     const parsed = parameter.type.parse(value ?? atStart);
-    if ("value" in parsed) this.apply([{ parameter, value: parsed.value }]);
+    if ("value" in parsed) {
+      this.apply([{ parameter, value: this.#fitted(parameter, parsed.value) }]);
+    }
+  }
+
+  /** Lowers a value to what the system allows. */
+  #fitted({ name }: ConfigParameter, value: Bytes): Bytes {
+    return name === "maxclients" ? String(Math.min(Number(value), this.#clientsMax)) : value;
   }
 
   /** The values of all parameters that CONFIG SET can change, by name. */

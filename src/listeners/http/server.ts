@@ -1,12 +1,12 @@
 import type { Buffer } from "node:buffer";
 import { minOf } from "../../base/arrays.ts";
 import {
-  HTTP_CONNECTIONS_MAX,
   HTTP_HEAD_TIMEOUT_MS,
   HTTP_IDLE_TIMEOUT_MS,
   HTTP_LINGER_MS,
   HTTP_UNREAD_TIMEOUT_MS,
 } from "../../constants.ts";
+import { listenBacklog } from "../../runtime/descriptors.ts";
 import { ListenError } from "../../runtime/listen_error.ts";
 import {
   type ClientSocket,
@@ -15,6 +15,7 @@ import {
   type StreamServer,
   type TlsMaterial,
 } from "../stream_server.ts";
+import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
 import { OutputTurns } from "../output_turns.ts";
 import {
   HttpConnection,
@@ -22,6 +23,7 @@ import {
   type HttpSurroundings,
   type Waiting,
 } from "./connection.ts";
+import { errorJson } from "./reply.ts";
 
 /** The time limit for each state of a connection, in milliseconds. */
 export type HttpTimeouts = Readonly<Record<Exclude<Waiting, "answer">, number>>;
@@ -34,7 +36,8 @@ export interface HttpServerOptions {
   /** The scheduler for long output, shared with the RESP listener. */
   readonly turns?: OutputTurns;
   readonly timeouts?: Partial<HttpTimeouts>;
-  readonly connectionsMax?: number;
+  /** Shared by HTTP and HTTPS; no limits if absent. */
+  readonly connections?: ConnectionLimits;
   /** HTTPS. */
   readonly tls?: TlsMaterial;
 }
@@ -48,7 +51,9 @@ const TIMEOUTS: HttpTimeouts = {
 const LOOK_MS_MAX = 1000;
 /** How long pending requests may take after stop(). */
 const STOP_GRACE_MS = 5_000;
-const BACKLOG = 511;
+const TOO_MANY_BODY = errorJson("ERR too many connections, try again later");
+const TOO_MANY = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\n" +
+  `Content-Length: ${TOO_MANY_BODY.length}\r\nConnection: close\r\n\r\n${TOO_MANY_BODY}`;
 
 /** An HTTP/1.1 server on plain sockets, which behaves the same on all three runtimes. */
 export class HttpServer {
@@ -71,7 +76,12 @@ export class HttpServer {
       turns: options.turns ?? new OutputTurns(),
       isStopping: () => this.#isStopping,
     };
-    this.#net = createStreamServer((socket) => this.#accept(socket), options.tls);
+    this.#net = createStreamServer({
+      limits: options.connections ?? noConnectionLimits(),
+      accept: (socket) => this.#accept(socket),
+      refusal: () => TOO_MANY,
+      evict: () => this.#evict(),
+    }, options.tls);
     this.#lookMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), LOOK_MS_MAX);
     this.#timer = setInterval(() => this.#look(), this.#lookMs);
   }
@@ -124,7 +134,7 @@ export class HttpServer {
     const { host, port } = this.#options;
     return new Promise((resolve, reject) => {
       this.#net.once("error", reject);
-      this.#net.listen({ host, port, backlog: BACKLOG }, () => {
+      this.#net.listen({ host, port, backlog: listenBacklog() }, () => {
         this.#net.off("error", reject);
         // A connection could not be accepted. The others are not affected.
         this.#net.on("error", () => {});
@@ -144,24 +154,21 @@ export class HttpServer {
       this.#connections.delete(connection);
       connection.gone();
     });
-    const isFull = this.#connections.size >= this.#connectionsMax && !this.#makeRoom();
     this.#connections.add(connection);
-    if (isFull) connection.refuse(503, "too many connections, try again later");
-  }
-
-  get #connectionsMax(): number {
-    return this.#options.connectionsMax ?? HTTP_CONNECTIONS_MAX;
   }
 
   /** Closes the connection that has been idle for longest. Returns false if none is idle. */
-  #makeRoom(): boolean {
+  #evict(): boolean {
     let oldest: HttpConnection | undefined;
     for (const connection of this.#connections) {
-      if (connection.waitsFor !== "request") continue;
+      if (connection.waitsFor !== "request" && connection.waitsFor !== "end") continue;
       if (oldest === undefined || connection.looks > oldest.looks) oldest = connection;
     }
-    oldest?.endIfIdle();
-    return oldest !== undefined;
+    if (oldest === undefined) return false;
+    // The descriptor is free at once, but some runtimes report that later.
+    this.#connections.delete(oldest);
+    oldest.cut();
+    return true;
   }
 
   /** Closes the connections that exceeded their time limit. */

@@ -2,6 +2,7 @@ import type { Buffer } from "node:buffer";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { MAXCLIENTS_REACHED } from "../../resp/errors.ts";
+import { listenBacklog } from "../../runtime/descriptors.ts";
 import { hostPort, ListenError } from "../../runtime/listen_error.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
@@ -10,10 +11,12 @@ import type { Server } from "../../server/server.ts";
 import {
   type ClientSocket,
   createStreamServer,
+  refuse,
   renewCertificate,
   type StreamServer,
   type TlsMaterial,
 } from "../stream_server.ts";
+import type { ConnectionLimits } from "../connection_limit.ts";
 import { OutputTurns } from "../output_turns.ts";
 import { RespSession } from "./session.ts";
 
@@ -23,6 +26,8 @@ export interface RespListenerOptions {
   readonly port: number;
   readonly logger: Logger;
   readonly limits: Limits;
+  /** Shared by all RESP listeners of the node. */
+  readonly connections: ConnectionLimits;
   readonly nextSessionId: () => number;
   /** The scheduler for long output, shared by all listeners of the node. */
   readonly turns: OutputTurns;
@@ -33,7 +38,6 @@ export interface RespListenerOptions {
 }
 
 const IDLE_SWEEP_MS = 1000;
-const BACKLOG = 511;
 
 /** The RESP listener. Each socket has a RespSession. */
 export class RespListener {
@@ -67,21 +71,32 @@ export class RespListener {
   ): Promise<RespListener> {
     const sessions = new Set<RespSession>();
     const net = createStreamServer(
-      (socket) => accept(current(), options, sessions, socket),
+      {
+        limits: options.connections,
+        accept: (socket) => accept(current(), options, sessions, socket),
+        refusal() {
+          const server = current();
+          if (server !== undefined) server.metrics.connectionsRejected++;
+          return `-${MAXCLIENTS_REACHED}\r\n`;
+        },
+      },
       options.tls,
     );
     const { host, port, path } = options;
     return new Promise((resolve, reject) => {
       const fail = (error: Error) => reject(new ListenError(path ?? host, port, error));
       net.once("error", fail);
-      net.listen({ ...(path === undefined ? { host, port } : { path }), backlog: BACKLOG }, () => {
-        net.off("error", fail);
-        net.on(
-          "error",
-          (error) => options.logger.error("RESP listener failed", { error: error.message }),
-        );
-        resolve(new RespListener(net, options, sessions));
-      });
+      net.listen(
+        { ...(path === undefined ? { host, port } : { path }), backlog: listenBacklog() },
+        () => {
+          net.off("error", fail);
+          net.on(
+            "error",
+            (error) => options.logger.error("RESP listener failed", { error: error.message }),
+          );
+          resolve(new RespListener(net, options, sessions));
+        },
+      );
     });
   }
 
@@ -118,19 +133,7 @@ function accept(
   socket: ClientSocket,
 ): void {
   const { limits } = options;
-  if (server === undefined) {
-    socket.on("error", () => {});
-    socket.write(`-${NOT_STARTED.text}\r\n`);
-    socket.end();
-    return;
-  }
-  if (server.sessions.size >= limits.clientsMax) {
-    server.metrics.connectionsRejected++;
-    socket.on("error", () => {});
-    socket.write(`-${MAXCLIENTS_REACHED}\r\n`);
-    socket.end();
-    return;
-  }
+  if (server === undefined) return refuse(socket, `-${NOT_STARTED.text}\r\n`);
   server.metrics.connectionsReceived++;
   const session = new RespSession(server, socket, {
     id: options.nextSessionId(),

@@ -6,6 +6,7 @@ import { hostPort } from "../../runtime/listen_error.ts";
 import type { Server } from "../../server/server.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
+  type CertificateFacts,
   type HealthReport,
   type NodeFacts,
   parseReport,
@@ -34,7 +35,7 @@ export interface HealthMonitorOptions {
   /** `snapshotBytes`: the free space that it takes to receive a snapshot of the present data. */
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
   readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
-  readonly certificateExpiresMs: () => number | undefined;
+  readonly certificate: () => CertificateFacts | undefined;
   readonly apart: () => string | undefined;
 }
 
@@ -140,7 +141,7 @@ export class HealthMonitor {
   }
 
   #ownFacts(): NodeFacts {
-    const { server: { ops, features }, services, backup, certificateExpiresMs } = this.#options;
+    const { server: { ops, features }, services, backup, certificate } = this.#options;
     const { dataLimits, replicaLimit, replicas: { problem } } = features;
     return {
       applied: ops.applied.index,
@@ -151,7 +152,7 @@ export class HealthMonitor {
           more.length === 0 ? { db, maxBytes } : { maxBytes }
         ),
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
-      certificateExpiresMs: certificateExpiresMs(),
+      ...certificate(),
       backupPlace: backup()?.place,
       stoppedServices: [
         ...services.stopped,

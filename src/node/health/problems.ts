@@ -20,6 +20,7 @@ export const SEVERITIES = {
   replicaof_stopped: "critical",
   replicaof_disconnected: "critical",
   certificate_expired: "critical",
+  certificate_invalid: "critical",
   member_down: "warning",
   member_lagging: "warning",
   two_voters: "warning",
@@ -30,6 +31,7 @@ export const SEVERITIES = {
   backup_flags_differ: "warning",
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
+  certificate_rejected: "warning",
   service_stopped: "warning",
   health_unknown: "warning",
 } as const satisfies Readonly<Record<string, Problem["severity"]>>;
@@ -308,7 +310,13 @@ function* source({ source }: HealthFacts): Problems {
 }
 
 function* nodes(facts: HealthFacts): Problems {
-  for (const [member, { certificateExpiresMs = Infinity, stoppedServices }] of reports(facts)) {
+  for (const [member, own] of reports(facts)) {
+    const {
+      certificateExpiresMs = Infinity,
+      certificateDefect,
+      certificateRejection,
+      stoppedServices,
+    } = own;
     const leftMs = certificateExpiresMs - facts.nowMs;
     if (leftMs <= CERTIFICATE_NOTICE_MS) {
       yield problem(
@@ -316,6 +324,22 @@ function* nodes(facts: HealthFacts): Problems {
         `the TLS certificate of ${nameOf(member)} ${leftMs > 0 ? "expires" : "expired"} at ` +
           new Date(certificateExpiresMs).toISOString(),
         "Replace its certificate and key files. The node loads them without a restart.",
+        member.id,
+      );
+    }
+    if (certificateDefect !== undefined) {
+      yield problem(
+        "certificate_invalid",
+        `${nameOf(member)} uses an invalid TLS certificate: ${certificateDefect}`,
+        "Replace its certificate and key files. The node loads them without a restart.",
+        member.id,
+      );
+    }
+    if (certificateRejection !== undefined) {
+      yield problem(
+        "certificate_rejected",
+        `${nameOf(member)} keeps its former TLS certificate: ${certificateRejection}`,
+        "Correct its certificate files before it restarts. The node loads them by itself.",
         member.id,
       );
     }

@@ -25,6 +25,10 @@ const NodeFactsSchema = v.object({
   unmetReplicasMin: optionalNumber,
   /** The end of the TLS certificate's validity, as Unix time; absent without TLS. */
   certificateExpiresMs: v.optional(v.pipe(number, v.minValue(0), v.maxValue(8.64e15))),
+  /** Why clients or nodes would reject the TLS certificate in use. */
+  certificateDefect: v.optional(v.string()),
+  /** Why the node does not use the current content of its certificate files. */
+  certificateRejection: v.optional(v.string()),
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
   stoppedServices: v.array(v.object({ name: v.string(), error: v.string() })),
@@ -55,6 +59,7 @@ const VerdictSchema = v.object({
 const ReportSchema = v.object({ facts: NodeFactsSchema, verdict: v.optional(VerdictSchema) });
 
 export type NodeFacts = v.InferOutput<typeof NodeFactsSchema>;
+export type CertificateFacts = Pick<NodeFacts, keyof NodeFacts & `certificate${string}`>;
 /** What a node sends to all others, as JSON. Only the leader adds a verdict. */
 export type HealthReport = v.InferOutput<typeof ReportSchema>;
 

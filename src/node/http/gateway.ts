@@ -5,6 +5,7 @@ import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
+import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
 import { ConsoleFiles } from "../../listeners/console/files.ts";
 import { type HttpApp, makeHttpApp } from "../../listeners/http/listener.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
@@ -34,6 +35,7 @@ export interface HttpGatewayOptions {
   readonly loopDelayMs: Histogram;
   readonly turns: OutputTurns;
   readonly history: History;
+  readonly connections: ConnectionLimits;
 }
 
 /** A port for HTTP, or for HTTPS with a certificate. */
@@ -88,10 +90,12 @@ export class HttpGateway {
       restores,
       console: config.hasConsole ? new ConsoleFiles(core.services) : undefined,
     });
-    const { turns } = options;
+    const { turns, connections } = options;
     const servers: HttpServer[] = [];
     for (const { port, tls } of ports) {
-      servers.push(await HttpServer.listen({ host, port, tls, turns, answer: app.answer }));
+      servers.push(
+        await HttpServer.listen({ host, port, tls, turns, connections, answer: app.answer }),
+      );
     }
     return new HttpGateway(servers, app, restores);
   }

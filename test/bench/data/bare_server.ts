@@ -1,4 +1,5 @@
 import { fsyncSync, openSync, writeSync } from "node:fs";
+import { noConnectionLimits } from "../../../src/listeners/connection_limit.ts";
 import { join } from "node:path";
 import { type ClientSocket, createStreamServer } from "../../../src/listeners/stream_server.ts";
 import { openLogDatabase, prepareStatements } from "../../../src/storage/log/database.ts";
@@ -92,5 +93,5 @@ function accept(socket: ClientSocket): void {
   });
 }
 
-createStreamServer(accept, undefined)
+createStreamServer({ limits: noConnectionLimits(), accept, refusal: () => "" }, undefined)
   .listen({ host: "127.0.0.1", port: Number(port) }, () => console.log("listening"));

@@ -20,6 +20,11 @@ describe("balsa dev", () => {
         expect(await call(first.ports[1], "GET", "k")).toBe("v");
         expect(await call(first.ports[2], "APPEND", "k", "w")).toBe(2);
         const pids = await pidsOf(first.ports);
+        first.balsa.kill("SIGHUP");
+        await first.balsa.output("received SIGHUP");
+        for (const pid of pids) process.kill(pid, "SIGHUP");
+        expect(await call(first.ports[0], "APPEND", "k", "")).toBe(2);
+        expect(await pidsOf(first.ports)).toEqual(pids);
         first.balsa.kill("SIGINT");
         const { code, stdout } = await first.balsa.ended;
         expect(code).toBe(0);

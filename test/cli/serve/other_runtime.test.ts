@@ -22,6 +22,8 @@ test(
         const balsa = startBalsa(args, APPLES, undefined, "bun");
         const output = await balsa.output("ready to accept connections");
         const port = Number(/RESP on \S+:(\d+)/.exec(output)![1]);
+        balsa.kill("SIGHUP");
+        await balsa.log("received SIGHUP");
         expect(String(await call(port, "INFO", "server"))).toMatch(/\bdeno|\bnode/);
         balsa.kill(signal);
         // The output ends when the other process has ended too.

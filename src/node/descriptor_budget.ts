@@ -1,0 +1,64 @@
+import type { Logger } from "../base/log.ts";
+import { HTTP_CONNECTIONS_MAX } from "../constants.ts";
+import { ConnectionLimit, type ConnectionLimits } from "../listeners/connection_limit.ts";
+import { descriptorLimit, listenBacklog, openDescriptors } from "../runtime/descriptors.ts";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
+
+/** Assumed where the system does not say how many descriptors are open. */
+const OPEN_DEFAULT = 40;
+/** The share of all clients that one protocol may take, so that the other remains usable. */
+const PROTOCOL_SHARE = 3 / 4;
+/** A node serves this many clients even if the reserves do not fit. */
+const CLIENTS_MIN = 8;
+
+/**
+ * Divides the file descriptors of the process, so that no number of incoming connections leaves the
+ * node without one for its databases, snapshots, threads and outgoing connections.
+ */
+export class DescriptorBudget {
+  /** The highest possible `maxclients`. */
+  readonly maxclients: number;
+  /** The limit for each of the two kinds of unknown peers: in a TLS handshake, and after it. */
+  readonly strangersMax: number;
+  /** Whether the limit is too low for the reserves. */
+  readonly #isTooLow: boolean;
+  readonly #limit: number;
+  readonly #clients: ConnectionLimit;
+  readonly #refused: ConnectionLimit;
+
+  constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
+    const share = (divisor: number, min: number, max: number) =>
+      Math.min(Math.max(Math.floor(limit / divisor), min), max);
+    // Deno takes a descriptor for each connection that waits at a port.
+    const own = open + share(8, 56, 256) + (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
+    const refused = share(64, 4, 128);
+    this.#limit = limit;
+    this.strangersMax = share(32, 12, 256);
+    const left = limit - own - refused - 2 * this.strangersMax;
+    const clients = Math.max(left, CLIENTS_MIN);
+    this.#isTooLow = left < CLIENTS_MIN;
+    this.maxclients = Math.floor(clients * PROTOCOL_SHARE);
+    this.#clients = new ConnectionLimit(() => clients);
+    this.#refused = new ConnectionLimit(() => refused);
+  }
+
+  /** Logs it if the limit does not suffice for the `wanted` value of `maxclients`. */
+  warn(logger: Logger, wanted: number): void {
+    if (wanted <= this.maxclients && !this.#isTooLow) return;
+    const effect = this.#isTooLow ? "the node may run out of them" : "maxclients is lowered";
+    logger.warn(`too few file descriptors: ${effect}. Raise ulimit -n, or LimitNOFILE in systemd`, {
+      limit: this.#limit,
+      maxclients: Math.min(wanted, this.maxclients),
+    });
+  }
+
+  /** The limits for all RESP listeners together. `clientsMax` is the current `maxclients`. */
+  forResp(clientsMax: () => number): ConnectionLimits {
+    return { served: new ConnectionLimit(clientsMax, this.#clients), refused: this.#refused };
+  }
+
+  /** The limits for HTTP and HTTPS together. */
+  forHttp(): ConnectionLimits {
+    return this.forResp(() => Math.min(this.maxclients, HTTP_CONNECTIONS_MAX));
+  }
+}

@@ -1,0 +1,44 @@
+import { spawnSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import process from "node:process";
+import { RUNTIME_NAME } from "./runtime.ts";
+
+/** As Redis's default of tcp-backlog. */
+const BACKLOG = 511;
+const DENO_BACKLOG_DIVISOR = 12;
+
+/** How many file descriptors this process may have open; Infinity if there is no known limit. */
+export function descriptorLimit(): number {
+  if (process.platform === "win32") return Infinity;
+  return Number(limitText()) || Infinity;
+}
+
+/** Each runtime raises the soft limit at its start, so this is the limit that remains. */
+function limitText(): string | undefined {
+  try {
+    return process.platform === "linux"
+      ? /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1"))?.[1]
+      : spawnSync("/bin/sh", ["-c", "ulimit -n"], { encoding: "utf8" }).stdout;
+  } catch {
+    // There is no /proc, or Deno lacks a permission.
+    return undefined;
+  }
+}
+
+/** How many file descriptors are open now; undefined if the system does not say. */
+export function openDescriptors(): number | undefined {
+  try {
+    return readdirSync("/dev/fd").length;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * How many connections may wait to be accepted at a port. Deno accepts all that wait before the
+ * program can close any, so there the queue must fit into the descriptors that are kept free.
+ */
+export function listenBacklog(): number {
+  if (RUNTIME_NAME !== "deno") return BACKLOG;
+  return Math.min(BACKLOG, Math.ceil(descriptorLimit() / DENO_BACKLOG_DIVISOR));
+}
