@@ -375,7 +375,7 @@ export class Node implements RunningServer {
     server.features.pubsubPeers.onFigures = (from, row) =>
       services.run(HISTORY, () => this.#history.received(from, row));
     access.nodePassword = () => this.#limits.password;
-    access.onChange = () => this.#http?.usersChanged();
+    access.listeners.add(() => this.#http?.usersChanged());
     access.logMax = () => this.#parameters.number("acllog-max-len");
     server.answers.unread.bytesMax = this.#config.repliesBytes;
     const { dataLimits, replicaLimit, clientMemory, source, replicas } = server.features;

@@ -18,6 +18,8 @@ const START: Position = { index: 0, position: 0 };
 export interface BatchOptions extends SessionOptions {
   /** The user who runs the commands; when absent, everything is allowed. */
   readonly user?: Bytes;
+  /** Asked without `user` when users change: the user whose rules apply from then on. */
+  readonly userNow?: () => Bytes | undefined;
   /** The database of the commands; 0 when absent. */
   readonly db?: number;
 }
@@ -33,6 +35,7 @@ export class BatchSession extends Session {
   readonly #server: Server;
   readonly #commands: readonly (readonly Bytes[])[];
   readonly #replies: Reply[] = [];
+  readonly #onUsersChanged: () => void;
   #next = 0;
   /** The long replies so far, and the total size of the short ones. */
   #held: HeldReply[] = [];
@@ -49,18 +52,24 @@ export class BatchSession extends Session {
     this.#server = server;
     this.#commands = commands;
     this.authenticated = true;
-    if (options.user !== undefined) {
-      this.user = options.user;
-      this.restriction = server.features.access.restrictionOf(options.user);
-    }
+    let { user } = options;
+    this.#runAs(user);
+    this.#onUsersChanged = () => this.#runAs(user ??= options.userNow?.());
     this.protocol = 3;
     this.db = options.db ?? 0;
+  }
+
+  #runAs(user: Bytes | undefined): void {
+    if (user === undefined) return;
+    this.user = user;
+    this.restriction = this.#server.features.access.restrictionOf(user);
   }
 
   /** Runs the commands. */
   run(): Promise<Outcome> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
+      this.#server.features.access.listeners.add(this.#onUsersChanged);
       this.#work();
     });
   }
@@ -141,6 +150,7 @@ export class BatchSession extends Session {
   }
 
   #end(): void {
+    this.#server.features.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
     for (const held of this.#held) held.release();

@@ -9,6 +9,15 @@ import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
 import type { ExecuteOptions, HttpExecutor } from "./types.ts";
 
+/** Who sends a request, and how it wants the response. */
+export interface Sender {
+  readonly manner: Manner;
+  /** The permissions when the request began to run. */
+  readonly access: Access;
+  /** The permissions at the time of the call, for whatever happens later. */
+  readonly accessNow: () => Access;
+}
+
 /** Runs the commands of a request and creates the response. */
 export class HttpCommands {
   readonly #executor: HttpExecutor;
@@ -22,22 +31,20 @@ export class HttpCommands {
   /** Runs one command. */
   one(
     argv: readonly Bytes[],
-    manner: Manner,
-    access: Access,
+    { manner, access, accessNow }: Sender,
   ): HttpResponse | Promise<HttpResponse> {
     const refused = refusal(argv, access);
     if (refused !== undefined) return this.#responses.reply(refused, manner.format);
     const command = withIdempotency(argv, manner, "");
-    return this.#executor.execute([command], how(manner, access)).then(({ replies, position }) =>
-      this.#responses.reply(replies[0], manner.format, position)
-    );
+    return this.#executor.execute([command], how(manner, access, accessNow)).then((
+      { replies, position },
+    ) => this.#responses.reply(replies[0], manner.format, position));
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
   pipeline(
     commands: readonly (readonly Bytes[])[],
-    manner: Manner,
-    access: Access,
+    { manner, access, accessNow }: Sender,
   ): Promise<HttpResponse> {
     const refused = new Map<number, ErrorReply>();
     const allowed: (readonly Bytes[])[] = [];
@@ -47,13 +54,15 @@ export class HttpCommands {
       if (refusedNow === undefined) allowed.push(withIdempotency(commands[at], manner, `\0${at}`));
       else refused.set(at, refusedNow);
     }
-    return this.#executor.execute(allowed, how(manner, access)).then(({ replies, position }) => {
-      let next = 0;
-      const all = refused.size === 0
-        ? replies
-        : commands.map((_, at) => refused.get(at) ?? replies[next++]);
-      return this.#responses.batch(all, manner.format, position);
-    });
+    return this.#executor.execute(allowed, how(manner, access, accessNow)).then(
+      ({ replies, position }) => {
+        let next = 0;
+        const all = refused.size === 0
+          ? replies
+          : commands.map((_, at) => refused.get(at) ?? replies[next++]);
+        return this.#responses.batch(all, manner.format, position);
+      },
+    );
   }
 
   /**
@@ -62,8 +71,7 @@ export class HttpCommands {
    */
   async transaction(
     commands: readonly (readonly Bytes[])[],
-    manner: Manner,
-    access: Access,
+    { manner, access, accessNow }: Sender,
   ): Promise<HttpResponse> {
     const format = manner.format === "resp2" ? "json" : manner.format;
     for (const argv of commands) {
@@ -73,7 +81,10 @@ export class HttpCommands {
     // Each write has its own key. All are stored in one log entry, or none.
     const queue = commands.map((argv, at) => withIdempotency(argv, manner, `\0${at}`));
     const batch = [["MULTI"], ...queue, ["EXEC"]];
-    const { replies, position } = await this.#executor.execute(batch, how(manner, access));
+    const { replies, position } = await this.#executor.execute(
+      batch,
+      how(manner, access, accessNow),
+    );
     const executed = replies[replies.length - 1];
     if (executed instanceof TransactionReply) {
       return this.#responses.batch(executed.replies, format, position);
@@ -88,8 +99,12 @@ function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined
 }
 
 /** Returns the options for running the commands of a request. */
-function how(manner: Manner, access: Access): ExecuteOptions {
-  return typeof access === "string" ? manner : { ...manner, user: access.user };
+function how({ consistency, db }: Manner, access: Access, accessNow: () => Access): ExecuteOptions {
+  return { consistency, db, user: userOf(access), userNow: () => userOf(accessNow()) };
+}
+
+function userOf(access: Access): Bytes | undefined {
+  return typeof access === "string" ? undefined : access.user;
 }
 
 /** Wraps a write command so that it runs only once for the request's idempotency key. */

@@ -21,7 +21,7 @@ import { RESTORE_PAGES, restoreMethods, RestorePage } from "../console/restore_p
 import { backupBody } from "./reply_body.ts";
 import { BodyReader } from "./body.ts";
 import { changesSource, NOT_STARTED } from "./changes.ts";
-import { HttpCommands } from "./commands.ts";
+import { HttpCommands, type Sender } from "./commands.ts";
 import { noPermission } from "./permissions.ts";
 import { type ConsoleFiles, isOfConsole } from "../console/files.ts";
 import { CorsPolicy } from "./cors.ts";
@@ -29,7 +29,7 @@ import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
 import { HttpCounts } from "./counts.ts";
 import { HostNames } from "./host_names.ts";
 import { parseCommand, parsePipeline } from "./json.ts";
-import { type Manner, Told } from "./manner.ts";
+import { Told } from "./manner.ts";
 import { errorJson } from "./reply.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
@@ -67,14 +67,9 @@ export function makeHttpApp(executor: HttpExecutor, options: HttpOptions): HttpA
 }
 
 /** A request that has passed all general checks. */
-interface Asked {
+interface Asked extends Sender {
   readonly request: HttpRequest;
   readonly target: RequestTarget;
-  readonly manner: Manner;
-  /** The permissions when the request began to run. */
-  readonly access: Access;
-  /** The permissions at the time of the call, for whatever happens later. */
-  readonly accessNow: () => Access;
 }
 
 class HttpListener {
@@ -379,7 +374,7 @@ class HttpListener {
 
   /** Answers `/command/argument/…`. The body is the next argument, followed by the query. */
   #pathForm(asked: Asked): HttpResponse | Promise<HttpResponse> {
-    const { request, target, manner, access } = asked;
+    const { request, target } = asked;
     const method = request.method;
     const sends = method === "POST" || method === "PUT";
     if (!sends && method !== "GET" && method !== "HEAD") {
@@ -394,15 +389,15 @@ class HttpListener {
     if (slashes !== undefined) return this.#problem(slashes);
     if (!sends) {
       pushAll(argv, options);
-      return this.#commands.one(argv, manner, access);
+      return this.#commands.one(argv, asked);
     }
-    const run = (body: Buffer | HttpProblem, { access }: Asked) => {
+    const run = (body: Buffer | HttpProblem, sender: Sender) => {
       if (body instanceof HttpProblem) return this.#problem(body);
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return this.#problem(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
       pushAll(argv, options);
-      return this.#commands.one(argv, manner, access);
+      return this.#commands.one(argv, sender);
     };
     const body = this.#bodies.read(request.body);
     return body instanceof Promise
@@ -424,7 +419,7 @@ class HttpListener {
   }
 
   #runJson(
-    { manner, access }: Asked,
+    sender: Sender,
     path: string,
     body: Buffer | HttpProblem,
   ): HttpResponse | Promise<HttpResponse> {
@@ -433,10 +428,10 @@ class HttpListener {
       ? parseCommand(body)
       : parsePipeline(body);
     if (parsed instanceof HttpProblem) return this.#problem(parsed);
-    if (path === "/") return this.#commands.one(parsed as Bytes[], manner, access);
+    if (path === "/") return this.#commands.one(parsed as Bytes[], sender);
     return path === "/pipeline"
-      ? this.#commands.pipeline(parsed as Bytes[][], manner, access)
-      : this.#commands.transaction(parsed as Bytes[][], manner, access);
+      ? this.#commands.pipeline(parsed as Bytes[][], sender)
+      : this.#commands.transaction(parsed as Bytes[][], sender);
   }
 }
 

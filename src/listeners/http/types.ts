@@ -20,6 +20,8 @@ export interface ExecuteOptions {
   readonly db?: number;
   /** The user who runs the commands; when absent, everything is allowed. */
   readonly user?: Bytes;
+  /** Asked without `user` when users change: the sender's user, if rules limit it by now. */
+  readonly userNow?: () => Bytes | undefined;
 }
 
 /** A position in the log. */

@@ -91,6 +91,7 @@ function executeOn(core: NodeCore): HttpExecutor["execute"] {
       passwordRequired: NEVER,
       readLevel: options?.consistency,
       user: options?.user,
+      userNow: options?.userNow,
       db: options?.db,
     }).run();
   };

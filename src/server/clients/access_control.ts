@@ -43,8 +43,8 @@ const NOBODY = hashPassword("");
 export class AccessControl {
   /** The default user's password, unless ACL SETUSER has changed that user. */
   nodePassword: () => Bytes = () => "";
-  /** Called when a user has changed or is gone. */
-  onChange: () => void = () => {};
+  /** Each is called when a user has changed or is gone. */
+  readonly listeners = new Set<() => void>();
   logMax: () => number = () => ACL_LOG_DEFAULT;
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
@@ -231,7 +231,7 @@ export class AccessControl {
     for (const session of [...this.#options.sessions.values()]) {
       if (name === undefined || session.user === name) this.#applyRules(session);
     }
-    this.onChange();
+    for (const listener of this.listeners) listener();
   }
 
   /** Gives a session its user's current rules. Closes it if it receives what they do not allow. */

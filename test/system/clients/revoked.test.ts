@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { TURNS } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
-import { command, SseReader } from "../http_client.ts";
+import { ask, command, SseReader } from "../http_client.ts";
 import { encodeCommand, RespClient, textOf } from "../resp_client.ts";
 
 const NOPERM = expect.stringMatching(/^NOPERM/);
@@ -178,6 +178,14 @@ test("a request whose body comes after the revocation is refused", async () => {
   socket.write(body);
   expect(String(await once(socket, "data"))).toInclude("NOPERM");
   socket.destroy();
+});
+
+test("a read that runs after the change is refused, over RESP and HTTP", async () => {
+  const commands = [["ACL", "SETUSER", "u", "resetkeys"], ["GET", "hidden"]];
+  expect((await (await signIn()).pipeline(commands)).map(textOf)).toEqual(["OK", NOPERM]);
+  const sent = { method: "POST", body: JSON.stringify(commands) };
+  const { json } = await ask(server.httpPort, `/pipeline?_token=${await newToken()}`, sent);
+  expect(json).toEqual([{ result: "OK" }, { error: NOPERM }]);
 });
 
 test("a download is cut off", async () => {
