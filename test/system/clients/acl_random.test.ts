@@ -54,7 +54,9 @@ function randomRules(prng: Prng): string[] {
       prng.nextUint32() % 4 > 0 ? "on" : pick(["!nope", "bad", "+get|", "-@nope", "(+get", "%~a"]),
     () => `(${pick(["+@all", "+get", "+@write"])} ${pick(["~*", "%R~b*", "~key"])})`,
   ];
-  return Array.from({ length: 1 + prng.nextUint32() % 7 }, () => pick(makers)());
+  const rules = Array.from({ length: 1 + prng.nextUint32() % 7 }, () => pick(makers)());
+  // Redis 7.0 drops an open selector at the next one. Later versions refuse that, as Balsa does.
+  return rules.filter((rule, at) => rule !== "(+get" || at === rules.indexOf(rule));
 }
 
 test.each([...SEEDS, testSeed()])(
