@@ -148,6 +148,9 @@ export const TRANSACTION_REPLIES_BYTES_MAX = 256 * 1024 * 1024;
 export const SCRIPT_UNITS_MAX = 500_000_000;
 /** The same in version 1 of the state machine, and for what is compiled or loaded. */
 export const SCRIPT_UNITS_MAX_BEFORE = 100_000_000;
+/** The heap of Lua, and the same before version 5 of the state machine and for compiling. */
+export const SCRIPT_HEAP_BYTES_MAX = 1536 * 1024 * 1024;
+export const SCRIPT_HEAP_BYTES_MAX_BEFORE = 128 * 1024 * 1024;
 /** The scripts that EVALSHA knows: for more, the oldest are forgotten. */
 export const SCRIPT_TEXTS_BYTES_MAX = 32 * 1024 * 1024;
 /** The libraries of functions: no more are taken beyond this. */
@@ -162,8 +165,8 @@ export const SCRIPT_INSTANCE_BYTES_KEPT = 8 * 1024 * 1024;
 
 // --- HTTP --------------------------------------------------------------------------------------
 export const HTTP_BODY_BYTES_MAX = 64 * 1024 * 1024;
-/** Of the bodies that are being received at a time. */
-export const HTTP_BODIES_BYTES_MAX = 256 * 1024 * 1024;
+/** The bodies that are being received at a time take at most as much as this many of the largest. */
+export const HTTP_BODIES_MAX = 4;
 /** How long a body may take, and how fast what goes beyond that must come. */
 export const HTTP_BODY_TIMEOUT_MS = 30_000;
 export const HTTP_BODY_BYTES_PER_S_MIN = 64 * 1024;

@@ -20,6 +20,9 @@ const MIB = 1024 * 1024;
 const CACHE_SHARE = 1 / 16;
 const CACHE_MB_MIN = 8;
 const CACHE_MB_MAX = 128;
+/** What a busy node takes without large commands. */
+const PROGRAM_MB = 128;
+const COMMAND_MB_MIN = 4;
 const REPLIES_SHARE = 1 / 8;
 const REPLIES_MB_MIN = 64;
 
@@ -45,6 +48,7 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     sentinelName: settings["sentinel-name"] ?? "",
     hasConsole: settings.console === "on",
     httpHostNames: (settings["http-host-names"] ?? "").split(","),
+    commandMemoryBytes: commandMemoryMb(memoryBytes(), valueBytesMax()) * MIB,
     cacheBytes: (settings["cache-mb"] ?? defaultCacheMb(memoryBytes())) * MIB,
     repliesBytes: (settings["replies-mb"] ?? defaultRepliesMb()) * MIB,
     changesBytes: settings["changes-mb"] * MIB,
@@ -78,6 +82,15 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
 export function defaultCacheMb(bytes: number): number {
   const share = Math.floor(bytes / MIB * CACHE_SHARE);
   return Math.min(CACHE_MB_MAX, Math.max(CACHE_MB_MIN, share));
+}
+
+/**
+ * What a node can give a command, by its memory and the runtime's limit for values. Data take up to
+ * eight times their size on the way to the disk.
+ */
+export function commandMemoryMb(bytes: number, heapBytes: number): number {
+  const share = Math.min((bytes / MIB - PROGRAM_MB) / 8, heapBytes / MIB / 4);
+  return Math.max(COMMAND_MB_MIN, Math.floor(share));
 }
 
 /** The default of --replies-mb: at most what the runtime can use for values. */

@@ -187,7 +187,7 @@ export const SERVE_FLAGS = {
   "backup-keep": {
     kind: kinds.keepRules(),
     defaultText: "7d,4w",
-    help: "how long to keep point-in-time restore, then periodic snapshots",
+    help: "how long to keep any moment, then periodic snapshots",
   },
   "backup-every": {
     kind: kinds.duration(1000),

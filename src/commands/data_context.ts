@@ -15,6 +15,7 @@ import type { Denial } from "./acl/denial.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/beside_keys/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
+import { ITEM_BYTES } from "../storage/keys/memory_meter.ts";
 import type { SettingsTable } from "../storage/beside_keys/settings.ts";
 import type { StreamTable } from "../storage/beside_keys/stream_position.ts";
 import type { SourceTable } from "../storage/beside_keys/source.ts";
@@ -113,6 +114,8 @@ export class DataContext {
   callObserver: CallObserver | undefined;
   /** Bytes of memory that the reply may still take. Limited only for reads of a single client. */
   replyBytesLeft = Infinity;
+  /** The limit for the memory of a command, in bytes. */
+  memoryBytes = Infinity;
   /** What scripts need to run. */
   readonly scripting: ScriptSurroundings | undefined;
   /** The ACL users. Set in writes only. */
@@ -165,12 +168,18 @@ export class DataContext {
 
   /**
    * Counts `bytes` of a string toward the reply's limit, before more is read from the disk. Throws
-   * ReplyTooLong above the limit. Commands in the log have no limit, so they never throw.
+   * ReplyTooLong above the limit. In writes and scripts it counts as memory of the command.
    */
   take(bytes: number): void {
+    const memory = this.ops.work?.memory;
+    if (this.isInScript || memory?.isWriting) return memory?.hold(bytes + ITEM_BYTES);
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
-    // The script's own memory limit bounds the replies that it receives.
-    if (this.replyBytesLeft < 0 && !this.isInScript) throw new ReplyTooLong();
+    if (this.replyBytesLeft < 0) throw new ReplyTooLong();
+  }
+
+  /** Counts memory that the command is about to take. Throws TooMuchMemory above its limit. */
+  hold(bytes: number): void {
+    this.ops.work?.memory.hold(bytes);
   }
 
   /** Returns up to `limit` strings for the reply, and counts them. Throws as `take` does. */

@@ -48,6 +48,9 @@ export function noted<R extends Reply | Waiting>(
   if (effects === undefined) return run();
   context.hasSeenExpired = false;
   const reply = run();
-  effects.ran(context, db, name, argv, reply);
+  const note = () => effects.ran(context, db, name, argv, reply);
+  // Not every node makes the stream for replicas.
+  if (context.ops.work === undefined) note();
+  else context.ops.work.memory.aside(Infinity, note);
   return reply;
 }

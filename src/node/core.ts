@@ -45,6 +45,8 @@ export interface NodeCoreOptions {
   readonly snapshotIdleMs?: number;
   /** The newest version of the state machine that this node knows; by default, its release's. */
   readonly stateVersion?: number;
+  /** Called regularly while the node works on its data. */
+  readonly onWork?: () => void;
   /** Where the backups of `config.backup` go. */
   readonly backups?: BackupObjects;
   /** Size of the pieces into which the log splits large commands; has a default. */
@@ -220,7 +222,10 @@ export class NodeCore {
     // A long command is no lag, as the peers hear from this node meanwhile.
     const onSent = (nowMs: number) => this.server?.driver.lag.running(nowMs);
     const signs = new SignsOfLife({ raft, link, clock, onSent });
-    ops.work.listener = () => signs.give();
+    ops.work.listener = () => {
+      signs.give();
+      this.#options.onWork?.();
+    };
     return new Server({
       raft,
       log,
@@ -240,6 +245,7 @@ export class NodeCore {
         }),
       requestTimeoutMs: config.requestTimeoutMs,
       pieceBytes: this.#options.pieceBytes,
+      commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,
       fatal: (error) => {
         // The other nodes then report why this one has stopped.

@@ -34,6 +34,7 @@ import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
 import { DescriptorBudget } from "./descriptor_budget.ts";
+import { HeavyEntry } from "./heavy_entry.ts";
 import { readiness } from "./http/executor.ts";
 import { HttpGateway, type HttpPort } from "./http/gateway.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
@@ -48,6 +49,8 @@ import { SYSTEM } from "./outside.ts";
 const STOP_GRACE_MS = 5000;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
+/** A write that has blocked the loop for this long is noted, as one with much memory is. */
+const HEAVY_ENTRY_MS = 200;
 const HISTORY = "metrics history";
 
 const { clock } = SYSTEM;
@@ -69,6 +72,7 @@ export class Node implements RunningServer {
   readonly #descriptors = new DescriptorBudget();
   readonly #respConnections = this.#descriptors.forResp(() => this.#limits.clientsMax);
   readonly #dumps: Dumps;
+  readonly #heavy: HeavyEntry;
   readonly #slowLog = new SlowLog();
   readonly #latencyMonitor = new LatencyMonitor();
   readonly #hotKeys = new HotKeys(clock);
@@ -127,7 +131,7 @@ export class Node implements RunningServer {
       withoutEffect: config.withoutEffect,
       replicaOf: config.replicaOf,
     });
-    this.#limits = new Limits(this.#parameters);
+    this.#limits = new Limits(this.#parameters, config.commandMemoryBytes);
     this.#dumps = new Dumps({
       storage,
       name: utf8Decode(this.#parameters.text("dbfilename")),
@@ -150,7 +154,15 @@ export class Node implements RunningServer {
     const outside = { ...SYSTEM, net: this.#net(), names };
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
     const certificate = () => this.#certificates?.facts;
-    const around = { outside, fatal, beginAnew, backups, certificate };
+    const { ops, directory } = storage;
+    const heavy = this.#heavy = new HeavyEntry(directory.path, ops.durable.index, logger);
+    const { memory } = ops.work;
+    memory.onLarge = () => heavy.begins(ops.applied.index + 1);
+    const onWork = () => {
+      const isLong = clock.monotonicMs() - this.#tickedMs > HEAVY_ENTRY_MS;
+      if (isLong && memory.isWriting) memory.onLarge();
+    };
+    const around = { onWork, outside, fatal, beginAnew, backups, certificate };
     this.#core = new NodeCore({ config, logger, storage, ...around });
   }
 
@@ -344,6 +356,7 @@ export class Node implements RunningServer {
     this.#lateMs = Math.max(this.#lateMs, lateMs);
     this.#tickedMs = nowMs;
     this.#core.tick();
+    this.#heavy.flushed(this.#storage.ops.durable.index);
     const { services } = this.#core;
     services.run(HISTORY, () => this.#remember(server, nowMs));
     services.run("Sentinel events", () => this.#sentinel?.follow(server.leadership.leader));
@@ -392,6 +405,7 @@ export class Node implements RunningServer {
     const follow = () => {
       replicaLimit.min = this.#limits.replicasMin;
       replicas.pingMs = 1000 * (this.#parameters.number("repl-ping-replica-period") || 10);
+      server.features.memoryBudget.configure(this.#parameters.number("command-memory-limit"));
       clientMemory.maxBytes = this.#limits.clientBytesMax;
       source.servesStale = this.#parameters.flag("replica-serve-stale-data");
       source.priority = this.#parameters.number("replica-priority");

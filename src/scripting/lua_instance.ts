@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { AssertionError } from "../base/assert.ts";
 import { type Bytes, type LatinBuffer, writeBytes } from "../base/bytes.ts";
 import { sliceWord } from "../base/recent_words.ts";
+import { SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../constants.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
 
 /** What a running script needs from the server. */
@@ -21,6 +22,8 @@ export interface ScriptHost {
   mayCall(argv: readonly Bytes[]): boolean | undefined;
   /** redis.log. */
   log(level: number, text: Bytes): void;
+  /** Whether the heap may grow to this size; by default, up to SCRIPT_HEAP_BYTES_MAX_BEFORE. */
+  mayGrow?(heapBytes: number): boolean;
   /** The seed of math.random, a 32-bit integer. */
   seed(): number;
 }
@@ -178,6 +181,7 @@ export class LuaInstance {
       no_memory: () => {
         throw new NoMemoryError(NO_MEMORY);
       },
+      may_grow: (bytes) => Number(this.#mayGrow(bytes >>> 0)),
       call: (at, count, protocol) => {
         const reply = this.#call(this.#arguments(at, count), protocol as 2 | 3);
         // If there is no room for the reply, return an error instead.
@@ -201,6 +205,14 @@ export class LuaInstance {
       return this.host!.call(argv, protocol);
     } catch (error) {
       throw new CallError("A command that a script has called threw", { cause: error });
+    }
+  }
+
+  #mayGrow(heapBytes: number): boolean {
+    try {
+      return this.host?.mayGrow?.(heapBytes) ?? heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
+    } catch (error) {
+      throw new CallError("A script may not take more memory", { cause: error });
     }
   }
 

@@ -87,6 +87,8 @@ export interface ServeConfig {
   readonly sentinelName: string;
   /** Memory for values in use, bytes. */
   readonly cacheBytes: number;
+  /** The memory that this node can give a command, in bytes; absent: any amount. */
+  readonly commandMemoryBytes?: number;
   /** Memory for long replies that clients have yet to read, bytes. */
   readonly repliesBytes: number;
   /** Size of the change feed on disk, bytes. */

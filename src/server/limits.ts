@@ -6,6 +6,9 @@ import { REQUEST_BYTES_MAX } from "../constants.ts";
 /** Linux refuses a longer idle time. */
 const KEEP_ALIVE_SECONDS_MAX = 32_767;
 
+/** A request is received up to this multiple of a command's memory, so that it gets a reply. */
+const RECEIVED_COMMANDS = 2;
+
 /** How many words of a command are kept, and how many bytes of each. */
 export interface KeptWords {
   readonly wordsMax: number;
@@ -22,6 +25,8 @@ export class Limits {
   bulkBytesMax = 0;
   /** Limit for an unfinished request, bytes. */
   requestBytesMax = 0;
+  /** Whether that limit comes from the node's memory. */
+  isRequestBoundByMemory = false;
   /** Commands that took at least this long go into the slow log; negative: none. */
   slowLogUs = 0;
   slowLogMax = 0;
@@ -44,9 +49,11 @@ export class Limits {
   tracksLatency = true;
   latencyPercentiles: readonly number[] = [];
   readonly #config: ConfigStore;
+  readonly #commandMemoryBytes: number;
 
-  /** Follows `config` from now on. */
-  constructor(config: ConfigStore) {
+  /** Follows `config` from now on. `commandMemoryBytes`: what this node can give a command. */
+  constructor(config: ConfigStore, commandMemoryBytes = Infinity) {
+    this.#commandMemoryBytes = commandMemoryBytes;
     this.#config = config;
     this.#update();
     config.onChange(() => this.#update());
@@ -59,7 +66,14 @@ export class Limits {
     this.keepAliveMs = Math.min(config.number("tcp-keepalive"), KEEP_ALIVE_SECONDS_MAX) * 1000;
     this.bulkBytesMax = config.number("proto-max-bulk-len");
     const requestBytes = config.number("client-query-buffer-limit");
-    this.requestBytesMax = Math.min(requestBytes, REQUEST_BYTES_MAX);
+    const commandBytes = Math.max(config.number("command-memory-limit"), this.#commandMemoryBytes);
+    this.isRequestBoundByMemory =
+      RECEIVED_COMMANDS * commandBytes < Math.min(requestBytes, REQUEST_BYTES_MAX);
+    this.requestBytesMax = Math.min(
+      requestBytes,
+      REQUEST_BYTES_MAX,
+      RECEIVED_COMMANDS * commandBytes,
+    );
     this.slowLogUs = config.number("slowlog-log-slower-than");
     this.slowLogMax = config.number("slowlog-max-len");
     this.slowLogWords = {

@@ -37,6 +37,8 @@ export interface ServerOptions {
   readonly requestTimeoutMs: number;
   /** The newest version of the state machine that this node knows; by default, its release's. */
   readonly stateVersion?: number;
+  /** The memory that this node can give a command, in bytes; absent: any amount. */
+  readonly commandMemoryBytes?: number;
   /** Larger commands go into the log in pieces of this size; has a default. */
   readonly pieceBytes?: number;
   /** The data not written to state.db yet: clients that write too much of it must wait. */

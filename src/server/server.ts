@@ -148,6 +148,7 @@ export class Server {
       toLog: (pending) => this.#enqueue(pending),
       readWaiting: (...read) => blocking.read(...read),
       undo: () => machine.undo,
+      memoryBytes: () => features.memoryBudget.bytes,
     });
     this.driver = new RaftDriver(
       raft,
@@ -367,7 +368,7 @@ export class Server {
     if (this.#stopping) return STOPPING;
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.driver.diskFull) return DISK_FULL;
-    return this.#writes.refusal(argv);
+    return this.#writes.refusal(argv, this.features.memoryBudget.bytes);
   }
 
   #enqueue(pending: Pending): void {

@@ -40,6 +40,8 @@ export interface KeyRecord {
   readonly encoding: Bytes | undefined;
   /** The number of elements of a collection, 0 for a string. */
   readonly size: number;
+  /** The size of key and value, as maxmemory counts it. */
+  readonly dataBytes?: number;
 }
 
 /** The last applied command among those received by one node. */
@@ -228,6 +230,10 @@ export interface RedisOperations {
    * the log must be applied again from there.
    */
   goBack?(): void;
+  /** A command, or a call of a script, has ended: what it has only read may leave memory. */
+  commandEnded?(): void;
+  /** Flushes at once if unflushed changes exceed their usual limit by more than `bytes`. */
+  flushBeyond?(bytes: number): void;
   /** The state in state.db. After a restart, the log is applied from there. */
   readonly durable: Readonly<AppliedState>;
 }

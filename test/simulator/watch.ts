@@ -1,3 +1,4 @@
+import type { MemoryMeter } from "../../src/storage/keys/memory_meter.ts";
 import type { NodeCore } from "../../src/node/core.ts";
 import type { NodeView } from "../../src/commands/local_context.ts";
 import type { NodeStorage } from "../../src/server/node_storage.ts";
@@ -175,6 +176,21 @@ function watchLog(id: number, { log, ops }: NodeStorage, truth: Truth): void {
   };
 }
 
+/** Returns a function with the sum of the memory that the writes of the last entry have counted. */
+function watchMemory(memory: MemoryMeter): () => number {
+  const [beginEntry, end] = [memory.beginEntry.bind(memory), memory.end.bind(memory)];
+  let bytes = 0;
+  memory.beginEntry = () => {
+    bytes = 0;
+    beginEntry();
+  };
+  memory.end = () => {
+    if (memory.isWriting) bytes += memory.peak + memory.kept;
+    end();
+  };
+  return () => bytes;
+}
+
 function watchState(
   id: number,
   node: SimNode,
@@ -184,9 +200,15 @@ function watchState(
   const { truth } = world;
   const { ops } = storage;
   const setApplied = ops.setApplied.bind(ops);
+  const counted = watchMemory(ops.work.memory);
   let newest = 0;
   ops.setApplied = (state) => {
     setApplied(state);
+    const bytes = counted();
+    if ((truth.countedBytes[state.index] ??= bytes) !== bytes) {
+      const detail = `entry ${state.index}: ${bytes} bytes, not ${truth.countedBytes[state.index]}`;
+      truth.violate("nodes count the same memory", `${node.name}, ${detail}`);
+    }
     truth.applied(id, state.index, state.digest);
     truth.beside.applied(id, state.index, storage);
     truth.free.applied(id, state.index, storage);

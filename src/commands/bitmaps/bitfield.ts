@@ -51,6 +51,7 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record?.long !== undefined) return inParts(context, argv[1], record, operations);
   const value = record?.value ?? "";
   context.ops.work?.copyBytes(Math.max(value.length, lengthBytes));
+  context.ops.work?.memory.need(lengthBytes);
   const bytes = toBuffer(value.padEnd(lengthBytes, "\0"));
   const replies = operations.map((operation) => runOperation(bytes, operation));
   const after = fromUint8Array(bytes);

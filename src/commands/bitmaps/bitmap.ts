@@ -207,6 +207,7 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
     if (record !== undefined && record.type !== "string") return WRONG_TYPE;
     const source = record?.value ?? "";
     context.ops.work?.visitBytes(source.length);
+    context.hold(source.length / 2);
     sources.push(source);
   }
   const result = combine(sources, operation);

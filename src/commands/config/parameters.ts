@@ -99,6 +99,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   { name: "maxmemory-policy", value: "noeviction", type: POLICY },
   { name: "maxmemory-samples", value: "5", type: integer(1n, INT_MAX) },
   { name: "maxmemory-clients", value: "0", type: memoryOrPercent(LONG_MAX) },
+  // Not Redis's: the most memory that a command may take; 0: by the smallest member.
+  { name: "command-memory-limit", value: "0", type: memory(0n, LONG_MAX) },
   { name: "lfu-log-factor", value: "10", type: integer(0n, INT_MAX) },
   { name: "lfu-decay-time", value: "1", type: integer(0n, INT_MAX) },
   // Not Redis's: limits and policies of single databases.

@@ -88,7 +88,7 @@ function splice(
 function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
   const path = pathOf(argv[2]);
-  const values = argv.slice(3).map(valueOf);
+  const values = argv.slice(3).map((text) => valueOf(context, text));
   return changeMatches(
     context,
     argv[1],
@@ -102,7 +102,7 @@ function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 5) return wrongArity("json.arrinsert");
   const path = pathOf(argv[2]);
   const index = integerOf(argv[3]);
-  const values = argv.slice(4).map(valueOf);
+  const values = argv.slice(4).map((text) => valueOf(context, text));
   const change = adding("json.arrinsert", values, (length) => fromStart(index, length));
   return changeMatches(context, argv[1], path, change);
 }
@@ -151,7 +151,7 @@ function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
 function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 6) return wrongArity("json.arrindex");
   const path = pathOf(argv[2]);
-  const sought = valueOf(argv[3]);
+  const sought = valueOf(context, argv[3]);
   const start = integerOf(argv[4] ?? "0");
   const stop = integerOf(argv[5] ?? "0");
   const root = readDocument(context, argv[1])?.root;

@@ -39,7 +39,7 @@ export function changeMatches(
   const json = editDocument(context, key);
   const matches = selectIn(context, json.root as JsonValue, path);
   const accepted = matches.filter(({ value }) => accepts(value));
-  checkSize(json.heldBytes + accepted.length * change.addedBytes);
+  checkSize(context, json.heldBytes + accepted.length * change.addedBytes);
   change.check?.(accepted);
   const isChanged = accepted.some(({ value }) => isChange(value));
   const replies = changeEach(accepted, (value, place) => change.run(json, value, place));

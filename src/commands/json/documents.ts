@@ -70,7 +70,9 @@ export function newDocument(context: DataContext, key: Bytes): JsonOperations {
 }
 
 /** Parses a JSON value in an argument. */
-export function valueOf(text: Bytes): JsonValue {
+export function valueOf(context: DataContext, text: Bytes): JsonValue {
+  // A tree of short values takes many times the size of its text.
+  context.ops.work?.memory.need(2 * text.length);
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
   try {
     return parseJson(text);
@@ -127,8 +129,9 @@ export function wrongType(expected: Bytes, found: JsonValue): ErrorReply {
 }
 
 /** Refuses values of `bytes` that would make a document too large. */
-export function checkSize(bytes: number): void {
+export function checkSize(context: DataContext, bytes: number): void {
   if (bytes > DOCUMENT_BYTES_MAX) throw new Refusal(TOO_LARGE);
+  context.ops.work?.memory.need(bytes / 2);
 }
 
 /** Refuses a value that would be nested too deep below a place with so many steps. */

@@ -67,7 +67,7 @@ function isSigned(value: number | bigint): boolean {
 function calculating(operation: Operation): DataRun {
   return answering((context, argv) => {
     const path = pathOf(argv[2]);
-    const by = valueOf(argv[3]);
+    const by = valueOf(context, argv[3]);
     if (numberOf(by) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
     const matches = selectIn(context, json.root as JsonValue, path);
@@ -100,7 +100,7 @@ function numberReply(value: JsonValue): Reply {
 /** JSON.STRAPPEND key [path] value */
 function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(argv.length > 3 ? argv[2] : undefined);
-  const text = valueOf(argv[argv.length > 3 ? 3 : 2]);
+  const text = valueOf(context, argv[argv.length > 3 ? 3 : 2]);
   if (typeof text !== "string") return wrongType("string", text);
   return changeMatches(context, argv[1], path, {
     event: "json.strappend",

@@ -39,8 +39,8 @@ interface Assignment {
   readonly text: Bytes;
 }
 
-function assignmentOf([key, path, text]: readonly Bytes[]): Assignment {
-  return { key, path: pathOf(path), value: valueOf(text), text };
+function assignmentOf(context: DataContext, [key, path, text]: readonly Bytes[]): Assignment {
+  return { key, path: pathOf(path), value: valueOf(context, text), text };
 }
 
 /** The places that exist, or else the one that can be added. */
@@ -69,14 +69,19 @@ function targetsOf(context: DataContext, root: JsonValue, path: JsonPath, all = 
 
 /** Creates or replaces the document. */
 function assignRoot(context: DataContext, { key, value, text }: Assignment): void {
-  checkSize(heldBytesOf(value));
+  checkSize(context, heldBytesOf(value));
   newDocument(context, key).assign(value, text);
 }
 
 /** Puts a value below the root. Returns false if no place was found. */
-function put(json: JsonOperations, { existing, added }: Targets, value: JsonValue): boolean {
+function put(
+  context: DataContext,
+  json: JsonOperations,
+  { existing, added }: Targets,
+  value: JsonValue,
+): boolean {
   const places = added === undefined ? existing : [added];
-  checkSize(json.heldBytes + places.length * heldBytesOf(value));
+  checkSize(context, json.heldBytes + places.length * heldBytesOf(value));
   for (const place of places) checkDepth(place.length, value);
   for (const [at, place] of places.entries()) {
     setAt(json, place, at === 0 ? value : copyValue(value));
@@ -87,7 +92,7 @@ function put(json: JsonOperations, { existing, added }: Targets, value: JsonValu
 /** JSON.SET key path value [NX | XX] */
 function set(context: DataContext, argv: readonly Bytes[]): Reply {
   const condition = argv.length > 4 ? optionName(argv[4]) : "";
-  const assignment = assignmentOf(argv.slice(1, 4));
+  const assignment = assignmentOf(context, argv.slice(1, 4));
   if (argv.length > 5 || !["", "nx", "xx"].includes(condition)) return SYNTAX_ERROR;
   if (argv.length === 5 && condition === "") return SYNTAX_ERROR;
   const { key, path, value } = assignment;
@@ -101,7 +106,7 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
       return null;
     }
     const targets = targetsOf(context, root, path);
-    if (!put(newDocument(context, key), targets, value)) return null;
+    if (!put(context, newDocument(context, key), targets, value)) return null;
   }
   announce(context, "json.set", key);
   return OK;
@@ -112,20 +117,20 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 3 !== 1) return wrongArity("json.mset");
   const assignments: Assignment[] = [];
   for (let at = 1; at < argv.length; at += 3) {
-    assignments.push(assignmentOf(argv.slice(at, at + 3)));
+    assignments.push(assignmentOf(context, argv.slice(at, at + 3)));
   }
   // All errors come before the first change.
   const isNew = new Set<Bytes>();
   for (const { key, path, value } of assignments) {
     const root = readDocument(context, key)?.root;
     if (path.segments.length === 0) {
-      checkSize(heldBytesOf(value));
+      checkSize(context, heldBytesOf(value));
       isNew.add(key);
     } else if (!isNew.has(key)) {
       if (root === undefined) return NOT_AT_ROOT;
       targetsOf(context, root, path);
       checkDepth(path.segments.length, value);
-      checkSize(heldBytesOf(root) + heldBytesOf(value));
+      checkSize(context, heldBytesOf(root) + heldBytesOf(value));
     }
   }
   let isWhole = true;
@@ -145,7 +150,7 @@ function putOrSkip(context: DataContext, assignment: Assignment): boolean {
       return true;
     }
     const json = newDocument(context, key);
-    return put(json, targetsOf(context, json.root as JsonValue, path), value);
+    return put(context, json, targetsOf(context, json.root as JsonValue, path), value);
   } catch (error) {
     if (error instanceof Refusal) return false;
     throw error;
@@ -154,7 +159,7 @@ function putOrSkip(context: DataContext, assignment: Assignment): boolean {
 
 /** JSON.MERGE key path value, by RFC 7396. */
 function merge(context: DataContext, argv: readonly Bytes[]): Reply {
-  const assignment = assignmentOf(argv.slice(1));
+  const assignment = assignmentOf(context, argv.slice(1));
   const { key, path, value } = assignment;
   const root = readDocument(context, key)?.root;
   if (root === undefined) {
@@ -164,9 +169,9 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     const targets = targetsOf(context, root, path, true);
     const json = newDocument(context, key);
     if (targets.existing.length === 0) {
-      if (!put(json, targets, value)) return null;
+      if (!put(context, json, targets, value)) return null;
     } else {
-      checkSize(json.heldBytes + targets.existing.length * heldBytesOf(value));
+      checkSize(context, json.heldBytes + targets.existing.length * heldBytesOf(value));
       for (const place of targets.existing) checkDepth(place.length, value);
       for (const place of targets.existing) {
         const current = valueAt(json.root as JsonValue, place);

@@ -42,6 +42,7 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
+  context.ops.work?.memory.need(record.dataBytes ?? 0);
   const value = partsToWrite(context, key, record) ?? valueOf(context, key, record);
   const { work } = context.ops;
   return withFooter(valueParts(value, work), versionOf(value), work);
@@ -67,6 +68,7 @@ function partsToWrite(
 /** Reads the value of a key without changing it. */
 export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): DumpedValue {
   const { ops, db, wall } = context;
+  ops.work?.memory.need(record.dataBytes ?? 0);
   switch (record.type) {
     case "string":
       return { type: "string", value: record.value };

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import { itemsAt, orderNumbers, orderTexts, places, type TextOrder } from "../../base/order.ts";
 import {
   err,
@@ -85,7 +86,7 @@ interface Source {
 const NOTHING: Source = { size: 0, all: () => [] };
 
 function sourceAt(context: DataContext, key: Bytes): Source | ErrorReply {
-  const type = context.find(key)?.type;
+  const { type, dataBytes = 0 } = context.find(key) ?? {};
   if (type === undefined) return NOTHING;
   const { db, ops } = context;
   if (type === "list") {
@@ -95,12 +96,19 @@ function sourceAt(context: DataContext, key: Bytes): Source | ErrorReply {
   }
   if (type === "set") {
     const set = ops.collection(db, key, "set")!;
-    return { size: set.size, all: () => membersOf(set) };
+    const all = () => {
+      context.hold(2 * dataBytes);
+      return membersOf(set);
+    };
+    return { size: set.size, all };
   }
   if (type !== "zset") return WRONG_TYPE;
   const zset = ops.collection(db, key, "zset")!;
   const range = (start: number, stop: number) =>
-    Array.from(zset.range(start, stop), ({ name }) => name);
+    Array.from(zset.range(start, stop), ({ name }) => {
+      context.hold(ITEM_BYTES + name.length);
+      return name;
+    });
   return { size: zset.size, all: () => range(0, zset.size - 1), range };
 }
 

@@ -14,6 +14,7 @@ import type { ListEnd, ListOperations } from "../../storage/collections/types.ts
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
+import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
 import {
   type DataRun,
   FIRST_KEY,
@@ -172,7 +173,7 @@ function ltrim(context: DataContext, argv: readonly Bytes[]): Reply {
   const kept = Math.max(0, stop - start + 1);
   const dropped = list.length - kept;
   if (kept === 0) context.ops.del(context.db, argv[1]);
-  else if (dropped > TRIM_ANEW_MIN && dropped > kept * 2) {
+  else if (dropped > TRIM_ANEW_MIN && dropped > kept * 2 && mayRebuild(context, kept)) {
     replaceList(context, argv[1], list.range(start, stop));
   } else {
     list.drop("tail", list.length - 1 - stop);
@@ -255,3 +256,8 @@ export const listCommands: readonly Command[] = [
   writeCommand("linsert", 5, linsert, FIRST_KEY),
   mayBeNoop(writeCommand("lrem", 4, lrem, FIRST_KEY), lremNoop),
 ];
+
+/** Whether LTRIM may read the elements that stay, and store them anew. Many need too much memory. */
+function mayRebuild({ version }: DataContext, kept: number): boolean {
+  return version < COMMAND_MEMORY_VERSION || kept <= TRIM_ANEW_MIN;
+}

@@ -19,6 +19,9 @@ export class CutOff extends BadDump {
   }
 }
 
+/** Three bytes of LZF stand for 264 at most. */
+const LZF_RATIO_MAX = 88;
+
 /** Special string encodings, which replace the length. */
 const INT8 = 0;
 const INT16 = 1;
@@ -133,7 +136,10 @@ export class Reader {
       case COMPRESSED: {
         const size = this.length();
         const fullSize = this.length();
-        return decompress(this.take(size), fullSize);
+        const packed = this.take(size);
+        // A damaged payload may name any size.
+        this.#work?.memory.hold(Math.min(fullSize, LZF_RATIO_MAX * size));
+        return decompress(packed, fullSize);
       }
       default:
         throw new BadDump();

@@ -1,6 +1,12 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT, SCRIPT_UNITS_MAX, SCRIPT_UNITS_MAX_BEFORE } from "../../constants.ts";
+import {
+  DATABASE_COUNT,
+  SCRIPT_HEAP_BYTES_MAX,
+  SCRIPT_HEAP_BYTES_MAX_BEFORE,
+  SCRIPT_UNITS_MAX,
+  SCRIPT_UNITS_MAX_BEFORE,
+} from "../../constants.ts";
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { catalogNow } from "../acl/catalog.ts";
@@ -12,6 +18,8 @@ import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
+import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
+import { ITEM_BYTES, MemoryMeter } from "../../storage/keys/memory_meter.ts";
 import { runNoted } from "../effects_view.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
@@ -85,6 +93,9 @@ const LOCAL_CALLS: ReadonlyMap<Bytes, LocalCall> = new Map<Bytes, LocalCall>([
   ["spublish", (calls, argv) => calls.publish("shard", argv)],
 ]);
 
+/** Lua's heap counts with this share: unlike data, it is not copied on the way to the disk. */
+const HEAP_SHARE = 1 / 4;
+
 /** Runs the commands that a script calls. */
 export class ScriptCalls implements ScriptHost {
   readonly #context: DataContext;
@@ -99,6 +110,9 @@ export class ScriptCalls implements ScriptHost {
    * Whether the script has called a write command. Then later writes are allowed even without room.
    */
   #hasWritten = false;
+  /** Whether the running call is a write. */
+  #isWrite = false;
+  readonly #memory: MemoryMeter;
   /** The error texts that the observer has received; undefined when there are none. */
   observedErrors: Set<Bytes> | undefined;
 
@@ -112,13 +126,34 @@ export class ScriptCalls implements ScriptHost {
     this.#surroundings = surroundings;
     this.#commands = commands;
     this.#isReadOnly = isReadOnly;
+    this.#memory = context.ops.work?.memory ?? new MemoryMeter();
     this.version = context.version;
     this.countsAll = context.version >= 2;
     this.unitsMax = context.version >= 2 ? SCRIPT_UNITS_MAX : SCRIPT_UNITS_MAX_BEFORE;
   }
 
   call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {
-    return encodeForScript(this.#run(argv), protocol);
+    const memory = this.#memory;
+    const { held, kept } = memory;
+    const reply = encodeForScript(this.#run(argv), protocol);
+    memory.held = held;
+    // A change keeps its arguments, which the log does not have.
+    if (this.#isWrite) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
+    this.#isWrite = false;
+    this.#context.ops.commandEnded?.();
+    return reply;
+  }
+
+  mayGrow(heapBytes: number): boolean {
+    this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
+    const isLimited = this.version >= COMMAND_MEMORY_VERSION;
+    return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
+  }
+
+  /** The script has ended with a result of this size. */
+  ended(resultBytes: number): void {
+    this.#memory.setScriptBytes(0);
+    this.#memory.hold(resultBytes * HEAP_SHARE);
   }
 
   /** As in Redis 7.2, or 7.0 for version 1 of the data: the text may be stored. */
@@ -166,6 +201,8 @@ export class ScriptCalls implements ScriptHost {
 
   /** PUBLISH: returns 0, because the number of receivers differs between nodes. */
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
+    // The message waits until the script has ended.
+    this.#memory.keep(ITEM_BYTES + lengthOf(argv));
     this.#surroundings.outlets.publish(space, argv[1], argv[2]);
     this.#context.effects?.add(argv);
     return 0;
@@ -239,9 +276,15 @@ export class ScriptCalls implements ScriptHost {
       );
     }
     if (command.path === "read") this.#context.scriptHasRead = true;
-    else this.#hasWritten = true;
+    else this.#hasWritten = this.#isWrite = true;
     return runNoted(this.#context, command, argv);
   }
+}
+
+function lengthOf(argv: readonly Bytes[]): number {
+  let bytes = 0;
+  for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
+  return bytes;
 }
 
 function isAllowed(command: RunnableCommand, local: LocalCall | undefined): boolean {

@@ -144,6 +144,7 @@ export function runLua(
   const outcome = surroundings.engine.run(source, keys, args, calls, isFunction ? name : undefined);
   context.isInScript = false;
   context.db = db;
+  calls.ended(outcome.bytes.length);
   return replyOf(outcome, name, calls);
 }
 

@@ -173,7 +173,7 @@ function popSome(
   count: number,
 ): readonly Bytes[] {
   if (count >= set.size) {
-    const members = membersOf(set);
+    const members = inReplyOrder(context.takeAll(set.members()));
     context.ops.del(context.db, key);
     return members;
   }

@@ -16,7 +16,7 @@ import { FIRST_KEY, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
 import { oneMore } from "./counters.ts";
-import { entryReply, parseId, parseRangeStart } from "./id.ts";
+import { parseId, parseRangeStart, takenEntry } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
 import { noteAttempt, seeConsumer } from "./read_group.ts";
 
@@ -160,7 +160,7 @@ function take(
   group.setPending({ ...idOf(id), consumer, deliveredAtMs, deliveries });
   if (justId) return idText(id);
   const [entry] = stream.range(id, id);
-  return entryReply(entry);
+  return takenEntry(context, entry);
 }
 
 /** XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] */

@@ -1,5 +1,6 @@
 import { addInt64, type Int64 } from "../../base/int64.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import { err, ErrorReply, KeyedReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import {
   type PendingEntry,
@@ -181,10 +182,13 @@ function readSource(
     : takeNew(stream, group, count && count - claimed.length, (entry) => {
       if (bounds.isReached) return false;
       bounds.add(entry, more);
+      for (const word of entry.words) context.hold(ITEM_BYTES + word.length);
       return true;
     });
   bounds.end(claimed.length + entries.length);
-  if (!noAck) {
+  if (!noAck && entries.length > 0) {
+    // A node reads all pending entries of a stream at once, so only their growth can be refused.
+    context.ops.work?.memory.need((group.pendingCount + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
@@ -320,6 +324,7 @@ function readHistory(
     if (bounds.isReached) break;
     const [entry] = stream.range(delivery, delivery);
     bounds.add(entry ?? { ...delivery, words: [] });
+    for (const word of entry?.words ?? []) context.hold(ITEM_BYTES + word.length);
     pending.push({ delivery, entry });
     if (pending.length === count) break;
   }

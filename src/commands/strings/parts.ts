@@ -30,6 +30,7 @@ export function writePart(
     long.write(offset, patch);
     return long.length;
   }
+  ops.work?.memory.need(offset + patch.length);
   const after = overwrite(record?.value ?? "", offset, patch);
   ops.work?.copyBytes(after.length);
   ops.set(db, key, after, record?.expireAtMs ?? NO_EXPIRY, "raw");

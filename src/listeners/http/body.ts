@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { HTTP_BODIES_BYTES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
+import { HTTP_BODIES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
 import type { RequestBody } from "../../http/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
@@ -14,11 +14,13 @@ export interface BodyLimits {
 /** Reads request bodies. The total size of all bodies being read is limited. */
 export class BodyReader {
   readonly #limits: BodyLimits;
+  readonly #totalBytesMax: number;
   readonly #counts: HttpCounts;
   /** The declared or received bytes of all bodies being read. */
   #bytesUnderWay = 0;
 
   constructor(limits: BodyLimits, counts: HttpCounts) {
+    this.#totalBytesMax = HTTP_BODIES_MAX * limits.bytesMax;
     this.#limits = limits;
     this.#counts = counts;
   }
@@ -35,7 +37,7 @@ export class BodyReader {
       this.#counts.bytesIn += whole.length;
       return whole;
     }
-    if (this.#bytesUnderWay + declared > HTTP_BODIES_BYTES_MAX) return TOO_MANY;
+    if (this.#bytesUnderWay + declared > this.#totalBytesMax) return TOO_MANY;
     return this.#receive(body, declared);
   }
 
@@ -71,7 +73,7 @@ export class BodyReader {
         this.#bytesUnderWay += more;
         const { bytesMax } = this.#limits;
         if (bytes > bytesMax) finish(tooLarge(bytesMax, `at least ${bytes}`));
-        else if (this.#bytesUnderWay > HTTP_BODIES_BYTES_MAX) finish(TOO_MANY);
+        else if (this.#bytesUnderWay > this.#totalBytesMax) finish(TOO_MANY);
       },
       end: (isComplete) => finish(isComplete ? Buffer.concat(pieces, bytes) : INCOMPLETE),
     });

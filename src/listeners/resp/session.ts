@@ -254,7 +254,11 @@ export class RespSession extends Session {
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.#protocolError = error.message;
-      if (error.message === TOO_BIG) this.#server.metrics.largeRequests++;
+      if (error.message !== TOO_BIG) return undefined;
+      this.#server.metrics.largeRequests++;
+      if (this.#limits.isRequestBoundByMemory) {
+        this.#protocolError += " for the memory of this node: see 'command-memory-limit'";
+      }
       return undefined;
     }
   }

@@ -88,6 +88,7 @@ export class HealthMonitor {
   #check(nowMs: number): void {
     const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
+    if (isDue) this.#options.server.features.memoryBudget.review();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
     if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
       this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
@@ -129,7 +130,10 @@ export class HealthMonitor {
     // 0 may also mean that the leader does not know it yet.
     const backedUp = report.verdict?.backup?.index ?? 0;
     if (backedUp > 0 && from === server.leadership.leader) this.#options.onBackupIndex(backedUp);
-    const { applied, digest } = report.facts;
+    const { applied, digest, commandMemoryBytes } = report.facts;
+    if (commandMemoryBytes !== undefined) {
+      server.features.memoryBudget.reported(from, commandMemoryBytes);
+    }
     if (server.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
   }
@@ -154,6 +158,7 @@ export class HealthMonitor {
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
       backupPlace: backup()?.place,
+      commandMemoryBytes: features.memoryBudget.ownBytes,
       stoppedServices: [
         ...services.stopped,
         ...problem === "" ? [] : [{ name: "Redis replicas", error: utf8Decode(problem) }],

@@ -31,6 +31,8 @@ const NodeFactsSchema = v.object({
   certificateRejection: v.optional(v.string()),
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
+  /** The memory that the node can give a command, in bytes. */
+  commandMemoryBytes: v.optional(v.pipe(number, v.minValue(1))),
   stoppedServices: v.array(v.object({ name: v.string(), error: v.string() })),
 });
 

@@ -85,7 +85,7 @@ export class HttpGateway {
       readonlyTokens: readonlyToken === "" ? [] : [readonlyToken],
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
-      bodyBytesMax: HTTP_BODY_BYTES_MAX,
+      bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
       turns: options.turns,
       restores,
       console: config.hasConsole ? new ConsoleFiles(core.services) : undefined,

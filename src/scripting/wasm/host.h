@@ -21,6 +21,8 @@ IMPORT(may_call) int host_may_call(const void *arguments, int count);
 IMPORT(log) void host_log(int level, const char *text, int length);
 /* Writes the 40 hexadecimal digits of the SHA-1. */
 IMPORT(sha1) void host_sha1(const char *text, int length, char *digits);
+/* Whether the heap may have this size. It is asked at every 64 KiB, and may never come back. */
+IMPORT(may_grow) int host_may_grow(size_t bytes);
 /* The machine has no memory left: it never comes back. */
 IMPORT(no_memory) _Noreturn void host_no_memory(void);
 /* What math.random begins with. */

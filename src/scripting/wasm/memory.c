@@ -7,7 +7,9 @@
 
 #include <string.h>
 
-#define HEAP_BYTES_MAX (128u << 20)
+/* The largest block, and the largest one that takes its units before the host is asked. */
+#define BLOCK_BYTES_MAX (512u << 20)
+#define UNASKED_BYTES_MAX (128u << 20)
 #define PAGE_BYTES 65536u
 #define GROW_BYTES (1u << 20)
 #define HEADER_BYTES 8u
@@ -57,7 +59,7 @@ static void grow_to(unsigned char *end) {
 }
 
 void *malloc(size_t bytes) {
-  if (bytes > HEAP_BYTES_MAX) return NULL;
+  if (bytes > UNASKED_BYTES_MAX && (bytes > BLOCK_BYTES_MAX || !host_may_grow(bytes))) return NULL;
   budget -= bytes >> 2;
   if (budget < -BUDGET_GRACE) return NULL;
   uint32_t index = size_index_of(bytes);
@@ -68,7 +70,8 @@ void *malloc(size_t bytes) {
   }
   if (heap_end == NULL) heap_end = (unsigned char *)(((size_t)&__heap_base + 15) & ~(size_t)15);
   unsigned char *end = heap_end + HEADER_BYTES + size_of(index);
-  if ((size_t)(end - &__heap_base) > HEAP_BYTES_MAX) return NULL;
+  size_t before = heap_end - &__heap_base, after = end - &__heap_base;
+  if ((after - 1) / PAGE_BYTES != (before - 1) / PAGE_BYTES && !host_may_grow(after)) return NULL;
   grow_to(end);
   Header *header = (Header *)heap_end;
   header->size_index = index;
@@ -90,7 +93,7 @@ void free(void *block) {
 void *realloc(void *block, size_t bytes) {
   if (block == NULL) return malloc(bytes);
   uint32_t index = *index_at(block);
-  if (bytes <= HEAP_BYTES_MAX && size_index_of(bytes) == index) return block;
+  if (bytes <= BLOCK_BYTES_MAX && size_index_of(bytes) == index) return block;
   void *moved = malloc(bytes);
   if (moved == NULL) return NULL;
   size_t old = size_of(index);
@@ -100,7 +103,7 @@ void *realloc(void *block, size_t bytes) {
 }
 
 void *calloc(size_t count, size_t size) {
-  if (size != 0 && count > HEAP_BYTES_MAX / size) return NULL;
+  if (size != 0 && count > BLOCK_BYTES_MAX / size) return NULL;
   void *block = malloc(count * size);
   if (block != NULL) memset(block, 0, count * size);
   return block;

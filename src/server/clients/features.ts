@@ -45,6 +45,7 @@ import { Backlog } from "../replication/backlog.ts";
 import { Effects } from "../replication/effects.ts";
 import { Replicas } from "../replication/replicas.ts";
 import { SourceLink } from "../replication/source_link.ts";
+import { MemoryBudget } from "../writes/memory_budget.ts";
 import { StateVersions } from "../cluster/state_versions.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { Touches } from "./touches.ts";
@@ -57,6 +58,8 @@ import { LongWrites } from "./long_writes.ts";
 import { WriteThrottle } from "../writes/throttle.ts";
 
 export interface ClientFeaturesOptions {
+  /** The memory that this node can give a command, in bytes; absent: any amount. */
+  readonly commandMemoryBytes?: number;
   readonly raft: RaftCore;
   readonly prng: Prng;
   readonly ops: RedisOperations;
@@ -113,6 +116,7 @@ export class ClientFeatures {
   /** Other nodes' ports for RESP clients. Nodes of the first release do not report theirs. */
   clientPorts: ReadonlyMap<NodeId, { readonly port: number; readonly tlsPort: number }> = new Map();
   readonly versions: StateVersions;
+  readonly memoryBudget: MemoryBudget;
   readonly lateKeys: LateKeys;
   readonly events: KeyspaceEvents;
   readonly monitors: Monitors;
@@ -187,6 +191,15 @@ export class ClientFeatures {
     });
     this.drops = new WaiterDrops(options, this.waiters);
     this.versions = new StateVersions(options);
+    this.memoryBudget = new MemoryBudget({
+      raft: options.raft,
+      settings: beside.settings,
+      versions: this.versions,
+      writes: options.writes,
+      self: options.identity.nodeId,
+      ownBytes: options.commandMemoryBytes,
+      schedule: options.schedule,
+    });
     const runStep = this.runStep.bind(this);
     const { settings } = beside;
     this.restTokens = new RestTokens({
@@ -311,6 +324,7 @@ export class ClientFeatures {
   roleChanged(isLeader: boolean): void {
     this.drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
+    this.memoryBudget.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.lateKeys.roleChanged(isLeader);
@@ -320,6 +334,7 @@ export class ClientFeatures {
   /** Proposes the leader's own commands. Returns false while one of them must come first. */
   proposeOwn(): boolean {
     if (!this.drops.propose() || !this.versions.propose()) return false;
+    if (!this.memoryBudget.propose()) return false;
     this.lateKeys.propose();
     this.evictor.propose();
     return true;

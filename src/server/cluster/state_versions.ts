@@ -79,6 +79,11 @@ export class StateVersions {
     return this.#options.ops.applied.version;
   }
 
+  /** The version for the entries that this leader proposes next. */
+  get upcoming(): number {
+    return Math.max(this.current, this.#raisedTo);
+  }
+
   /** The newest version that a member knows; undefined while it is not connected. */
   knownBy(node: NodeId): number | undefined {
     return node === this.#options.identity.nodeId ? this.newest : this.#known.get(node);

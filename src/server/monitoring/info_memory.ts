@@ -38,6 +38,10 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["allocator_resident", rss],
     ["total_system_memory", totalmem()],
     ["total_system_memory_human", human(totalmem())],
+    [
+      "command_memory_limit",
+      Math.min(sources.server.features.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
+    ],
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],
     ["cache_dirty_bytes", dirtyBytes],

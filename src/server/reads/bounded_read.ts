@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
 
@@ -16,9 +18,16 @@ export function readWithin(
   ownBytes = 0,
 ): Reply {
   context.replyBytesLeft = unread.freeBytes;
+  const { db } = context;
+  const run = () => command.run(context, argv);
   try {
-    return command.run(context, argv);
+    const memory = context.ops.work?.memory;
+    return memory === undefined ? run() : memory.aside(context.memoryBytes, run);
   } catch (error) {
+    // A script may have been interrupted.
+    context.isInScript = false;
+    context.db = db;
+    if (error instanceof TooMuchMemory) return tooMuchMemory(context.memoryBytes);
     return unread.refusalFor(error, ownBytes);
   } finally {
     context.replyBytesLeft = Infinity;

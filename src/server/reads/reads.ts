@@ -1,6 +1,8 @@
 import type { Prng } from "../../base/prng.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier, ReplyTooLong } from "../../commands/data_context.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import { ageMaxMs, isStale } from "../../commands/read_level.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
@@ -24,6 +26,8 @@ import { NO_ROOM_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 import type { Undo } from "../writes/undo.ts";
 
 export interface ReadsOptions {
+  /** The limit for the memory of a command, in bytes. */
+  readonly memoryBytes: () => number;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly clock: Clock;
@@ -342,6 +346,9 @@ export class Reads {
     const context = this.#context;
     const { unread, readWaiting, undo } = this.#options;
     context.replyBytesLeft = unread.freeBytes;
+    const memory = context.ops.work?.memory;
+    const memoryBytes = this.#options.memoryBytes();
+    memory?.begin(memoryBytes, false);
     try {
       return command.waiting === undefined
         ? command.run(context, pending.argv)
@@ -349,7 +356,10 @@ export class Reads {
     } catch (error) {
       context.interrupted();
       pending.session.onGiveUp?.();
+      if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
       return error instanceof ReplyTooLong ? unread.refusalFor(error) : undo().readThrew(error);
+    } finally {
+      memory?.end();
     }
   }
 

@@ -6,11 +6,13 @@ import { Prng } from "../../base/prng.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier } from "../../commands/data_context.ts";
+import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { runIfAllowed } from "../../commands/replica.ts";
 import { FORGET_REPLIES_PER_ENTRY } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { BesideKeys } from "../beside_keys.ts";
@@ -172,11 +174,14 @@ export class StateMachine implements Applying {
         if (this.#running === undefined) throw error;
         const pending = this.#running ?? undefined;
         this.#running = undefined;
-        this.undo.threw({ index: this.#index, step: this.#step, pending }, error);
+        const refusal = error instanceof TooMuchMemory ? this.#limit.memoryRefusal : undefined;
+        this.undo.threw({ index: this.#index, step: this.#step, pending }, error, refusal);
       }
     }
     this.#local.audience.isHolding = false;
     this.undo.renew();
+    // A node that catches up applies entries faster than it flushes, and each may take much.
+    this.#ops.flushBeyond?.(this.#context.memoryBytes);
   }
 
   applyOnce(entry: Entry): void {
@@ -188,7 +193,8 @@ export class StateMachine implements Applying {
     let { logTimeMs, wall, digest, origins, configuration } = applied;
     this.#digest = digest;
     this.#context.version = applied.version;
-    this.#limit.beginEntry(applied.version);
+    this.#context.memoryBytes = commandMemoryBytes(this.#beside.settings);
+    this.#limit.beginEntry(applied.version, this.#context.memoryBytes);
     if (entry.kind === "normal") {
       const batch = entry.local as Batch | undefined ?? decodeBatch(entry.data);
       const { wallAheadMs } = batch;
@@ -258,6 +264,7 @@ export class StateMachine implements Applying {
   #ends(): void {
     this.#running = undefined;
     this.#limit.end();
+    this.#ops.commandEnded?.();
     if (this.#local.audience.hasMessages) this.#local.audience.release();
   }
 
@@ -353,7 +360,7 @@ export class StateMachine implements Applying {
       context.prng = context.isLocal ? context.readPrng : this.#prng;
       if (recorder.listener !== undefined) this.#local.audience.current = pending.session;
       this.#running = pending;
-      if (command.path === "write") this.#limit.begin();
+      if (command.path === "write") this.#limit.begin(applied.argv);
       const reply = command.waiting === undefined
         ? runIfAllowed(context, command, applied.argv)
         : this.#runWaiting(pending, sequence, applied);
@@ -475,7 +482,7 @@ export class StateMachine implements Applying {
     this.#context.callObserver = undefined;
     this.#context.prng = this.#prng;
     this.#running = null;
-    this.#limit.begin();
+    this.#limit.begin(argv);
     const reply = failure !== undefined
       ? failure
       : command.waiting === undefined

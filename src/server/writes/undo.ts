@@ -1,8 +1,10 @@
 import { AssertionError } from "../../base/assert.ts";
 import type { Logger } from "../../base/log.ts";
+import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import type { Entry } from "../../raft/types.ts";
 import { err, type ErrorReply } from "../../resp/reply.ts";
 import { DamagedStateError } from "../../storage/errors.ts";
+import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import { TooMuchWork } from "../../storage/keys/work_meter.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending } from "../clients/session.ts";
@@ -82,7 +84,7 @@ export class Undo {
   /** Steps that must not run any more, by entry, until state.db has the effect of the entry. */
   readonly #failed = new Map<
     number,
-    { readonly steps: Map<number, ErrorReply>; writes: number }
+    { readonly steps: Map<number, ErrorReply>; writes: number; rest: ErrorReply }
   >();
   /** The step that threw last. Everything before it was applied and reported. */
   #last: Attempts | undefined;
@@ -95,20 +97,29 @@ export class Undo {
     this.#applying = applying;
   }
 
-  /** Undoes a step that threw; the entry must then be applied again. Throws what is no defect. */
-  threw(step: Step, error: unknown): void {
+  /**
+   * Undoes a step that threw; the entry must then be applied again. Throws what is no defect.
+   * `refusal`: the reply to a step that has exceeded a limit.
+   */
+  threw(
+    step: Step,
+    error: unknown,
+    refusal = refusalOf(error),
+  ): void {
     const wasDone = this.#isReplaying || this.#applying.isSilent;
     if (wasDone || this.#ops.goBack === undefined) throw error;
     const before = this.#isLast(step.index, step.step) ? this.#last : undefined;
     // What seems to be missing on the disk may be an error in memory: the next attempt shows.
     const mayPass = before === undefined && error instanceof DamagedStateError;
-    const isCertain = error instanceof TooMuchWork || error instanceof Aborted;
+    const isCertain = refusal !== undefined;
     if (!mayPass && !isCertain && !isDefect(error)) throw error;
     const pending = step.pending ?? before?.pending;
     this.#last = { ...step, pending, count: (before?.count ?? 0) + 1 };
     this.isCareful = true;
     // It would be the same at each attempt, and is so on every node.
-    if (isCertain || this.#last.count === attemptsOf(pending)) this.#fails(this.#last, error);
+    if (isCertain || this.#last.count === attemptsOf(pending)) {
+      this.#fails(this.#last, error, refusal);
+    }
     this.#goBack(step.index - 1);
   }
 
@@ -117,7 +128,8 @@ export class Undo {
     if (this.#isLast(index, step)) this.#applying.isSilent = false;
     const failed = this.#failed.get(index);
     if (failed === undefined) return undefined;
-    return failed.steps.get(step) ?? (failed.writes >= FAILED_PER_ENTRY_MAX ? FAILED : undefined);
+    return failed.steps.get(step) ??
+      (failed.writes >= FAILED_PER_ENTRY_MAX ? failed.rest : undefined);
   }
 
   /** The command of this node's client that runs again in this step. */
@@ -162,16 +174,17 @@ export class Undo {
     return last !== undefined && last.index === index && last.step === step && !this.#isReplaying;
   }
 
-  #fails({ index, step, pending }: Step, error: unknown): void {
-    const failed = this.#failed.get(index) ?? { steps: new Map(), writes: 0 };
+  #fails({ index, step, pending }: Step, error: unknown, refusal: ErrorReply | undefined): void {
+    const failed = this.#failed.get(index) ?? { steps: new Map(), writes: 0, rest: FAILED };
     this.#failed.set(index, failed);
-    const isTooMuch = error instanceof TooMuchWork;
-    failed.steps.set(step, error instanceof Aborted ? error.reply : isTooMuch ? TOO_MUCH : FAILED);
+    failed.steps.set(step, refusal ?? FAILED);
     // Reads run on one node alone.
     if (pending?.command.path !== "read") failed.writes++;
+    if (error instanceof TooMuchMemory) failed.rest = NO_MEMORY_NOW;
     if (error instanceof Aborted) return;
-    if (isTooMuch) {
-      this.#options.logger.warn("a command has done too much: it was undone", { index });
+    if (refusal !== undefined) {
+      const what = refusal === TOO_MUCH ? "has done too much" : "needs too much memory";
+      this.#options.logger.warn(`a command ${what}: it was undone`, { index });
       return;
     }
     this.#note("a command threw as it was applied: it was undone", error, index);
@@ -199,6 +212,11 @@ export class Undo {
     ops.reload?.();
     this.#isReplaying = false;
   }
+}
+
+function refusalOf(error: unknown): ErrorReply | undefined {
+  if (error instanceof Aborted) return error.reply;
+  return error instanceof TooMuchWork ? TOO_MUCH : undefined;
 }
 
 /** How often a command that always throws is run: twice in its own way, then as on other nodes. */

@@ -1,9 +1,13 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { NO_MEMORY_NOW, tooMuchMemory } from "../../commands/memory_limit.ts";
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import { ITEM_BYTES, SMALL_BYTES } from "../../storage/keys/memory_meter.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 
 /**
- * Limits the work of each write in the log, and of all writes in an entry together. Otherwise one
- * command could keep all nodes busy for days, and again after each restart.
+ * Limits the work and the memory of each write in the log, and of all writes in an entry together.
+ * Otherwise one command could keep all nodes busy for days or kill them, and again at each start.
  */
 export class WorkLimit {
   readonly #work: WorkMeter | undefined;
@@ -11,13 +15,22 @@ export class WorkLimit {
   #entryLeft = Infinity;
   /** What the running write may spend; Infinity while none runs. */
   #allowed = Infinity;
+  /** The limit for memory in bytes, and how much of it the entry's writes keep. */
+  #memoryBytes = Infinity;
+  #keptBytes = 0;
+  /** What the running write may take in any case, since the entry itself is as large. */
+  #ownBytes = 0;
 
   constructor(work: WorkMeter | undefined) {
     this.#work = work;
   }
 
-  /** `version`: that of the state machine. The first one has no limit. */
-  beginEntry(version: number): void {
+  /** `version`: that of the state machine. The first one has no limit for work. */
+  beginEntry(version: number, memoryBytes: number): void {
+    this.#memoryBytes = memoryBytes;
+    this.#keptBytes = 0;
+    this.#work?.memory.end();
+    this.#work?.memory.beginEntry();
     const hasLimit = this.#work !== undefined && version >= 2;
     this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
     this.#setAllowed(Infinity);
@@ -29,12 +42,25 @@ export class WorkLimit {
   }
 
   /** A write begins. */
-  begin(): void {
+  begin(argv: readonly Bytes[] = []): void {
     if (this.#entryLeft !== Infinity) this.#setAllowed(this.#next);
+    let ownBytes = 2 * SMALL_BYTES;
+    for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
+    this.#ownBytes = ownBytes;
+    this.#work?.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
+  }
+
+  /** The reply to the running write, which needs too much memory. */
+  get memoryRefusal(): ErrorReply {
+    const hadNearlyAll = this.#keptBytes <= this.#memoryBytes / 8;
+    return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
   }
 
   /** The running command is done. */
   end(): void {
+    const memory = this.#work?.memory;
+    if (memory?.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
+    memory?.end();
     if (this.#allowed === Infinity) return;
     this.#entryLeft -= this.#allowed - this.#work!.left;
     this.#setAllowed(Infinity);

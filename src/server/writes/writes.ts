@@ -1,4 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import {
@@ -122,11 +124,12 @@ export class Writes {
   }
 
   /** Why a command is refused now: it is too large, or too much waits already. */
-  refusal(argv: readonly Bytes[]): ErrorReply | undefined {
+  refusal(argv: readonly Bytes[], memoryBytes: number): ErrorReply | undefined {
     const bytes = commandBytes(argv);
     if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
+    if (bytes + argv.length * ITEM_BYTES > memoryBytes) return tooMuchMemory(memoryBytes);
     const isOver = this.large.isLarge(bytes)
-      ? this.large.bytes + bytes > LARGE_BYTES_MAX
+      ? this.large.bytes + bytes > Math.min(LARGE_BYTES_MAX, 2 * memoryBytes)
       : this.outbox.bytes + bytes > UNCOMMITTED_BYTES_MAX;
     return isOver ? OVERLOADED : undefined;
   }

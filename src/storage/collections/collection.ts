@@ -14,6 +14,7 @@ import {
 } from "./element_changes.ts";
 import type { ElementRow, ElementTables } from "./element_tables.ts";
 import { ELEMENT_BYTES } from "../keys/data_bytes.ts";
+import { ITEM_BYTES } from "../keys/memory_meter.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
 import { fitsPacked, isPackedType, pack, type PackedType, unpack } from "./packing.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
@@ -22,6 +23,10 @@ import { type CollectionChanges, NO_CHANGES, UnwrittenRows } from "./unwritten_r
 
 /** The approximate memory of an empty collection, in bytes. */
 const COLLECTION_OVERHEAD_BYTES = 500;
+
+/** A collection with more elements or bytes stays in SQL, if its type allows that. */
+export const WHOLE_ELEMENTS_MAX = 4096;
+const WHOLE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** What a collection has in SQL that begins in memory. */
 const NOT_STORED = { size: 0, nextExpiryMs: NO_EXPIRY };
@@ -45,6 +50,10 @@ export abstract class Collection {
   isLoaded = true;
   /** Whether SQL has rows of this owner, or will when the current flush commits. */
   hasRows = false;
+  /** Whether the running entry has opened it for changes. It stays as it is in memory until the end. */
+  isEdited = false;
+  /** `dataBytes` when the running command opened it for changes. */
+  openedBytes = 0;
   /** Whether the collection is in the host's list of changed collections. */
   isListed = false;
   /** The collection's key and its keyspace. Undefined while it has no key. */
@@ -127,6 +136,29 @@ export abstract class Collection {
   set dataBytes(bytes: number) {
     this.#countedElements = this.elementCount;
     this.#stringBytes = bytes - this.elementCount * ELEMENT_BYTES;
+  }
+
+  /** The size of all elements as the memory meter counts it. */
+  get countedBytes(): number {
+    return this.dataBytes + this.elementCount * (ITEM_BYTES - ELEMENT_BYTES);
+  }
+
+  /** The same for the elements that a node may have to read in order to use any. */
+  get residentBytes(): number {
+    if (this.type === "string") return 0;
+    if (this.type === "ReJSON-RL" || this.nextExpiryMs !== NO_EXPIRY) return this.countedBytes;
+    const isWhole = this.elementCount <= this.wholeElementsMax(WHOLE_ELEMENTS_MAX);
+    return isWhole ? this.countedBytes : 0;
+  }
+
+  /** Counts `count` elements of the average size, which a command is about to collect. */
+  protected willCollect(count: number): void {
+    this.host.work.memory.hold(count * Math.floor(this.countedBytes / (this.elementCount || 1)));
+  }
+
+  /** The most elements with which it is read whole: `usual`, unless they are large. */
+  wholeElementsMax(usual: number): number {
+    return this.dataBytes > WHOLE_BYTES_MAX ? Math.min(usual, 1) : usual;
   }
 
   /** Whether the collection is empty, so that its key must go. */

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NameMap } from "../keys/name_map.ts";
+import { ITEM_BYTES, type MemoryMeter } from "../keys/memory_meter.ts";
 import { WorkMeter } from "../keys/work_meter.ts";
 import type { AllRows } from "./all_rows.ts";
 import { mergeNames, type NameStream, type PlacedElement } from "./name_stream.ts";
@@ -70,7 +71,7 @@ export function combine(
   { score, limit = Infinity }: CombineOptions = {},
 ): AllRows {
   const work = inputs.find((input) => input.work !== undefined)?.work ?? new WorkMeter();
-  const result = new Result(score, limit);
+  const result = new Result(score, limit, work.memory);
   if (inputs.length === 0) return result.rows;
   if (combination === "union") {
     if (limit === Infinity && areStreamed(inputs)) uniteByName(inputs, work, result);
@@ -188,9 +189,11 @@ class Result {
   readonly #scores: number[] = [];
   readonly #rule: ScoreRule | undefined;
   readonly #limit: number;
+  readonly #memory: MemoryMeter;
   #stringBytes = 0;
 
-  constructor(rule: ScoreRule | undefined, limit: number) {
+  constructor(rule: ScoreRule | undefined, limit: number, memory: MemoryMeter) {
+    this.#memory = memory;
     this.#rule = rule;
     this.#limit = limit;
   }
@@ -201,6 +204,7 @@ class Result {
 
   /** Adds an element of the input of this number. Returns false when there are enough. */
   add(name: Bytes, place: number, input: number, element: PlacedElement): boolean {
+    this.#memory.hold(ITEM_BYTES + name.length);
     this.#places.push(place);
     if (this.#rule !== undefined) this.#scores.push(this.#rule.first(input, element));
     this.#stringBytes += name.length;

@@ -95,7 +95,10 @@ export class CachedHash extends NamedCollection implements HashOperations {
   }
 
   set(name: Bytes, value: Bytes, expireAtMs: number): boolean {
-    if (expireAtMs !== NO_EXPIRY) this.whole();
+    if (expireAtMs !== NO_EXPIRY) {
+      if (this.owner !== 0) this.work.memory.keepValue(this.owner, this.countedBytes);
+      this.whole();
+    }
     if (this.sparse !== undefined) {
       if (this.encoding === "listpack") {
         this.#grow(this.size + (this.sparse.row(name) === undefined ? 1 : 0), name, value);
@@ -161,7 +164,7 @@ export class CachedHash extends NamedCollection implements HashOperations {
   *entries(all = false): Iterable<readonly [Bytes, HashField]> {
     const { work } = this.host;
     if (this.sparse !== undefined) {
-      const rows = all ? this.sparse.all(work) : this.sparse.rows();
+      const rows = all ? this.sparseRows(this.sparse) : this.sparse.rows();
       for (const [name, , value] of work.through(rows)) {
         yield [name as Bytes, { value: value as Bytes, expireAtMs: NO_EXPIRY }];
       }

@@ -313,6 +313,11 @@ export abstract class NamedCollection extends Collection {
     this.sparse?.settled();
   }
 
+  /** All rows by place. They are read at once, which is faster, if that takes little memory. */
+  protected sparseRows(sparse: SparseElements): Iterable<ElementRow> {
+    return this.countedBytes <= this.host.cacheBytes / 2 ? sparse.all(this.work) : sparse.rows();
+  }
+
   /** Loads all elements into memory. */
   protected whole(): void {
     if (this.isLoaded) return;
@@ -395,6 +400,7 @@ export abstract class NamedCollection extends Collection {
 
   /** Call this before a command uses a large share of the elements, one by one. */
   willDraw(): void {
+    this.willCollect(this.elementCount);
     if (this.sparse !== undefined) this.whole();
   }
 
@@ -404,6 +410,7 @@ export abstract class NamedCollection extends Collection {
    */
   protected popRows(random: () => number, count: number): ElementRow[] | undefined {
     const { sparse, elementCount: size } = this;
+    this.willCollect(count);
     if (sparse === undefined || count < POPPED_MIN || count * POPPED_SHARE_MIN < size) {
       return undefined;
     }
@@ -422,6 +429,7 @@ export abstract class NamedCollection extends Collection {
    */
   protected drawRows(random: () => number, count: number): ElementRow[] | undefined {
     const size = this.elementCount;
+    this.willCollect(Math.min(count, size));
     if (this.sparse !== undefined && count > size) this.whole();
     if (this.sparse === undefined) return undefined;
     const ranks = Array.from({ length: count }, () => Math.floor(random() * size));
@@ -460,6 +468,7 @@ export abstract class NamedCollection extends Collection {
       overlays: () => this.overlays(0),
       work,
       count: () => this.elementCount,
+      rowBytes: () => this.dataBytes / (this.elementCount || 1),
     });
   }
 

@@ -1,6 +1,7 @@
 import type { Page, PageRequest } from "../types.ts";
 import type { AllRows } from "./all_rows.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { mapped } from "../../base/mapped.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import type { CollectionHost } from "./collection_host.ts";
 import type { ElementPage, SetOperations } from "./types.ts";
@@ -148,7 +149,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
   *members(all = false): Iterable<Bytes> {
     const { work } = this.host;
     if (this.sparse !== undefined) {
-      const rows = all ? this.sparse.all(work) : this.sparse.rows();
+      const rows = all ? this.sparseRows(this.sparse) : this.sparse.rows();
       for (const [name] of work.through(rows)) yield name as Bytes;
       return;
     }
@@ -166,7 +167,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
 
   elements(): Iterable<Member | PlacedElement & { readonly name: Bytes }> {
     if (this.sparse === undefined) return this.#members.items();
-    return this.sparse.all(this.host.work).map(elementOf);
+    return mapped(this.sparseRows(this.sparse), elementOf);
   }
 
   element(name: Bytes): PlacedElement | undefined {
@@ -182,6 +183,7 @@ export class CachedSet extends NamedCollection implements SetOperations {
   assign(result: AllRows): void {
     const { length, row } = result;
     this.work.spend(length * STORED_UNITS);
+    this.work.memory.keep(result.stringBytes);
     if (length > encodingLimits.setIntegers) this.encoding = "hashtable";
     else for (let at = 0; at < length; at++) this.#grow(length, row(at)[0] as Bytes);
     this.assignNew(result);

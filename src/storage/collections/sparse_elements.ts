@@ -16,6 +16,8 @@ import { PlaceCounts, type Spot } from "./place_counts.ts";
 const PAGE_ROWS = 256;
 /** The number of rows read at a time when all are read. It takes some milliseconds. */
 const NAMED_PAGE_ROWS = 4096;
+/** Of large rows, only as many are read at a time as have about this size. */
+const PAGE_BYTES = 1024 * 1024;
 /** The most last elements kept in memory, so that the next place is known without a search. */
 const TAIL_MAX = 1024;
 
@@ -29,6 +31,8 @@ export interface PlacedItem {
 }
 
 export interface SparseElementsOptions {
+  /** The average size of a row. */
+  readonly rowBytes: () => number;
   readonly elements: ElementTables;
   readonly table: PlacedTableName;
   readonly read: ReadRows;
@@ -53,6 +57,7 @@ export class SparseElements {
   readonly #read: ReadRows;
   readonly #overlays: Overlays;
   readonly #work: WorkMeter;
+  readonly #rowBytes: () => number;
   /** The changed elements that exist, sorted by place. Created when first needed. */
   #changed: ElementRow[] | undefined;
   /** The names of all elements. */
@@ -64,7 +69,8 @@ export class SparseElements {
   /** The last lookup, until an element changes: a command looks at an element before it sets it. */
   #asked: { readonly name: Bytes; readonly row: ElementRow | undefined } | undefined;
 
-  constructor({ elements, table, read, overlays, work, count }: SparseElementsOptions) {
+  constructor({ elements, table, read, overlays, work, count, rowBytes }: SparseElementsOptions) {
+    this.#rowBytes = rowBytes;
     this.#elements = elements;
     this.#table = table;
     this.#read = read;
@@ -72,9 +78,10 @@ export class SparseElements {
     this.#work = work;
     this.#names = new StoredNames({
       read: (after) => {
-        const rows = read((owner) => elements.named(table, owner, after, NAMES_PER_PAGE));
+        const limit = this.#fitting(NAMES_PER_PAGE);
+        const rows = read((owner) => elements.named(table, owner, after, limit));
         const names = rows.map(nameOf);
-        return { names, next: rows.length < NAMES_PER_PAGE ? undefined : names[names.length - 1] };
+        return { names, next: rows.length < limit ? undefined : names[names.length - 1] };
       },
       unwritten: () => namesIn(overlays()),
       count,
@@ -258,7 +265,7 @@ export class SparseElements {
   }
 
   /** The elements with a place above `after`, by place. Do not change them during the iteration. */
-  *rows(after = 0, pageRows = PAGE_ROWS): Iterable<ElementRow> {
+  *rows(after = 0, pageRows = this.#fitting(PAGE_ROWS)): Iterable<ElementRow> {
     const changed = this.#sorted();
     let at = firstBehind(changed, after);
     for (let from = after;;) {
@@ -295,8 +302,9 @@ export class SparseElements {
 
   /** All elements, sorted by name. `input` is for the streams. */
   streams(input: number): NameStream[] {
+    const limit = this.#fitting(NAMED_PAGE_ROWS);
     const readPage = (after: SqlValue | undefined) =>
-      this.#read((owner) => this.#elements.namedAfter(this.#table, owner, after, NAMED_PAGE_ROWS));
+      this.#read((owner) => this.#elements.namedAfter(this.#table, owner, after, limit));
     const isClean = this.#overlays().every((rows) => rows === undefined || rows.size === 0);
     if (isClean) return [new NameStream(input, readPage)];
     return [
@@ -328,7 +336,7 @@ export class SparseElements {
       }
       if (rows.length < limit) break;
       from = placeOf(rows[rows.length - 1]);
-      limit = PAGE_ROWS;
+      limit = this.#fitting(PAGE_ROWS);
     }
     for (; at >= 0; at--) {
       if (isFull()) return full();
@@ -337,19 +345,25 @@ export class SparseElements {
     return { next: 0, found };
   }
 
+  /** How many rows to read at a time: `rows`, or fewer if they are large. */
+  #fitting(rows: number): number {
+    return Math.min(rows, Math.ceil(PAGE_BYTES / Math.max(1, this.#rowBytes())));
+  }
+
   #lastPage(before: number, limit: number): ElementRow[] {
     return this.#read((owner) => this.#elements.lastPage(this.#table, owner, before, limit));
   }
 
   #last(): ElementRow | undefined {
     const changed = this.#sorted().at(-1);
+    const limit = this.#fitting(PAGE_ROWS);
     for (let before = Infinity;;) {
-      const page = this.#lastPage(before, PAGE_ROWS);
+      const page = this.#lastPage(before, limit);
       for (const row of page) {
         if (this.#isChanged(nameOf(row))) continue;
         return changed === undefined || placeOf(changed) < placeOf(row) ? row : changed;
       }
-      if (page.length < PAGE_ROWS) return changed;
+      if (page.length < limit) return changed;
       before = placeOf(page[page.length - 1]);
     }
   }

@@ -6,8 +6,10 @@ import type { Collection } from "./collection.ts";
 import type { CollectionChange, CollectionHost } from "./collection_host.ts";
 import type { ElementTables } from "./element_tables.ts";
 import type { Keyspace } from "../keys/keyspace.ts";
+import { ITEM_BYTES, SMALL_BYTES } from "../keys/memory_meter.ts";
 import type { WorkMeter } from "../keys/work_meter.ts";
 import { makeCollection } from "./make.ts";
+import { NamedCollection } from "./named_collection.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import type { FrozenElements } from "../flush/frozen_state.ts";
 import { CachedString } from "../strings/long_string.ts";
@@ -31,6 +33,12 @@ export interface CollectionStoreOptions {
   readonly changed: (kind: TouchKind, db: number, key: Bytes) => void;
 }
 
+/**
+ * A collection that must be read whole counts with this share of its size, and in full only when it
+ * grows. So it never becomes too large to be read and made smaller.
+ */
+const LOADED_SHARE = 1 / 2;
+
 /** The collections of the working set. It tracks changed collections and updates their keys. */
 export class CollectionStore implements CollectionHost {
   readonly elements: ElementTables;
@@ -38,6 +46,8 @@ export class CollectionStore implements CollectionHost {
   readonly #options: CollectionStoreOptions;
   /** Collections with changed elements since the last freeze. */
   #changed: Collection[] = [];
+  /** Those that the running entry has opened for changes. */
+  #edited: Collection[] = [];
 
   constructor(options: CollectionStoreOptions) {
     this.#options = options;
@@ -71,20 +81,41 @@ export class CollectionStore implements CollectionHost {
     const record = this.#options.keyspaces()[db].find(key);
     if (record !== undefined) {
       assert(record.collection?.type === type, "a key to edit has that type");
+      this.#open(record.collection);
       const collection = this.load(record.collection);
       collection.willChange();
       return collection;
     }
     const collection = this.make(type);
     collection.place = { db, key };
+    this.#open(collection);
     return collection;
+  }
+
+  #open(collection: Collection): void {
+    collection.openedBytes = collection.dataBytes;
+    this.work.memory.keepValue(collection.owner, collection.residentBytes * LOADED_SHARE);
+    if (collection.isEdited) return;
+    collection.isEdited = true;
+    this.#edited.push(collection);
+  }
+
+  /** An entry is applied. Returns whether it has opened collections for changes. */
+  endEntry(): boolean {
+    if (this.#edited.length === 0) return false;
+    for (const collection of this.#edited) collection.isEdited = false;
+    this.#edited = [];
+    return true;
   }
 
   /** Gives a key that does not exist the elements of a loaded collection. */
   copy(source: Collection, db: number, key: Bytes): void {
     this.work.spend(source.elementCount / 8);
+    // Whether the copy can share rows with its source differs between nodes.
+    const { memory } = this.work;
+    memory.keep(ITEM_BYTES + key.length + source.countedBytes);
     const copy = this.edit(db, key, source.type);
-    source.copyTo(copy);
+    memory.aside(Infinity, () => source.copyTo(copy));
     copy.dataBytes = source.dataBytes;
     copy.keyspace?.measure(copy);
   }
@@ -105,7 +136,8 @@ export class CollectionStore implements CollectionHost {
 
   /** Prepares a collection for use. */
   load(collection: Collection): Collection {
-    collection.prepare(this.#options.wholeElementsMax);
+    this.work.memory.needValue(collection.owner, collection.residentBytes * LOADED_SHARE);
+    collection.prepare(collection.wholeElementsMax(this.#options.wholeElementsMax));
     return collection;
   }
 
@@ -120,6 +152,9 @@ export class CollectionStore implements CollectionHost {
     const { heldBytes, writtenBytes, rows, kind, count } = change;
     const { changed, keyspaces, nextVersion } = this.#options;
     this.list(collection);
+    const { memory } = this.work;
+    // Lists and streams note a range of removed elements as one row.
+    if (collection instanceof NamedCollection) memory.keep(count * ITEM_BYTES);
     const { keyspace, record } = collection;
     if (record === undefined || keyspace === undefined) {
       assert(collection.place !== undefined, "a new collection has a place");
@@ -128,8 +163,11 @@ export class CollectionStore implements CollectionHost {
       collection.owner = nextVersion();
       const target = keyspaces()[db];
       target.put(key, collection.type, "", expireAtMs, nextVersion(count), detailsOf(collection));
+      memory.keepKey(db, key, 0);
+      this.#countGrowth(collection);
       return target.changeElements(rows, writtenBytes);
     }
+    this.#countGrowth(collection);
     keyspace.hold(heldBytes);
     keyspace.changeElements(rows, writtenBytes);
     const db = keyspaces().indexOf(keyspace);
@@ -141,6 +179,12 @@ export class CollectionStore implements CollectionHost {
     changed("del", db, key);
     collection.place = { db, key };
     keyspace.remove(key);
+  }
+
+  #countGrowth(collection: Collection): void {
+    if (collection.dataBytes <= collection.openedBytes) return;
+    const bytes = collection.residentBytes;
+    if (bytes > SMALL_BYTES) this.work.memory.keepValue(collection.owner, bytes);
   }
 
   /** Returns all changes since the last freeze, except those of collections without a key. */

@@ -135,6 +135,7 @@ export class CachedRedisOperations implements RedisOperations {
     expireAtMs: number,
     encoding?: StringEncoding,
   ): void {
+    this.work.memory.keepKey(db, key, value.length);
     if (value.length >= LONG_STRING_BYTES_MIN && this.#state.ledger.keepsPlaces) {
       const parts = partsOf(value, this.joined);
       this.#state.collections.setString(db, key, { whole: value, parts }, expireAtMs);
@@ -168,8 +169,10 @@ export class CachedRedisOperations implements RedisOperations {
 
   del(db: number, key: Bytes): boolean {
     const isRemoved = this.#state.keyspaces[db].remove(key);
-    if (isRemoved) this.#change("del", db, key);
-    return isRemoved;
+    if (!isRemoved) return false;
+    this.#change("del", db, key);
+    this.work.memory.keepKey(db, key, 0);
+    return true;
   }
 
   setExpiry(db: number, key: Bytes, expireAtMs: number): boolean {
@@ -310,9 +313,16 @@ export class CachedRedisOperations implements RedisOperations {
     this.#state.applied = { ...state };
     this.#state.ledger.reached(state.version);
     for (const keyspace of this.#state.keyspaces) keyspace.endEntry();
-    if (!this.#state.isEditing) return;
     this.#state.isEditing = false;
-    this.#evict(EVICTION_STEPS_MANY);
+    if (this.#state.collections.endEntry()) this.#evict(EVICTION_STEPS_MANY);
+  }
+
+  commandEnded(): void {
+    this.#state.isEditing = false;
+  }
+
+  flushBeyond(bytes: number): void {
+    if (bytes !== Infinity && this.unwritten.reserveBytes < -bytes) this.reload();
   }
 
   /** The number of changes of keys so far. */
@@ -486,6 +496,7 @@ export class CachedRedisOperations implements RedisOperations {
   #put(db: number, key: Bytes, record: CachedKey, expireAtMs: number): void {
     this.#change("set", db, key);
     const { type, text, collection } = record;
+    this.work.memory.keepKey(db, key, text.length);
     const details = collection === undefined ? record.details : detailsOf(collection);
     if (collection?.isPacked) this.#state.collections.list(collection);
     this.#state.keyspaces[db].put(key, type, text, expireAtMs, ++this.#state.version, details);

@@ -35,6 +35,7 @@ export class ClockHand {
         if (--keyspacesLeft === 0) return;
         continue;
       }
+      if (record.collection?.isEdited) continue;
       if (shed(record, cacheBytes, wholeElementsMax)) continue;
       if (record.generation >= ledger.cleanBelow) continue;
       if (record.isKept(ledger.nowS)) continue;
@@ -52,5 +53,5 @@ function shed(record: CachedKey, cacheBytes: number, elementsMax: number): boole
   const { collection } = record;
   if (collection === undefined) return false;
   if (record.usedAtS > 0 && collection.bytes < cacheBytes * SHED_SHARE) return false;
-  return collection.shed(elementsMax);
+  return collection.shed(collection.wholeElementsMax(elementsMax));
 }

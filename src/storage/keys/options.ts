@@ -1,3 +1,4 @@
+import { WHOLE_ELEMENTS_MAX } from "../collections/collection.ts";
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import type { ChangeRecorder } from "../beside_keys/change_recorder.ts";
 import type { Checkpointer } from "../flush/checkpointer.ts";
@@ -5,7 +6,7 @@ import type { SideTable } from "../beside_keys/side_table.ts";
 
 /** Limits of work at once: reading this many elements takes 10 ms, writing this many rows 1 ms. */
 export const WORK_LIMITS: Required<WorkLimits> = {
-  wholeElementsMax: 4096,
+  wholeElementsMax: WHOLE_ELEMENTS_MAX,
   rowsPerLook: 64,
   commandUnitsMax: COMMAND_UNITS_MAX,
 };

@@ -1,4 +1,5 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
+import { MemoryMeter } from "./memory_meter.ts";
 
 /** The number of items sorted at a time, which takes some ten milliseconds. */
 const SORTED_AT_ONCE = 32_768;
@@ -24,6 +25,7 @@ export class WorkMeter {
   left = Infinity;
   /** The units that a command of the log may spend. */
   readonly unitsMax: number;
+  readonly memory = new MemoryMeter();
   readonly #steps: number;
   #untilLook: number;
 

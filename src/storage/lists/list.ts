@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { ITEM_BYTES } from "../keys/memory_meter.ts";
 import { CHUNK_MAX, ChunkedList } from "./chunked_list.ts";
 import { Collection } from "../collections/collection.ts";
 import type { CollectionChanges } from "../collections/unwritten_rows.ts";
@@ -67,6 +68,7 @@ export class CachedList extends Collection implements ListOperations {
   range(start: number, stop: number): Bytes[] {
     this.host.work.spend(Math.max(0, stop - start + 1) / 2);
     this.#spendOn(start);
+    this.willCollect(Math.max(0, stop - start + 1));
     const values = this.#list.range(start, stop);
     this.host.work.step(values.length);
     return values;
@@ -127,6 +129,7 @@ export class CachedList extends Collection implements ListOperations {
     for (const value of values) bytes += value.length;
     // SORT … GET may store a large value many times.
     this.host.work.spend(length * STORED_UNITS + bytes / 4096);
+    this.host.work.memory.keep(bytes + length * ITEM_BYTES);
     this.#noteEnds();
     const first = this.#list.pushAll(values);
     const row = (at: number) => [first + at * GAP, values[at]];
@@ -146,6 +149,7 @@ export class CachedList extends Collection implements ListOperations {
   }
 
   take(end: ListEnd, count: number): Bytes[] {
+    this.willCollect(count);
     const taken: Bytes[] = [];
     // The last element takes the key with it.
     this.drop(end, Math.min(count, this.length - 1), taken);

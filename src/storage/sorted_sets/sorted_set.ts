@@ -2,6 +2,8 @@ import type { Page, PageRequest } from "../types.ts";
 import type { AllRows } from "../collections/all_rows.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { mapped } from "../../base/mapped.ts";
+import { ITEM_BYTES } from "../keys/memory_meter.ts";
 import type { CollectionHost } from "../collections/collection_host.ts";
 import type { ReadRows } from "../collections/copied_rows.ts";
 import type { ElementPage, SortedSetOperations } from "../collections/types.ts";
@@ -168,7 +170,14 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
     const members = this.sparse === undefined
       ? this.#order.range(start, last, reverse)
       : this.#scoresOf().range(start, last, reverse);
-    return last - start < LONG_RANGE ? members : this.host.work.through(members);
+    const counted = last - start < LONG_RANGE ? members : this.host.work.through(members);
+    const { memory } = this.work;
+    // A write collects what it reads. A read counts what it takes for its reply.
+    if (!memory.isWriting || last === start) return counted;
+    return mapped(counted, (member) => {
+      memory.hold(ITEM_BYTES + member.name.length);
+      return member;
+    });
   }
 
   /** Ranks of members in SQL are known only after all were counted. Their places often are. */
@@ -205,7 +214,7 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
 
   elements(): Iterable<Member | PlacedElement & { readonly name: Bytes }> {
     if (this.sparse === undefined) return this.#members.items();
-    return this.sparse.all(this.host.work).map(elementOf);
+    return mapped(this.sparseRows(this.sparse), elementOf);
   }
 
   element(name: Bytes): PlacedElement | undefined {
@@ -220,6 +229,7 @@ export class CachedSortedSet extends NamedCollection implements SortedSetOperati
 
   assign({ length, row, stringBytes }: AllRows): void {
     this.work.spend(length * STORED_UNITS);
+    this.work.memory.keep(stringBytes);
     if (length > encodingLimits.zsetEntries) this.encoding = "skiplist";
     for (let at = 0; at < length && this.encoding === "listpack"; at++) {
       if (isLarge(length, row(at)[0] as Bytes)) this.encoding = "skiplist";

@@ -79,6 +79,8 @@ export class CachedString extends Collection implements LongString {
 
   /** The whole string. */
   get value(): Bytes {
+    // Reading makes half as many copies as writing does.
+    this.host.work.memory.need(this.#length / 2);
     if (this.#whole !== undefined) return this.#whole;
     this.prepare();
     if (this.#parts.includes(undefined)) this.#readMissing();
@@ -115,6 +117,7 @@ export class CachedString extends Collection implements LongString {
   read(start: number, end: number): Bytes {
     const last = Math.min(end, this.#length);
     if (start >= last) return "";
+    this.host.work.memory.need((last - start) / 2);
     if (this.#whole !== undefined) return this.#whole.slice(start, last);
     this.prepare();
     const parts: Bytes[] = [];
@@ -156,8 +159,11 @@ export class CachedString extends Collection implements LongString {
     this.#cut();
     const length = this.#length;
     const end = offset + patch.length;
+    const { memory } = this.host.work;
+    memory.keep(Math.max(0, end - length));
     for (let n = Math.floor(Math.min(offset, length) / PART_BYTES); n * PART_BYTES < end; n++) {
       const at = n * PART_BYTES;
+      if (at < length) memory.keepValue(`${this.owner}:${n}`, PART_BYTES);
       const before = at < length ? this.#part(n) : "";
       const from = Math.min(PART_BYTES, Math.max(0, offset - at));
       const piece = patch.slice(Math.max(0, at - offset), Math.max(0, at + PART_BYTES - offset));

@@ -51,6 +51,7 @@ beforeEach(() => {
   const ops = { applied } as Partial<RedisOperations> as RedisOperations;
   time = fakeTime(clock, ops);
   reads = new Reads({
+    memoryBytes: () => Infinity,
     raft: { readIndex } as Partial<RaftCore> as RaftCore,
     ops,
     clock,

@@ -326,6 +326,8 @@ export class SimNode {
       clusterSecrets: ["simulated"],
       requestTimeoutMs: rules.requestTimeoutMs,
       backup: world.backups?.config,
+      // Machines differ, so the limit changes with the members. Only scripts reach it.
+      commandMemoryBytes: (8 + this.#options.number % 3) * 1024 * 1024,
     };
   }
 

@@ -49,6 +49,8 @@ export class Truth {
   );
   readonly free = new FreeTruth((invariant, detail) => this.violate(invariant, detail));
   readonly committed: Committed[] = [];
+  /** By index: the memory that the first node to apply an entry has counted for it. */
+  readonly countedBytes: number[] = [];
   /** The members in effect at the last committed entry. */
   configuration: Configuration | undefined;
   #changedAt = 0;

@@ -1,6 +1,7 @@
 import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { decodeArguments } from "../../../src/server/writes/batch.ts";
+import { splitUser } from "../../../src/server/writes/run_as.ts";
 import type { NodeStorage } from "../../../src/server/node_storage.ts";
 import type { Change } from "../../../src/storage/beside_keys/changes.ts";
 import { compareIds, type StreamId } from "../../../src/storage/streams/id.ts";
@@ -60,7 +61,7 @@ export function unserved({ ops, beside }: NodeStorage): string | undefined {
 function waitingOf(data: Bytes): Waiting {
   const words = decodeArguments(toBuffer(data));
   const [db, count] = words.slice(3, 5).map(Number);
-  return { db, keys: words.slice(5, 5 + count), argv: words.slice(5 + count) };
+  return { db, keys: words.slice(5, 5 + count), argv: splitUser(words.slice(5 + count)).argv };
 }
 
 /** Whether commands that wait for a stream are tried again after its last change. */

@@ -64,6 +64,7 @@ test("a long search among changes that no flush has written tells of it on the w
   expect([newer.has("member:0"), newer.has("member:20000"), told]).toEqual([false, true, 40]);
   const overlays = () => [newer, older];
   const sparse = new SparseElements({
+    rowBytes: () => 1,
     elements: undefined as never,
     table: "set",
     read: () => undefined as never,

@@ -283,7 +283,14 @@ test(
     expect(errorOf(await a.command("EVAL", endless, "0")))
       .toContain(`ERR Script stopped after ${SCRIPT_UNITS_MAX} units of work.`);
     const memory = "local t = {} while true do t[#t + 1] = {} end";
-    expect(errorOf(await b.command("EVAL", memory, "0"))).toContain("not enough memory");
+    expect(await b.command("CONFIG", "SET", "command-memory-limit", "8mb")).toBe("OK");
+    const limit = `command_memory_limit:${8 * 2 ** 20}\r`;
+    await until(async () => String(await b.command("INFO", "memory")).includes(limit), "the limit");
+    expect(errorOf(await b.command("EVAL", memory, "0"))).toContain(
+      "OOM command needs more memory",
+    );
+    expect(await b.command("CONFIG", "SET", "command-memory-limit", "0")).toBe("OK");
+    await until(async () => !String(await b.command("INFO", "memory")).includes(limit), "no limit");
     expect(await c.command("GET", "before")).toBe("1");
     expect(errorOf(await c.command("SCRIPT", "KILL"))).toContain("NOTBUSY");
     for (const each of [a, b, c]) each.close();

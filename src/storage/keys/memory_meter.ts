@@ -1,0 +1,123 @@
+import type { Bytes } from "../../base/bytes.ts";
+
+/** What a key, an element or an argument counts besides its bytes. */
+export const ITEM_BYTES = 64;
+/** Values up to this size are not told apart, while a command has counted less than `FEW_BYTES`. */
+export const SMALL_BYTES = 2048;
+const FEW_BYTES = 64 * 1024;
+/** `onLarge` is called when an entry has counted this much. */
+const LARGE_BYTES = 4 * 1024 * 1024;
+
+/** Thrown when a command needs more memory than it may take. */
+export class TooMuchMemory extends Error {
+  override name = "TooMuchMemory";
+}
+
+/**
+ * Counts the memory of the running command in bytes of data, before it is allocated. As with work,
+ * a write must count the same on every node, whatever the node has in its cache. Changes stay in
+ * memory until the end of their log entry at least, so they are counted for the entry.
+ */
+export class MemoryMeter {
+  /** Called when a write of the log has counted several megabytes. It must not use the data. */
+  onLarge: () => void = () => {};
+  /** Whether a write of the log is counted. */
+  isWriting = false;
+  /** What the running command keeps until the next flush, and what it holds for the moment. */
+  kept = 0;
+  held = 0;
+  /** The most that the running command has counted at a time. */
+  peak = 0;
+  #isCounting = false;
+  #max = Infinity;
+  #scriptBytes = 0;
+  /** What this entry has counted for each value that it changes. */
+  readonly #values = new Map<number | string, number>();
+
+  /** A log entry begins. */
+  beginEntry(): void {
+    if (this.#values.size > 0) this.#values.clear();
+  }
+
+  /** A command begins that may count `maxBytes`. */
+  begin(maxBytes: number, isWriting: boolean): void {
+    this.#isCounting = true;
+    this.isWriting = isWriting;
+    this.#max = maxBytes;
+    this.kept =
+      this.held =
+      this.peak =
+      this.#scriptBytes =
+        0;
+  }
+
+  end(): void {
+    this.#isCounting = this.isWriting = false;
+  }
+
+  /** Runs what only this node does within a write. It has a limit of its own, and keeps nothing. */
+  aside<T>(maxBytes: number, run: () => T): T {
+    const { isWriting, kept, held, peak } = this;
+    const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
+    this.begin(maxBytes, false);
+    try {
+      return run();
+    } finally {
+      this.begin(max, isWriting);
+      [this.#isCounting, this.#scriptBytes] = [isCounting, scriptBytes];
+      [this.kept, this.held, this.peak] = [kept, held, peak];
+    }
+  }
+
+  /** Counts bytes until the command ends, or the call that a script has made. */
+  hold(bytes: number): void {
+    this.held += bytes;
+    this.need(0);
+  }
+
+  /** Counts bytes of changes. */
+  keep(bytes: number): void {
+    this.kept += bytes;
+    this.need(0);
+  }
+
+  /** Counts a changed value once in an entry, with its greatest size. */
+  keepValue(id: number | string, bytes: number): void {
+    if (!this.isWriting) return;
+    if (bytes <= SMALL_BYTES && this.kept < FEW_BYTES) return this.keep(bytes);
+    const before = this.#values.get(id) ?? 0;
+    if (bytes <= before) return;
+    this.#values.set(id, bytes);
+    this.keep(bytes - before);
+  }
+
+  /** `keepValue` for a key with a string of `bytes` in its row. */
+  keepKey(db: number, key: Bytes, bytes: number): void {
+    const total = ITEM_BYTES + key.length + bytes;
+    if (total <= SMALL_BYTES && this.kept < FEW_BYTES) this.keep(total);
+    else this.keepValue(`${db} ${key}`, total);
+  }
+
+  /** Checks that a value fits which the cache takes and may drop again. */
+  needValue(id: number, bytes: number): void {
+    if (bytes <= SMALL_BYTES) return;
+    this.need(Math.max(0, bytes - (this.isWriting ? this.#values.get(id) ?? 0 : 0)));
+  }
+
+  /** Counts the memory of the running script; 0 at its end. */
+  setScriptBytes(bytes: number): void {
+    this.#scriptBytes = bytes;
+    this.need(0);
+  }
+
+  /** Checks that `bytes` fit besides all that is counted. Throws TooMuchMemory, as all others do. */
+  need(bytes: number): void {
+    const total = this.kept + this.held + this.#scriptBytes + bytes;
+    if (total <= this.peak || !this.#isCounting) return;
+    if (total > this.#max) {
+      throw new TooMuchMemory("The command needs more memory than it may take");
+    }
+    if (total >= LARGE_BYTES && this.peak < LARGE_BYTES && this.isWriting) this.onLarge();
+    this.peak = total;
+  }
+}
