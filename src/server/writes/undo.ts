@@ -84,7 +84,7 @@ export class Undo {
   /** Steps that must not run any more, by entry, until state.db has the effect of the entry. */
   readonly #failed = new Map<
     number,
-    { readonly steps: Map<number, ErrorReply>; writes: number; rest: ErrorReply }
+    { readonly steps: Map<number, ErrorReply>; writes: number; lastStep: number; rest: ErrorReply }
   >();
   /** The step that threw last. Everything before it was applied and reported. */
   #last: Attempts | undefined;
@@ -129,7 +129,7 @@ export class Undo {
     const failed = this.#failed.get(index);
     if (failed === undefined) return undefined;
     return failed.steps.get(step) ??
-      (failed.writes >= FAILED_PER_ENTRY_MAX ? failed.rest : undefined);
+      (step > failed.lastStep ? failed.rest : undefined);
   }
 
   /** The command of this node's client that runs again in this step. */
@@ -175,11 +175,14 @@ export class Undo {
   }
 
   #fails({ index, step, pending }: Step, error: unknown, refusal: ErrorReply | undefined): void {
-    const failed = this.#failed.get(index) ?? { steps: new Map(), writes: 0, rest: FAILED };
+    const failed = this.#failed.get(index) ??
+      { steps: new Map(), writes: 0, lastStep: Infinity, rest: FAILED };
     this.#failed.set(index, failed);
     failed.steps.set(step, refusal ?? FAILED);
     // Reads run on one node alone.
-    if (pending?.command.path !== "read") failed.writes++;
+    const isWrite = pending?.command.path !== "read";
+    // The steps before it have been answered, and must run again as they did.
+    if (isWrite && ++failed.writes === FAILED_PER_ENTRY_MAX) failed.lastStep = step;
     if (error instanceof TooMuchMemory) failed.rest = NO_MEMORY_NOW;
     if (error instanceof Aborted) return;
     if (refusal !== undefined) {

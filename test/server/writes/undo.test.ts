@@ -86,3 +86,19 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     for (const { storage } of [node, other, reference]) await storage.close();
   }, 60_000);
 }
+
+test("after 16 failures an entry runs nothing more, and keeps what it has answered", async () => {
+  const node = new ApplyingNode(1);
+  const defects = new Defects();
+  const argvs = Array.from({ length: 20 }, (_, i) => ["SET", `k${i}`, "v"]);
+  for (let position = 3; position <= 18; position++) {
+    defects.plant({ index: 1, position }, 1, false, Infinity);
+  }
+  node.expect(1, argvs);
+  const commands = argvs.map((argv) => ({ db: 2, argv }));
+  applyWith(defects, node, 1, { node: 1, incarnation: 1, firstSequence: 1, commands });
+  const isAnswered = argvs.map((_, i) => node.replies.get(i + 1) !== FAILED);
+  expect(isAnswered).toEqual(argvs.map((_, i) => i < 2));
+  expect(argvs.map(([, key]) => node.storage.ops.find(2, key) !== undefined)).toEqual(isAnswered);
+  await node.storage.close();
+});
