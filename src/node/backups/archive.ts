@@ -24,8 +24,6 @@ export interface Point {
 
 /** A snapshot whose objects all exist. */
 export interface Snapshot extends Point {
-  /** When it was taken, which is later than its last entry if the cluster was idle. */
-  readonly takenMs: number;
   readonly stored: StoredSnapshot;
   readonly parts: readonly StoredObject[];
   readonly storedBytes: number;
@@ -148,7 +146,7 @@ export class Archive {
 /** Undefined if its upload is unfinished, or it was pruned just now. Throws DamagedObject. */
 async function readSnapshot(
   objects: BackupObjects,
-  { index, timeMs: takenMs, descriptor, parts }: SnapshotRef,
+  { index, descriptor, parts }: SnapshotRef,
 ): Promise<Snapshot | undefined> {
   if (descriptor === undefined) return undefined;
   const stored = await objects.snapshot(descriptor).catch((error) => {
@@ -159,7 +157,7 @@ async function readSnapshot(
   const missing = stored.parts.find((name) => !present.has(name));
   if (missing !== undefined) throw new MissingObject(missing);
   const storedBytes = parts.reduce((sum, { bytes }) => sum + bytes, 0);
-  return { index, timeMs: wholeMs(stored.copy.timeMs), takenMs, stored, parts, storedBytes };
+  return { index, timeMs: wholeMs(stored.copy.timeMs), stored, parts, storedBytes };
 }
 
 function upTo(segment: Segment, last: number): Segment {

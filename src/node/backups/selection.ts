@@ -1,7 +1,7 @@
 // Which cluster, chain, snapshot and entries give the moment that a user asks for.
 import { Archive, type Point, type Range, type Snapshot } from "./archive.ts";
 import { BackupError } from "./copy_file.ts";
-import { type Chain, listChains, listSnapshots } from "./layout.ts";
+import { type Chain, listChains } from "./layout.ts";
 import type { BackupObjects } from "./objects.ts";
 import type { Moment } from "./replay.ts";
 import { KeyError } from "./sealer.ts";
@@ -110,28 +110,22 @@ async function planFrom(
   return { archive, snapshot, log, span, problem: skipped?.problem };
 }
 
-/** Throws BackupError if an earlier chain was written to after the newest one. */
+/**
+ * Throws BackupError if chain 0 has later entries than the newest chain. A leader of its release
+ * writes there while a cluster is upgraded.
+ */
 async function checkLatest(
   store: BackupStore,
   { archive, snapshot, log }: Plan,
-  chains: readonly Chain[],
+  [oldest]: readonly Chain[],
 ): Promise<void> {
-  if (chains.length === 1) return;
-  const endMs = Math.max((await archive.end(log, snapshot)).timeMs, snapshot.takenMs);
-  for (const chain of chains.slice(0, -1)) {
-    const from = (await listSnapshots(store, chain)).at(-1)?.index;
-    const other = await StoredLog.read(store, chain, from);
-    // Chain 0 names no times. A leader of its release writes there while a cluster is upgraded.
-    const isLater = chain.number === 0
-      ? other.last > log.last &&
-        other.author!.term > (log.author?.term ?? snapshot.stored.copy.term)
-      : (other.endingAt(other.last)?.endMs ?? 0) > endMs;
-    if (!isLater) continue;
-    throw new BackupError(
-      `chains ${chain.number} and ${archive.chain.number} were written at the same time: name ` +
-        "one with --chain; balsa backups shows their times",
-    );
-  }
+  if (oldest.number !== 0 || oldest === archive.chain) return;
+  const { last, author } = await StoredLog.read(store, oldest, snapshot.index);
+  if (last <= log.last || author!.term <= (log.author?.term ?? snapshot.stored.copy.term)) return;
+  throw new BackupError(
+    `chains 0 and ${archive.chain.number} were written in turn: name one with --chain; ` +
+      "balsa backups shows their times",
+  );
 }
 
 function isAfter({ index, timeMs }: Point, until: Moment): boolean {
