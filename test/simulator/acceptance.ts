@@ -326,11 +326,16 @@ export class Acceptance {
     if (world.nodes.some(({ isDamaged }) => isDamaged)) return true;
     await within(LIMIT_MS, isConverged);
     const leader = this.#leader;
+    let isCut = false;
     if (leader !== undefined && leader !== node && random.next() < 0.6) {
+      isCut = true;
       // The leader believes that the lost node is still there.
       world.network.cut(leader.name, node.name);
       world.network.cut(node.name, leader.name);
-      world.scheduler.after(UNSEEN_MS, () => world.network.heal());
+      world.scheduler.after(UNSEEN_MS, () => {
+        isCut = false;
+        world.network.heal();
+      });
     }
     node.isRetired = true;
     node.crash(true, "to be wiped");
@@ -341,7 +346,8 @@ export class Acceptance {
         status.configuration.voters.includes(node.id) &&
         status.peers.some(({ id, match }) => id === node.id && match === status.lastIndex);
     };
-    if (!await within(LIMIT_MS, doesVote)) {
+    // The timer must not heal the cuts of a later step.
+    if (!await within(LIMIT_MS, () => !isCut && doesVote())) {
       stuck("who has lost its data comes to vote again", `${node.name} as node ${node.id}`);
       return false;
     }
