@@ -165,10 +165,7 @@ export class NodeCore {
       log: storage.log,
       applied: () => storage.ops.applied,
       logTimeMs: () => this.server!.time.nowMs(),
-      isConfirmedLeader: () => {
-        const { leaseValid, applied, commit } = this.server!.driver.raft.status();
-        return leaseValid && applied === commit;
-      },
+      confirmedMs: () => this.server!.driver.raft.status().confirmedMs,
       snapshot: async () => {
         const reader = await this.cluster.snapshots.fresh();
         return { reader, copy: describe(storage, reader, clock.wallMs()) };

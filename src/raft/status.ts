@@ -39,6 +39,7 @@ export function statusOf(state: RaftState): RaftStatus {
     isSticky: state.isSticky(),
     contactMs: state.contactMs,
     round: leading?.rounds.last ?? 0,
+    confirmedMs: leading?.rounds.sentMs(leading.roundConfirmed) ?? -Infinity,
     transferTarget: leading === undefined ? 0 : leading.transferTarget,
   };
 }

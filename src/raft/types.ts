@@ -309,6 +309,8 @@ export interface RaftStatus {
   readonly peers: readonly PeerStatus[];
   /** The latest round of heartbeats in this term; 0 except on the leader. */
   readonly round: number;
+  /** When the latest round that a majority answered was sent; -Infinity except on the leader. */
+  readonly confirmedMs: number;
   /** Whether the leader held its lease at the last tick, so that no other leader could exist. */
   readonly leaseValid: boolean;
   /** The shortest election timeout of this node: that of its options, or longer for long delays. */

@@ -12,8 +12,8 @@ export interface BackupSource {
   applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
   /** Log time now, in milliseconds. */
   logTimeMs(): number;
-  /** Whether no other node can lead now, and this one has applied all committed entries. */
-  isConfirmedLeader(): boolean;
+  /** When this node is last known to have been the leader, on the monotonic clock; or -Infinity. */
+  confirmedMs(): number;
   /** Opens a snapshot with all that is applied by now. */
   snapshot(): Promise<SourceSnapshot>;
 }

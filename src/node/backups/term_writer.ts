@@ -55,6 +55,8 @@ export class TermWriter {
   readonly author: Author;
   readonly #options: TermWriterOptions;
   #state: State = { kind: "unknown" };
+  /** When that state began, on the monotonic clock. */
+  #enteredMs = 0;
   /** The log, and snapshots with pruning, each have one task at a time. */
   #isShipping = false;
   #isUploading = false;
@@ -104,8 +106,9 @@ export class TermWriter {
 
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
   get isStuck(): boolean {
-    const isIdle = this.#state.kind === "unusable" && !this.#isShipping;
-    return this.failures > 0 || (isIdle && !this.#mayBegin(this.#options.clock.monotonicMs()));
+    const { clock, source } = this.#options;
+    const mustWait = clock.monotonicMs() < this.#dueMs.chain || source.confirmedMs() === -Infinity;
+    return this.failures > 0 || (this.#state.kind === "unusable" && mustWait);
   }
 
   /** Starts the work that is due. */
@@ -147,7 +150,7 @@ export class TermWriter {
 
   /** A deposed leader takes its successor's entries for another history: it must start no chain. */
   #mayBegin(nowMs: number): boolean {
-    return nowMs >= this.#dueMs.chain && this.#options.source.isConfirmedLeader();
+    return nowMs >= this.#dueMs.chain && this.#options.source.confirmedMs() >= this.#enteredMs;
   }
 
   async #ship(round: Promise<void>, startMs: number): Promise<void> {
@@ -219,8 +222,10 @@ export class TermWriter {
     if (shipper.position < index) {
       this.#dueMs.idleMark = idleMarkMs;
       if (!await shipper.ship()) return this.#abandon(state, COMPACTED);
-    } else if (nowMs >= this.#dueMs.idleMark && source.isConfirmedLeader()) {
-      await shipper.markIdle(this.#timeOfDayMs());
+    } else if (nowMs >= this.#dueMs.idleMark && source.log.lastIndex === shipper.position) {
+      // Since then, another leader may have committed entries.
+      const unsureMs = nowMs - source.confirmedMs();
+      if (unsureMs < IDLE_MARK_MS) await shipper.markIdle(this.#timeOfDayMs() - unsureMs);
       this.#dueMs.idleMark = idleMarkMs;
     }
     this.#check();
@@ -254,6 +259,7 @@ export class TermWriter {
   #enter(state: State): void {
     if (this.#state.kind === "writing") this.#state.opened?.reader.close();
     this.#state = state;
+    this.#enteredMs = this.#options.clock.monotonicMs();
     this.#snapshotError = undefined;
   }
 

@@ -196,7 +196,8 @@ export class ModelCluster {
       },
       applied,
       logTimeMs: () => this.site.clock.wallMs(),
-      isConfirmedLeader: () => at === this.#leader,
+      // Heartbeats take longer than any lease lasts.
+      confirmedMs: () => at === this.#leader ? this.site.scheduler.nowMs - 500 : -Infinity,
       snapshot: () => {
         const { index, term, version, logTimeMs } = applied();
         const content = Buffer.from(stateOf(this.log));
