@@ -110,6 +110,9 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     const whose = from === target ? "" : ` from cluster ${from}`;
     const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${whose}`;
     console.log([`${done} (${progress.seconds} s)`, ...tally.lines()].join("\n"));
+    if (tally.keys === 0 && from === target && settings.cluster === undefined) {
+      console.error("This is the backup of the target cluster: --cluster ID selects another one.");
+    }
     return tally.keys === 0 || tally.omitted("refused") > 0 ? 1 : 0;
   } finally {
     progress.clear();

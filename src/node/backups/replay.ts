@@ -35,7 +35,8 @@ export class Replay {
     touches.add(waiters);
     this.#machine = new StateMachine(ops, beside, waiters, NOBODY, {
       log: { entries: (from, to) => this.#recent.filter((e) => e.index >= from && e.index < to) },
-      logger,
+      // The cluster has refused the same commands, and reported that at the time.
+      logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },
     });
   }
 

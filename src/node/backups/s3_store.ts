@@ -202,5 +202,8 @@ function isPassing(status: number, reason: string): boolean {
 /** Adds the system's error code, which `fetch` hides in the cause. */
 function named(error: unknown): Error {
   const { message, cause } = error as Error & { cause?: { code?: string } };
-  return cause?.code === undefined ? error as Error : new Error(`${message} (${cause.code})`);
+  if (error instanceof S3Error) return error;
+  // Bun adds advice for programmers.
+  const reason = message.replace(/\.? For more information, pass .*/, "");
+  return new Error(cause?.code === undefined ? reason : `${reason} (${cause.code})`);
 }

@@ -62,6 +62,8 @@ export class TermWriter {
   #isUploading = false;
   #isEnded = false;
   #isHurried = false;
+  /** Whether entries wait that were applied before this term, or during a failure. */
+  #isCatchingUp = true;
   /** When each kind of work is due, on the monotonic clock. */
   readonly #dueMs = { round: 0, audit: 0, idleMark: 0, snapshot: 0, prune: 0, chain: 0 };
   /** Segments follow each other without a pause until the log has this index. */
@@ -101,7 +103,8 @@ export class TermWriter {
     if (error !== undefined) return error;
     if (state.kind === "unknown") return "the backup location has not been checked yet";
     if (state.kind === "unusable") return state.reason;
-    return state.snapshot === undefined ? "the first snapshot is being written" : undefined;
+    if (state.snapshot === undefined) return "the first snapshot is being written";
+    return this.#isCatchingUp ? "the backup is catching up with the log" : undefined;
   }
 
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
@@ -164,10 +167,13 @@ export class TermWriter {
       if (this.#snapshotError === undefined) this.failures = 0;
       const isPaced = this.#state === before && before.kind === "writing" &&
         before.shipper.position >= this.#roundIndex;
+      if (isPaced) this.#isCatchingUp = false;
       this.#dueMs.round = isPaced ? startMs + logEveryMs : 0;
     } catch (error) {
       if (error instanceof Abandoned || this.#isEnded) return;
       this.#logError = messageOf(error);
+      this.#isCatchingUp = true;
+      this.#roundIndex = 0;
       this.#dueMs.round = this.#retryMs();
       warn("backup failed: it is tried again", this.#logError);
     } finally {

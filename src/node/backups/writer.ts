@@ -6,7 +6,7 @@ import { batchTime } from "../../server/writes/batch.ts";
 import { TermWriter, type TermWriterOptions } from "./term_writer.ts";
 
 /** A backup that lacks a write for this much longer than its interval is not in order. */
-const LATE_MS = 15_000;
+const LATE_MS = 5000;
 /** How long a stopping node goes on writing to its backup. */
 const FINISH_MS = 20_000;
 const FINISH_STEP_MS = 10;
@@ -70,10 +70,11 @@ export class BackupWriter {
 
   /** Takes note of the index up to which the leader, another node, has backed up the log. */
   leaderReported(index: number): void {
-    if (this.#term !== undefined) return;
+    // 0 may also mean that the leader cannot read the location.
+    if (this.#term !== undefined || (index === 0 && this.#index !== undefined)) return;
     const { objects, source, warn } = this.#options;
     // The first look also notes that a directory is mounted, before this node has to write there.
-    if (this.#index === undefined) {
+    if (index > 0 && (this.#index ?? 0) === 0) {
       objects.store.directories(source.cluster()).catch((error: Error) =>
         warn("this node cannot read the backup location: it may have to write there", error.message)
       );

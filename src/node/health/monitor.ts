@@ -127,9 +127,10 @@ export class HealthMonitor {
     const report = parseReport(utf8Decode(json));
     if (report === undefined) return;
     this.#reports.set(from, { ...report, receivedMs: server.monotonicMs() });
-    // 0 may also mean that the leader does not know it yet.
-    const backedUp = report.verdict?.backup?.index ?? 0;
-    if (backedUp > 0 && from === server.leadership.leader) this.#options.onBackupIndex(backedUp);
+    const { index, ageMs = 0 } = report.verdict?.backup ?? {};
+    // A leader that has just begun reports 0 for both.
+    const isKnown = index !== undefined && index + ageMs > 0;
+    if (isKnown && from === server.leadership.leader) this.#options.onBackupIndex(index);
     const { applied, digest, commandMemoryBytes } = report.facts;
     if (commandMemoryBytes !== undefined) {
       server.features.memoryBudget.reported(from, commandMemoryBytes);

@@ -178,6 +178,24 @@ test("the age of a backup survives a change of leader and a restart in an outage
   }
 });
 
+test("after an outage the status is not ok until the backup has caught up", async () => {
+  const site = new Site(new Prng(1));
+  const cluster = site.addCluster();
+  await site.wait(3000);
+  site.isDown = true;
+  cluster.write();
+  await site.wait(1500);
+  cluster.write(200);
+  site.isDown = false;
+  const indexes = new Set<number | undefined>();
+  for (let ms = 0; ms < 10_000; ms += 250) {
+    await site.wait(250);
+    const { failures, index } = cluster.leader.status;
+    if (failures === 0) indexes.add(index);
+  }
+  expect([...indexes]).toEqual([cluster.log.length]);
+});
+
 test("each interval with writes costs one PUT, and an idle minute another", async () => {
   const site = new Site(new Prng(1));
   const cluster = site.addCluster();
