@@ -1,8 +1,14 @@
 import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { SMALL_BYTES } from "../../storage/keys/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonPlace } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
-import { JSON_DEPTH_MAX, JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
+import {
+  JSON_DEPTH_MAX,
+  JsonSyntaxError,
+  parsedBytes,
+  parseJson,
+} from "../../storage/json/parse.ts";
 import { depthOf, isContainer, isInteger, type JsonValue } from "../../storage/json/value.ts";
 import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
@@ -71,8 +77,7 @@ export function newDocument(context: DataContext, key: Bytes): JsonOperations {
 
 /** Parses a JSON value in an argument. */
 export function valueOf(context: DataContext, text: Bytes): JsonValue {
-  // A tree of short values takes many times the size of its text.
-  context.ops.work?.memory.need(2 * text.length);
+  if (text.length > SMALL_BYTES) context.ops.work?.memory.need(parsedBytes(text));
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
   try {
     return parseJson(text);

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
+import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
 import { BadDump, type Reader } from "./reader.ts";
@@ -16,7 +16,9 @@ export function readJsonModule(reader: Reader): JsonValue {
   if (name !== JSON_MODULE.name || !TEXT_VERSIONS.includes(version)) throw new BadDump();
   if (reader.length() !== MODULE_STRING) throw new BadDump();
   try {
-    return parseJson(reader.string());
+    const text = reader.string();
+    reader.need(parsedBytes(text));
+    return parseJson(text);
   } catch (error) {
     throw error instanceof JsonSyntaxError ? new BadDump() : error;
   }

@@ -75,14 +75,14 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.list:
       return { type: "list", items: strings(reader, 1) };
     case RDB_TYPE.listZiplist:
-      return { type: "list", items: readZiplist(reader.string()) };
+      return { type: "list", items: reader.unpacked(readZiplist) };
     case RDB_TYPE.listQuicklist:
     case RDB_TYPE.listQuicklist2:
       return { type: "list", items: quicklist(reader, type === RDB_TYPE.listQuicklist2) };
     case RDB_TYPE.set:
       return { type: "set", items: strings(reader, 1) };
     case RDB_TYPE.setIntset:
-      return { type: "set", items: readIntset(reader.string()) };
+      return { type: "set", items: reader.unpacked(readIntset) };
     case RDB_TYPE.setListpack:
       return { type: "set", items: nextListpack(reader) };
     case RDB_TYPE.zset:
@@ -90,15 +90,15 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.zset2:
       return sortedSet(reader, () => reader.double());
     case RDB_TYPE.zsetZiplist:
-      return sortedSetOf(readZiplist(reader.string()));
+      return sortedSetOf(reader.unpacked(readZiplist));
     case RDB_TYPE.zsetListpack:
       return sortedSetOf(nextListpack(reader));
     case RDB_TYPE.hash:
       return hashOf(strings(reader, 2));
     case RDB_TYPE.hashZipmap:
-      return hashOf(readZipmap(reader.string()));
+      return hashOf(reader.unpacked(readZipmap));
     case RDB_TYPE.hashZiplist:
-      return hashOf(readZiplist(reader.string()));
+      return hashOf(reader.unpacked(readZiplist));
     case RDB_TYPE.hashListpack:
       return hashOf(nextListpack(reader));
     case RDB_TYPE.hashWithTimes:
@@ -124,7 +124,7 @@ function readTyped(reader: Reader, type: number): DumpedValue {
 }
 
 function nextListpack(reader: Reader): Bytes[] {
-  return readListpack(reader.string(), reader.readsShortForm);
+  return reader.unpacked((packed) => readListpack(packed, reader.readsShortForm));
 }
 
 /** Reads a count, then `each` strings per counted element. */

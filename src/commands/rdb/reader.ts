@@ -1,5 +1,6 @@
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 
 /** Thrown for an invalid value. Only `readValue` catches it. */
@@ -22,6 +23,9 @@ export class CutOff extends BadDump {
 /** Three bytes of LZF stand for 264 at most. */
 const LZF_RATIO_MAX = 88;
 
+/** Short items take much more memory when they are unpacked. */
+const UNPACKED_FACTOR = 4;
+
 /** Special string encodings, which replace the length. */
 const INT8 = 0;
 const INT16 = 1;
@@ -37,10 +41,27 @@ export class Reader {
   readonly #work: WorkMeter | undefined;
 
   /** `work` is told of each string. */
+  /** The strings and packed items that were read. A field and its value are two. */
+  #items = 0;
+
   constructor(bytes: Bytes, at = 0, work?: WorkMeter) {
     this.#bytes = bytes;
     this.#at = at;
     this.#work = work;
+  }
+
+  /** Checks that the running command may take this much memory. Throws TooMuchMemory. */
+  need(bytes: number): void {
+    this.#work?.memory.need(bytes);
+  }
+
+  /** Reads a string and unpacks its items, within the memory of the running command. */
+  unpacked(unpack: (packed: Bytes) => Bytes[]): Bytes[] {
+    const packed = this.string();
+    this.need(packed.length * UNPACKED_FACTOR);
+    const items = unpack(packed);
+    this.need((this.#items += items.length) * ITEM_BYTES / 2);
+    return items;
   }
 
   get isAtEnd(): boolean {
@@ -123,6 +144,7 @@ export class Reader {
 
   /** Reads a string in any encoding. */
   string(): Bytes {
+    this.need(++this.#items * ITEM_BYTES / 2);
     this.#work?.step();
     const first = this.byte();
     if (first >> 6 !== 3) return this.take(this.#lengthFrom(first));

@@ -168,6 +168,7 @@ export class ClientFeatures {
     });
     answers.revoked = (pending) => this.access.revoked(pending);
     this.transactions = new Transactions({
+      memoryBytes: () => this.memoryBudget.bytes,
       ...options,
       refusal: (...request) => this.access.refusalAtExec(...request),
       asUser: (...request) => this.access.asUser(...request),

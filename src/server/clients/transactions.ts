@@ -1,5 +1,7 @@
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import {
   type DataCommand,
   inOneShape,
@@ -39,7 +41,12 @@ const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => n
 /** After MULTI, these commands still run at once. */
 const IMMEDIATE: ReadonlySet<Bytes> = new Set(["multi", "discard", "watch", "quit", "reset"]);
 
+/** What a queued command counts besides its arguments. */
+const QUEUED_BYTES = 2 * ITEM_BYTES;
+
 export interface TransactionsOptions {
+  /** The limit for the memory of a command, in bytes. */
+  readonly memoryBytes: () => number;
   readonly touches: Touches;
   readonly answers: Answers;
   readonly node: () => NodeView;
@@ -98,6 +105,10 @@ export class Transactions {
     const bytes = commandBytes(argv);
     if (transaction.bytes + bytes > QUEUED_BYTES_MAX) {
       return answers.reject(session, command, TOO_LARGE);
+    }
+    const memoryBytes = this.#options.memoryBytes();
+    if (transaction.bytes + bytes + transaction.commands.length * QUEUED_BYTES > memoryBytes) {
+      return answers.reject(session, command, tooMuchMemory(memoryBytes));
     }
     transaction.push({ command: asReader(command, argv), argv, db: session.db }, bytes);
     answers.give(session, QUEUED);

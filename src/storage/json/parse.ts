@@ -267,3 +267,20 @@ function integerOf(text: Bytes): number | bigint | undefined {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
+
+/** The least that a value, and an array or object besides, count towards a command's memory. */
+const COUNTED_VALUE_BYTES = 16;
+const COUNTED_CONTAINER_BYTES = 64;
+
+/** What a text counts before it is parsed: a tree of short values takes many times its size. */
+export function parsedBytes(text: Bytes): number {
+  let bytes = text.length;
+  for (let at = 0, isInString = false; at < text.length; at++) {
+    const char = text[at];
+    if (char === '"') isInString = !isInString;
+    else if (isInString) at += char === "\\" ? 1 : 0;
+    else if (char === ",") bytes += COUNTED_VALUE_BYTES;
+    else if (char === "[" || char === "{") bytes += COUNTED_CONTAINER_BYTES;
+  }
+  return bytes;
+}

@@ -88,6 +88,7 @@ const REFUSED: readonly (readonly string[])[] = [
   ["HEXPIRE", "hash", "1000", "FIELDS", "1", "0:1"],
   ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">"],
   ["JSON.SET", "json", "$[*]", JSON.stringify("x".repeat(50_000))],
+  ["JSON.SET", "new", "$", `[${"{},".repeat(2_000_000)}1]`],
   ...["list", "set", "hash", "zset", "stream", "string"].map((key) => ["DUMP", key]),
   script("return #string.rep('z', 200000000)"),
   script("local t = {} for i = 1, 1e8 do t[i] = 'x' .. i end"),
@@ -147,6 +148,11 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     await run(client, "MULTI");
     for (let i = 0; i < 100; i++) await run(client, "SETBIT", `new${i}`, "7000000", "1");
     expect(await run(client, "EXEC")).toStartWith(OOM);
+    await run(client, "MULTI");
+    const queued = new Set<string>();
+    for (let i = 0; i < 300; i++) queued.add(await run(client, "SET", "new", "x".repeat(MIB)));
+    expect([...queued]).toEqual(["QUEUED", expect.stringContaining(OOM)]);
+    expect(await run(client, "EXEC")).toStartWith("EXECABORT");
     expect(await run(client, "EXISTS", "new", "new1")).toBe("0");
     for (const [argv, reply] of SERVED) {
       expect([shown(argv), await answer(argv)]).toEqual([shown(argv), reply]);
