@@ -27,7 +27,7 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   try {
     const destination = client === undefined
       ? new Checker(tally)
-      : new Restorer(client, tally, replaces);
+      : new Restorer(client, tally, replaces, await commandMemoryLimit(client));
     return await transfer(source, selection, destination, progress);
   } catch (error) {
     if (!(error instanceof ConnectionError)) throw error;
@@ -35,4 +35,10 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   } finally {
     client?.close();
   }
+}
+
+/** The server's limit for the memory of a command; Infinity if it reports none. */
+async function commandMemoryLimit(client: RespClient): Promise<number> {
+  const info = String(await client.call("INFO", "memory"));
+  return Number(/^command_memory_limit:(\d+)/m.exec(info)?.[1]) || Infinity;
 }

@@ -1,6 +1,12 @@
 import type { Bytes } from "../../src/base/bytes.ts";
+import {
+  isTooMuchMemory,
+  tooLargeToCopy,
+  WHOLE_VALUE_SHARE,
+} from "../../src/commands/memory_limit.ts";
 import type { RdbItem, RdbKey } from "../../src/commands/rdb/file_reader.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
+import { commandToAdd } from "../../src/commands/rdb/parts.ts";
 import type { PlainKeys } from "../../src/commands/rdb/plain_keys.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
@@ -15,6 +21,8 @@ export interface Destination {
   /** Takes keys as they stand in the file, if it can. Then it has taken so many. */
   readonly plain?: PlainKeys;
   readonly plainKeys?: number;
+  /** It takes a collection that needs more memory in parts. */
+  readonly wholeBytesMax?: number;
   put(item: Restorable): Promise<void> | undefined;
   /** Resolves when all is where it belongs, and counted. */
   finish(): Promise<void>;
@@ -27,11 +35,13 @@ const BATCH_BYTES = 2 ** 20;
 const BATCHES_UNDERWAY = 4;
 
 /** Errors of a cluster that elects a leader, or a server that starts: nothing has happened. */
-const IS_PASSING = /^(CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
+const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
 const RETRY_MS = 250;
 const RETRIES_MAX = 240;
 /** Errors that every other key would get too. */
 const IS_FINAL = /^(NOAUTH|NOPERM|READONLY)\b/;
+/** A collection is assembled under its key with this suffix, and renamed when it is complete. */
+const PARTS_SUFFIX = ":balsa-import-incomplete";
 
 interface Task {
   readonly request: readonly Bytes[];
@@ -42,6 +52,10 @@ interface Task {
 
 /** Sends RESTORE and FUNCTION RESTORE in pipelines. */
 export class Restorer implements Destination {
+  readonly wholeBytesMax: number;
+  readonly #limitBytes: number;
+  /** The temporary key of the collection whose parts are being sent. */
+  #incomplete: Bytes | undefined;
   readonly #client: RespClient;
   readonly #tally: Tally;
   readonly #replaces: boolean;
@@ -52,7 +66,10 @@ export class Restorer implements Destination {
   /** Why the server has no such database. */
   #dbRefusal: string | undefined;
 
-  constructor(client: RespClient, tally: Tally, replaces: boolean) {
+  /** `limitBytes`: the server's limit for the memory of a command. */
+  constructor(client: RespClient, tally: Tally, replaces: boolean, limitBytes = Infinity) {
+    this.#limitBytes = limitBytes;
+    this.wholeBytesMax = limitBytes * WHOLE_VALUE_SHARE;
     this.#client = client;
     this.#tally = tally;
     this.#replaces = replaces;
@@ -60,10 +77,14 @@ export class Restorer implements Destination {
 
   async put(item: Restorable): Promise<void> {
     if (item.kind === "key" && item.db !== this.#db) await this.#select(item.db);
+    if (item.kind === "key" && item.part !== undefined) return await this.#putPart(item);
     const task = taskOf(item, this.#replaces);
     if (item.kind === "key" && this.#dbRefusal !== undefined) {
       this.#tally.omit("refused", task.name, this.#dbRefusal);
       return;
+    }
+    if (item.content.length > this.#limitBytes) {
+      return this.#tally.omit("refused", task.name, this.#tooLarge);
     }
     this.#batch.push(task);
     this.#batchBytes += item.content.length;
@@ -74,6 +95,65 @@ export class Restorer implements Destination {
   async finish(): Promise<void> {
     await this.#send();
     await Promise.all(this.#underway.splice(0));
+    await this.#dropIncomplete();
+  }
+
+  get #tooLarge(): string {
+    return tooLargeToCopy("the value", this.#limitBytes);
+  }
+
+  /** Sends a part of a collection. After a refusal, the remaining parts are skipped. */
+  async #putPart(item: RdbKey): Promise<void> {
+    const { key, db, type, part } = item;
+    const name = keyName(key, db);
+    if (part === "first") {
+      await this.finish();
+      if (this.#dbRefusal !== undefined) return this.#tally.omit("refused", name, this.#dbRefusal);
+      if (!this.#replaces && await this.#call(["EXISTS", key]) === 1) {
+        return this.#tally.omit("exists", name, "exists already");
+      }
+      this.#incomplete = key + PARTS_SUFFIX;
+    }
+    if (this.#incomplete === undefined) return;
+    const reply = await this.#addPart(this.#incomplete, item);
+    if (part !== "last" && !(reply instanceof ErrorReply)) return;
+    this.#count({ name, type }, reply, false);
+    await this.#dropIncomplete();
+  }
+
+  /** Adds a part to the temporary key, and renames that after the last. Returns any error. */
+  async #addPart(temporary: Bytes, item: RdbKey): Promise<Reply> {
+    const { key, content, part, expireAtMs } = item;
+    if (content.length > this.#limitBytes) return new ErrorReply(this.#tooLarge);
+    const add = commandToAdd(temporary, readValue(content));
+    if (add === undefined) return new ErrorReply("the value is damaged");
+    // An interrupted import may have left the temporary key.
+    const requests = part === "first" ? [["DEL", temporary], add] : [add];
+    if (part === "last") {
+      if (expireAtMs !== undefined) requests.push(["PEXPIREAT", temporary, String(expireAtMs)]);
+      requests.push([this.#replaces ? "RENAME" : "RENAMENX", temporary, key]);
+    }
+    let reply: Reply = null;
+    for (const request of requests) {
+      reply = await this.#call(request);
+      if (reply instanceof ErrorReply) return reply;
+    }
+    return part === "last" && reply === 0 ? new ErrorReply("BUSYKEY") : reply;
+  }
+
+  async #dropIncomplete(): Promise<void> {
+    if (this.#incomplete !== undefined) await this.#call(["DEL", this.#incomplete]);
+    this.#incomplete = undefined;
+  }
+
+  /** Sends one request, and again while it is refused for a passing reason. */
+  async #call(request: readonly Bytes[]): Promise<Reply> {
+    for (let retry = 0;; retry++) {
+      const [reply] = await this.#client.callAll([request]);
+      const isPassing = reply instanceof ErrorReply && IS_PASSING.test(reply.text);
+      if (!isPassing || retry === RETRIES_MAX) return reply;
+      await new Promise((wake) => setTimeout(wake, RETRY_MS));
+    }
   }
 
   /** All requests before go to the old database, also those that are sent again. */
@@ -106,7 +186,7 @@ export class Restorer implements Destination {
   }
 
   /** Counts an answer; false when the request is to be sent again. */
-  #count({ name, type }: Task, reply: Reply, mayRetry: boolean): boolean {
+  #count({ name, type }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
     if (!(reply instanceof ErrorReply)) {
       this.#tally.add(type);
       return true;
@@ -118,7 +198,9 @@ export class Restorer implements Destination {
     const existing = library !== null ? `library "${library[1]}"` : name;
     const exists = library !== null || text.startsWith("BUSYKEY");
     if (exists) this.#tally.omit("exists", existing, "exists already");
-    else this.#tally.omit("refused", name, text);
+    else if (isTooMuchMemory(reply) && this.#limitBytes < Infinity) {
+      this.#tally.omit("refused", name, this.#tooLarge);
+    } else this.#tally.omit("refused", name, text);
     return true;
   }
 }

@@ -44,7 +44,7 @@ export class Selection {
       case "key":
         if (!this.#has(item.db, item.key)) return false;
         if (item.expireAtMs === undefined || item.expireAtMs > Date.now()) return true;
-        this.#tally.expired++;
+        if ((item.part ?? "last") === "last") this.#tally.expired++;
         return false;
     }
   }
@@ -63,7 +63,10 @@ export async function transfer(
   destination: Destination,
   progress: Progress,
 ): Promise<string | undefined> {
-  const reader = new RdbFileReader({ plain: selection.isAll ? destination.plain : undefined });
+  const reader = new RdbFileReader({
+    plain: selection.isAll ? destination.plain : undefined,
+    wholeBytesMax: destination.wholeBytesMax,
+  });
   let readBytes = 0;
   let keys = 0;
   const restore = async (items: Iterable<RdbItem>) => {
@@ -71,7 +74,7 @@ export async function transfer(
       if (!selection.takes(item)) continue;
       const done = destination.put(item);
       if (done !== undefined) await done;
-      keys++;
+      if (item.kind !== "key" || (item.part ?? "last") === "last") keys++;
     }
   };
   let failure: string | undefined;

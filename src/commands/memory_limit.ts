@@ -21,6 +21,20 @@ export function tooMuchMemory(limitBytes: number): ErrorReply {
   );
 }
 
+/** A collection that takes more than this share of the limit is copied in parts. */
+export const WHOLE_VALUE_SHARE = 1 / 8;
+
+/** Why data of another server cannot be copied, and the remedy. `what` names them. */
+export function tooLargeToCopy(what: string, limitBytes: number): string {
+  return `${what} needs more memory than '${COMMAND_MEMORY}' (${limitBytes} bytes): give each ` +
+    "node more memory, raise the limit with CONFIG SET, or load a dump with balsa import --data";
+}
+
+/** Whether an error is that of `tooMuchMemory`. */
+export function isTooMuchMemory({ text }: ErrorReply): boolean {
+  return text.startsWith("OOM command needs more memory");
+}
+
 /** The reply to a command for which the commands before it in its entry have left too little. */
 export const NO_MEMORY_NOW: ErrorReply = new ErrorReply(
   `TRYAGAIN commands that ran together have used up '${COMMAND_MEMORY}': nothing was written. ` +

@@ -22,7 +22,7 @@ export class ProtocolError extends Error {
 /** The error for a request beyond `requestBytesMax`. */
 export const TOO_BIG = "too big request";
 /** Added to the request's size for each argument, for its overhead in memory. */
-const ARGUMENT_OVERHEAD_BYTES = 32;
+export const ARGUMENT_OVERHEAD_BYTES = 32;
 const ARGUMENTS_MAX = 2 ** 31 - 1;
 /** Requests with more arguments are read one argument after the other. */
 const WHOLE_ARGUMENTS_MAX = 128;
@@ -62,6 +62,11 @@ export class RequestDecoder {
   get heldBytes(): number {
     const rest = this.#buffer === undefined ? 0 : this.#buffer.length - this.#at;
     return this.#requestBytes + (this.#long?.bytes ?? 0) + rest;
+  }
+
+  /** The arguments of the incomplete request so far, and its size with the announced next one. */
+  get incomplete(): { readonly argv: readonly Bytes[]; readonly bytes: number } {
+    return { argv: this.#argv ?? [], bytes: this.#requestBytes + Math.max(0, this.#bulkLength) };
   }
 
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */

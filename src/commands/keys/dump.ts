@@ -145,10 +145,14 @@ export function loadValue(
   const value = readValue(content, maker, undefined, context.version);
   if (value === undefined) return false;
   store(context, key, value);
-  if (expireAtMs === undefined) return true;
+  if (expireAtMs !== undefined) loadExpiry(context, key, expireAtMs);
+  return true;
+}
+
+/** Gives a loaded key its expiry in Unix time. The key stays even if that has passed. */
+export function loadExpiry(context: DataContext, key: Bytes, expireAtMs: number): void {
   const atMs = expiryTimeMs(expireAtMs, PXAT, context) ?? NO_EXPIRY;
   if (atMs !== NO_EXPIRY) context.ops.setExpiry(context.db, key, atMs);
-  return true;
 }
 
 interface RestoreOptions {

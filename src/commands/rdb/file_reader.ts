@@ -1,11 +1,14 @@
 import { type Bytes, growBuffer, joinBuffers, sliceBytes, toBuffer } from "../../base/bytes.ts";
+import { ITEM_BYTES, TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import { Crc64 } from "./crc64.ts";
 import { isKnownVersion, VALKEY_VERSION_MIN, VERSION, VERSION_EXPIRIES } from "./footer.ts";
 import { BadDump, CutOff, Reader } from "./reader.ts";
 import { JSON_MODULE } from "./json.ts";
+import { DIVISIBLE_TYPES, skipPart } from "./parts.ts";
 import type { PlainKeys } from "./plain_keys.ts";
 import { readModuleType, skipModuleData, skipValue } from "./skip.ts";
 import { ARRAY, type DumpedValue, type DumpMaker, OPCODE, RDB_TYPE } from "./value.ts";
+import { writeLength } from "./writer.ts";
 
 /** What a file holds, in the order in which it stands there. */
 export type RdbItem =
@@ -28,6 +31,33 @@ export interface RdbKey {
   readonly version: number;
   /** Unix time in milliseconds; undefined for none. */
   readonly expireAtMs?: number;
+  /** About the most memory that the value counts in a command. Set by a reader of files. */
+  readonly memoryBytes?: number;
+  /** Set if `content` has only some elements of a collection. Its parts follow each other. */
+  readonly part?: "first" | "middle" | "last";
+}
+
+export interface RdbFileOptions {
+  /** Whether something else may follow the data. */
+  readonly mayContinue?: boolean;
+  /** Takes keys, which are no items then. */
+  readonly plain?: PlainKeys;
+  /** A list, set, hash or sorted set that takes more memory is returned in parts. */
+  readonly wholeBytesMax?: number;
+  /** A value or a part that takes more memory throws ValueTooLarge before it is buffered. */
+  readonly valueBytesMax?: number;
+}
+
+/** A value of the file needs more memory than `valueBytesMax`. */
+export class ValueTooLarge extends Error {
+  override name = "ValueTooLarge";
+  /** Undefined for a library, and for data of a module beside the keys. */
+  readonly key: Bytes | undefined;
+
+  constructor(key: Bytes | undefined) {
+    super("a value of the file is too large");
+    this.key = key;
+  }
 }
 
 /** The file is damaged, cut off, or none that can be read; what came before it is right. */
@@ -39,6 +69,10 @@ type Buffer = ReturnType<typeof toBuffer>;
 
 /** Parts of up to this size are joined in the same memory. */
 const JOINED_BYTES = 2 * 2 ** 20;
+/** The most memory of a collection's parts after the first. */
+const PART_BYTES_MAX = 2 * 2 ** 20;
+/** An element of a packed collection has two bytes or more. */
+const PACKED_RATIO_MAX = ITEM_BYTES / 2;
 const HEADER_BYTES = 9;
 const CHECKSUM_BYTES = 8;
 const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
@@ -77,16 +111,18 @@ export class RdbFileReader {
   readonly #plain: PlainKeys | undefined;
   /** What follows the end. */
   #rest: Bytes = "";
+  readonly #wholeBytesMax: number;
+  readonly #valueBytesMax: number;
+  /** The key whose value is being read. */
+  #key: Bytes | undefined;
+  /** The collection that is being returned in parts, with the elements or nodes still to come. */
+  #divided: { readonly key: Bytes; readonly type: number; readonly left: number } | undefined;
 
-  /**
-   * `mayContinue`: whether something else may follow the data. `plain` takes keys, which are no
-   * items then.
-   */
-  constructor(
-    { mayContinue = false, plain }: { mayContinue?: boolean; plain?: PlainKeys } = {},
-  ) {
-    this.#mayContinue = mayContinue;
-    this.#plain = plain;
+  constructor(options: RdbFileOptions = {}) {
+    this.#mayContinue = options.mayContinue ?? false;
+    this.#plain = options.plain;
+    this.#wholeBytesMax = options.wholeBytesMax ?? Infinity;
+    this.#valueBytesMax = options.valueBytesMax ?? Infinity;
   }
 
   /** Where the data end in the file; undefined before they have ended. */
@@ -141,7 +177,7 @@ export class RdbFileReader {
     let textAt = 0;
     const plain = this.#plain?.input(bytes, this.#offset) ? this.#plain : undefined;
     while (!this.#isEnded) {
-      const isAtKey = this.#version > 0 && this.#expireAtMs === undefined;
+      const isAtKey = this.#version > 0 && this.#expireAtMs === undefined && !this.#divided;
       if (plain !== undefined && isAtKey) at = plain.read(at, this.#db);
       if (text === undefined) {
         text = sliceBytes(bytes, at, bytes.length);
@@ -153,6 +189,7 @@ export class RdbFileReader {
         this.#checksum.value ^= this.#plain?.restOfSum(this.#offset + at) ?? 0n;
       }
       const reader = new Reader(text, at - textAt);
+      reader.skippedBytesMax = this.#valueBytesMax;
       let item: RdbItem | undefined;
       try {
         item = this.#version === 0 ? this.#readHeader(reader) : this.#readItem(reader);
@@ -161,6 +198,7 @@ export class RdbFileReader {
           neededBytes = error.neededBytes + textAt - at;
           break;
         }
+        if (error instanceof TooMuchMemory) throw new ValueTooLarge(this.#key);
         if (!(error instanceof BadDump)) throw error;
         const reason = error.message === "" ? "" : `: ${error.message}`;
         throw new RdbFileError(`the file is damaged at byte ${this.#offset + at}${reason}`);
@@ -190,7 +228,9 @@ export class RdbFileReader {
     // A single piece is that of the caller.
     this.#pieces = [this.#pieces.length === 1 ? joinBuffers([rest]) : rest];
     this.#heldBytes = rest.length;
-    this.#neededBytes = Math.max(neededBytes, Math.min(2 * rest.length, VALUE_BYTES_MAX));
+    const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOINED_BYTES);
+    const retryBytes = Math.min(2 * rest.length, usefulBytes, VALUE_BYTES_MAX);
+    this.#neededBytes = Math.max(neededBytes, retryBytes);
     if (neededBytes > VALUE_BYTES_MAX) {
       throw new RdbFileError(
         `the file is damaged at byte ${this.#offset}, or has a value of more than 500 MiB there`,
@@ -221,6 +261,11 @@ export class RdbFileReader {
   }
 
   #readItem(reader: Reader): RdbItem | undefined {
+    if (this.#divided !== undefined) {
+      const { key, type, left } = this.#divided;
+      return this.#readElements(reader, key, type, left);
+    }
+    this.#key = undefined;
     const opcode = reader.byte();
     switch (opcode) {
       case OPCODE.aux:
@@ -275,7 +320,10 @@ export class RdbFileReader {
   }
 
   #readKey(reader: Reader, type: number): RdbItem {
-    const key = reader.string();
+    const key = this.#key = reader.string();
+    if (this.#wholeBytesMax < Infinity && DIVISIBLE_TYPES.has(type)) {
+      return this.#readElements(reader, key, type, reader.length());
+    }
     const db = this.#db;
     if (type === MODULE_OF_CANDIDATE) {
       throw new BadDump("modules' data of a release candidate of Redis 4.0 cannot be read");
@@ -299,6 +347,30 @@ export class RdbFileReader {
       content: String.fromCharCode(type) + reader.since(start),
       version: this.#versionOf(type),
       expireAtMs,
+      memoryBytes: reader.skippedBytes * (type === RDB_TYPE.string ? 1 : PACKED_RATIO_MAX),
+    };
+  }
+
+  /** Reads a collection of `left` elements or nodes, or its next part if it is large. */
+  #readElements(reader: Reader, key: Bytes, type: number, left: number): RdbKey {
+    const isFirst = this.#divided === undefined;
+    const start = reader.position;
+    const bytes = Math.min(this.#wholeBytesMax, isFirst ? Infinity : PART_BYTES_MAX);
+    const count = skipPart(reader, type, left, bytes);
+    const isLast = count === left;
+    const expireAtMs = this.#expireAtMs;
+    if (isLast) this.#expireAtMs = undefined;
+    this.#divided = isLast ? undefined : { key, type, left: left - count };
+    return {
+      kind: "key",
+      db: this.#db,
+      key,
+      type: typeName(type),
+      content: String.fromCharCode(type) + writeLength(count) + reader.since(start),
+      version: this.#versionOf(type),
+      expireAtMs,
+      memoryBytes: reader.skippedBytes,
+      part: isFirst ? (isLast ? undefined : "first") : isLast ? "last" : "middle",
     };
   }
 

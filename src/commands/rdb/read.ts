@@ -18,7 +18,7 @@ import {
 } from "./value.ts";
 
 const PLAIN_NODE = 1;
-const PACKED_NODE = 2;
+export const PACKED_NODE = 2;
 /** Special values in place of the length of a score's text. */
 const NAN = 253;
 const POSITIVE_INFINITY = 254;

@@ -1,6 +1,6 @@
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES, TooMuchMemory } from "../../storage/keys/memory_meter.ts";
 import type { WorkMeter } from "../../storage/keys/work_meter.ts";
 
 /** Thrown for an invalid value. Only `readValue` catches it. */
@@ -36,6 +36,10 @@ const COMPRESSED = 3;
 export class Reader {
   /** Whether listpacks in the bytes may have the short form of back_length.ts. */
   readsShortForm = true;
+  /** The memory that the skipped strings take once they are decoded, by their announced lengths. */
+  skippedBytes = 0;
+  /** Beyond this, skipping throws TooMuchMemory, even if the bytes have not arrived yet. */
+  skippedBytesMax = Infinity;
   readonly #bytes: Bytes;
   #at: number;
   readonly #work: WorkMeter | undefined;
@@ -171,14 +175,19 @@ export class Reader {
   /** Skips a string in any encoding. */
   skipString(): void {
     const first = this.byte();
-    if (first >> 6 !== 3) return this.skip(this.#lengthFrom(first));
+    const isPlain = first >> 6 !== 3;
     const form = first & 0x3f;
-    if (form === COMPRESSED) {
-      const size = this.length();
-      this.length();
-      this.skip(size);
-    } else if (form <= INT32) this.skip(2 ** form);
-    else throw new BadDump();
+    if (!isPlain && form > COMPRESSED) throw new BadDump();
+    const isCompressed = !isPlain && form === COMPRESSED;
+    const size = isPlain ? this.#lengthFrom(first) : isCompressed ? this.length() : 2 ** form;
+    this.countSkipped(ITEM_BYTES + (isCompressed ? this.length() : size));
+    this.skip(size);
+  }
+
+  /** Adds to `skippedBytes`. */
+  countSkipped(bytes: number): void {
+    this.skippedBytes += bytes;
+    if (this.skippedBytes > this.skippedBytesMax) throw new TooMuchMemory("The value is too large");
   }
 
   #lengthFrom(first: number): number {

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
 import { BadDump, type Reader } from "./reader.ts";
 import { type DumpMaker, RDB_TYPE, VALKEY_HASH } from "./value.ts";
 
@@ -64,7 +65,7 @@ export function skipValue(reader: Reader, type: number, maker: DumpMaker): void 
 }
 
 /** Skips one element of a value that is a count and so many elements. */
-function elementSkipper(reader: Reader, type: number): () => void {
+export function elementSkipper(reader: Reader, type: number): () => void {
   switch (type) {
     case RDB_TYPE.list:
     case RDB_TYPE.set:
@@ -118,8 +119,9 @@ function repeat(reader: Reader, skip: () => void): void {
 function skipStream(reader: Reader, type: number): void {
   const isFirst = type === RDB_TYPE.streamListpacks;
   repeat(reader, () => skipPair(reader, 0));
-  // The length and the last id; then the first one, the greatest deleted one, and a counter.
-  skipLengths(reader, isFirst ? 3 : 8);
+  reader.countSkipped(Number(reader.wideLength()) * ITEM_BYTES);
+  // The last id; then the first one, the greatest deleted one, and a counter.
+  skipLengths(reader, isFirst ? 2 : 7);
   repeat(reader, () => {
     reader.skipString();
     skipLengths(reader, isFirst ? 2 : 3);

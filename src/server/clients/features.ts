@@ -209,7 +209,13 @@ export class ClientFeatures {
       versions: this.versions,
       runStep,
     });
-    this.source = new SourceLink({ ...options, versions: this.versions, runStep });
+    this.source = new SourceLink({
+      ...options,
+      versions: this.versions,
+      runStep,
+      limitBytes: () => this.memoryBudget.bytes,
+      mustWait: () => options.unwritten().isMuch && takesData(),
+    });
     const backlog = new Backlog();
     this.effects = new Effects(beside.stream, backlog, {
       idleChanged: () => this.touches.update(),

@@ -1,7 +1,9 @@
 import type { Buffer } from "node:buffer";
+import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, fromUint8Array, joinBuffers, toBuffer } from "../../base/bytes.ts";
 import { quoted } from "../../commands/help.ts";
-import { RdbFileReader, type RdbItem } from "../../commands/rdb/file_reader.ts";
+import { WHOLE_VALUE_SHARE } from "../../commands/memory_limit.ts";
+import { RdbFileReader, type RdbItem, type RdbKey } from "../../commands/rdb/file_reader.ts";
 import { Reader } from "../../commands/rdb/reader.ts";
 import { foreignType } from "../../commands/rdb/value.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
@@ -55,6 +57,14 @@ async function* readUntil(socket: SourceSocket, mark: Buffer): AsyncGenerator<By
   }
 }
 
+/** A step of the log with keys of a full sync, or with a part of one. */
+export interface SyncStep {
+  readonly name: "keys" | "part";
+  readonly words: readonly Bytes[];
+  /** The key that takes the most memory. */
+  readonly largest: Bytes;
+}
+
 /** Collects what a full sync holds, as words for the log. */
 export class SyncedData {
   readonly libraries: Bytes[] = [];
@@ -62,36 +72,69 @@ export class SyncedData {
   readonly skippedModules = new Set<Bytes>();
   /** The database that is selected in the stream behind the file. */
   db = 0;
-  readonly #reader = new RdbFileReader();
+  readonly #reader: RdbFileReader;
+  /** The most memory that several keys of one step take together. */
+  readonly #memoryBytesMax: number;
   #words: Bytes[] = [];
   #bytes = 0;
+  #memoryBytes = 0;
+  #largest = { key: "", memoryBytes: 0 };
 
-  /** Adds a piece of the file. Returns the words for keys whenever there are enough. */
-  *push(piece: Bytes): Generator<readonly Bytes[]> {
+  /** `limitBytes`: the memory of a command. `hasParts`: whether all nodes know the step `part`. */
+  constructor(limitBytes: number, hasParts: boolean) {
+    this.#memoryBytesMax = limitBytes / 2;
+    this.#reader = new RdbFileReader(
+      hasParts ? { wholeBytesMax: limitBytes * WHOLE_VALUE_SHARE, valueBytesMax: limitBytes } : {},
+    );
+  }
+
+  /** Adds a piece of the file. Returns a step whenever there is enough. Throws ValueTooLarge. */
+  *push(piece: Bytes): Generator<SyncStep> {
     yield* this.#add(this.#reader.push(piece));
   }
 
   /** The file is complete. Throws RdbFileError if it is not. */
-  *end(): Generator<readonly Bytes[]> {
+  *end(): Generator<SyncStep> {
     yield* this.#add(this.#reader.end());
     if (this.#words.length > 0) yield this.#take();
   }
 
-  *#add(items: Iterable<RdbItem>): Generator<readonly Bytes[]> {
+  *#add(items: Iterable<RdbItem>): Generator<SyncStep> {
     for (const item of items) {
-      this.#addItem(item);
-      if (this.#bytes >= KEYS_BYTES || this.#words.length >= 5 * KEYS_MAX) yield this.#take();
+      if (item.kind === "key") yield* this.#addKey(item);
+      else this.#addOther(item);
     }
   }
 
-  #take(): readonly Bytes[] {
-    const words = this.#words;
-    this.#words = [];
-    this.#bytes = 0;
-    return words;
+  *#addKey(item: RdbKey): Generator<SyncStep> {
+    const { db, key, expireAtMs, version, content, memoryBytes = 0, part } = item;
+    if (db >= DATABASE_COUNT) {
+      throw new CannotFollow(
+        `the source has key '${quoted(key, 128)}' in database ${db}, this cluster has ` +
+          `${DATABASE_COUNT}`,
+      );
+    }
+    const hasExpiry = expireAtMs !== undefined && (part === undefined || part === "last");
+    const words = [String(db), key, hasExpiry ? String(expireAtMs) : "", String(version), content];
+    if (part !== undefined) return yield { name: "part", words, largest: key };
+    const fits = this.#memoryBytes + memoryBytes <= this.#memoryBytesMax;
+    if (!fits && this.#words.length > 0) yield this.#take();
+    pushAll(this.#words, words);
+    this.#bytes += key.length + content.length;
+    this.#memoryBytes += memoryBytes;
+    if (memoryBytes >= this.#largest.memoryBytes) this.#largest = { key, memoryBytes };
+    if (this.#bytes >= KEYS_BYTES || this.#words.length >= 5 * KEYS_MAX) yield this.#take();
   }
 
-  #addItem(item: RdbItem): void {
+  #take(): SyncStep {
+    const step = { name: "keys", words: this.#words, largest: this.#largest.key } as const;
+    this.#words = [];
+    this.#bytes = this.#memoryBytes = 0;
+    this.#largest = { key: "", memoryBytes: 0 };
+    return step;
+  }
+
+  #addOther(item: Exclude<RdbItem, RdbKey>): void {
     switch (item.kind) {
       case "aux":
         if (item.name === "repl-stream-db") this.db = Math.max(0, Number(item.value));
@@ -107,18 +150,6 @@ export class SyncedData {
         throw new CannotFollow(
           `the source has key '${quoted(item.key, 128)}' of the ${foreignType(item.name)}`,
         );
-      case "key": {
-        const { db, key, expireAtMs, version, content } = item;
-        if (db >= DATABASE_COUNT) {
-          throw new CannotFollow(
-            `the source has key '${quoted(key, 128)}' in database ${db}, this cluster has ` +
-              `${DATABASE_COUNT}`,
-          );
-        }
-        const atMs = expireAtMs === undefined ? "" : String(expireAtMs);
-        this.#words.push(String(db), key, atMs, String(version), content);
-        this.#bytes += key.length + content.length;
-      }
     }
   }
 }

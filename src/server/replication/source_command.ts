@@ -4,7 +4,9 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { runNoted } from "../../commands/effects_view.ts";
 import { quoted } from "../../commands/help.ts";
-import { loadValue } from "../../commands/keys/dump.ts";
+import { loadExpiry, loadValue } from "../../commands/keys/dump.ts";
+import { commandToAdd } from "../../commands/rdb/parts.ts";
+import { readValue } from "../../commands/rdb/read.ts";
 import { since } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
@@ -32,6 +34,7 @@ const STEPS: ReadonlyMap<Bytes, Step> = new Map<Bytes, Step>([
   ["link", ofRun(link)],
   ["load", ofRun(load)],
   ["keys", ofRun(keys)],
+  ["part", ofRun(part)],
   ["loaded", ofRun(loaded)],
   ["renamed", ofRun(renamed)],
   ["commands", ofRun(commands)],
@@ -124,6 +127,26 @@ function keys(context: DataContext, source: SourceTable, words: readonly Bytes[]
   }
   context.notifier = notifier;
   return refusal ?? DONE;
+}
+
+/**
+ * `part run load database key expiry version content`: some elements of a large collection of a full
+ * sync. Only the last part has the expiry. Since version 5.
+ */
+function part(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
+  const [number, db, key, expireAtMs, , content] = words;
+  if (source.state.loads !== Number(number) || source.state.link !== "sync") return STALE;
+  const argv = commandToAdd(key, readValue(content, "redis", undefined, context.version));
+  if (argv === undefined) return err(`the value of key '${quoted(key, 128)}' cannot be read`);
+  const command = resolve(argv);
+  assert(!(command instanceof ErrorReply) && command.path === "write", "a part is a known write");
+  const { notifier } = context;
+  context.notifier = undefined;
+  context.db = Number(db) + DATABASE_COUNT;
+  const reply = command.run(context, argv);
+  if (expireAtMs !== "") loadExpiry(context, key, Number(expireAtMs));
+  context.notifier = notifier;
+  return reply instanceof ErrorReply ? reply : DONE;
 }
 
 /** `loaded run load id offset database library …`: the full sync is complete, and takes the data's place */

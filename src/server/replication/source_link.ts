@@ -1,8 +1,9 @@
 import type { ConnectionOptions } from "node:tls";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import { COMMAND_MEMORY_VERSION } from "../../commands/memory_limit.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SourceTable } from "../../storage/beside_keys/source.ts";
@@ -32,6 +33,10 @@ export interface SourceLinkOptions {
   readonly beside: { readonly source: SourceTable };
   readonly versions: StateVersions;
   readonly answers: Pick<Answers, "metrics">;
+  /** The limit for the memory of a command. */
+  readonly limitBytes: () => number;
+  /** Whether so many changes are not in state.db yet that further ones must wait. */
+  readonly mustWait: () => boolean;
   /** Runs a command in the log. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
@@ -193,6 +198,10 @@ export class SourceLink {
       port: this.port(),
       timeoutMs: () => this.timeoutMs,
       logger,
+      limitBytes: this.#options.limitBytes,
+      hasParts: () => this.#options.versions.current >= COMMAND_MEMORY_VERSION,
+      mustWait: this.#options.mustWait,
+      sleep: (ms) => sleep(this.#options.clock, ms),
       run: (words) => this.#step(words),
       nowMs: () => this.#options.clock.monotonicMs(),
       received: (bytes) => this.#options.answers.metrics.sourceBytesIn += bytes,

@@ -1,14 +1,16 @@
 import type { ConnectionOptions } from "node:tls";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
-import { RdbFileError } from "../../commands/rdb/file_reader.ts";
+import { quoted } from "../../commands/help.ts";
+import { isTooMuchMemory, tooLargeToCopy } from "../../commands/memory_limit.ts";
+import { RdbFileError, ValueTooLarge } from "../../commands/rdb/file_reader.ts";
 import { ProtocolError, RequestDecoder } from "../../resp/decoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SourceState } from "../../storage/beside_keys/source.ts";
-import { CannotFollow, readFile, SyncedData } from "./full_sync.ts";
+import { CannotFollow, readFile, SyncedData, type SyncStep } from "./full_sync.ts";
 import { STALE } from "./source_command.ts";
 import { SourceError, SourceSocket } from "./source_socket.ts";
-import { SourceStream } from "./source_stream.ts";
+import { describeWrite, SourceStream } from "./source_stream.ts";
 
 /** Something newer has come: another REPLICAOF, or what another leader has received. */
 export class Superseded extends Error {}
@@ -29,6 +31,13 @@ export interface SourceSessionOptions {
   readonly nowMs: () => number;
   /** Called with the size of each chunk that the source has sent. */
   readonly received: (bytes: number) => void;
+  /** The limit for the memory of a command. */
+  readonly limitBytes: () => number;
+  /** Whether all nodes can load a collection in parts. */
+  readonly hasParts: () => boolean;
+  /** Whether so many changes are not in state.db yet that further ones must wait. */
+  readonly mustWait: () => boolean;
+  readonly sleep: (ms: number) => Promise<void>;
   /** Runs a step of the command in the log. */
   readonly run: (words: readonly Bytes[]) => Promise<Reply>;
 }
@@ -38,6 +47,12 @@ const VALKEY_VERSION = "9.0.0";
 
 /** Errors after which the same words may find a better moment. */
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|LOADING|MISCONF|SHUTDOWN|TRYAGAIN|UNKNOWN)\b/;
+/** Of these, the errors of a step that had no effect: it is repeated on the same connection. */
+const IS_NOT_DONE = /^(BUSY|TRYAGAIN)\b/;
+const RETRY_MS = 100;
+const RETRIES_MAX = 600;
+/** How often a waiting step checks whether state.db has caught up. */
+const WAIT_MS = 5;
 
 /** One connection to the followed server, from PING to its end. */
 export class SourceSession {
@@ -52,6 +67,7 @@ export class SourceSession {
   /** Since when commands are received. */
   receivingSinceMs = Infinity;
   #phase: "greeting" | "loading" | "receiving" = "greeting";
+  #isClosed = false;
 
   constructor(options: SourceSessionOptions) {
     this.#options = options;
@@ -68,6 +84,7 @@ export class SourceSession {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#socket.close();
   }
 
@@ -124,13 +141,20 @@ export class SourceSession {
   async #load(id: Bytes, offset: Bytes): Promise<number> {
     this.#phase = "loading";
     const load = String(await this.#submit("load", []));
-    const data = new SyncedData();
-    try {
-      for await (const piece of readFile(this.#socket)) {
-        for (const words of data.push(piece)) await this.#submit("keys", [load, ...words]);
+    const limitBytes = this.#options.limitBytes();
+    const data = new SyncedData(limitBytes, this.#options.hasParts());
+    const submit = async (steps: Iterable<SyncStep>) => {
+      for (const { name, words, largest } of steps) {
+        await this.#submit(name, [load, ...words], describeKey(largest));
       }
-      for (const words of data.end()) await this.#submit("keys", [load, ...words]);
+    };
+    try {
+      for await (const piece of readFile(this.#socket)) await submit(data.push(piece));
+      await submit(data.end());
     } catch (error) {
+      if (error instanceof ValueTooLarge) {
+        throw new CannotFollow(tooLargeToCopy(describeKey(error.key), limitBytes));
+      }
       if (!(error instanceof RdbFileError)) throw error;
       throw new CannotFollow(`the full sync cannot be read: ${error.message}`);
     }
@@ -151,17 +175,26 @@ export class SourceSession {
       if (portion === undefined) return;
       const { words, offset, db } = portion;
       const position = [id, String(this.#offset), String(offset), String(db)];
-      await this.#submit("commands", [...position, ...words]);
+      const count = Number(words[1] ?? 0);
+      const what = describeWrite(words.slice(2, 2 + Math.min(count, 2))) +
+        (words.length > 2 + count ? ", with the writes behind it," : "");
+      await this.#submit("commands", [...position, ...words], what);
       this.#offset = offset;
     };
     while (true) {
       decoder.push(await this.#socket.read());
       this.heardMs = this.#options.nowMs();
+      const limitBytes = this.#options.limitBytes();
       while (true) {
         let isAsked: boolean;
         try {
           const argv = decoder.next();
-          if (argv === undefined) break;
+          if (argv === undefined) {
+            const { argv: begun, bytes } = decoder.incomplete;
+            stream.checkSize(begun, bytes, limitBytes);
+            break;
+          }
+          stream.checkSize(argv, 0, limitBytes);
           isAsked = stream.add(argv);
         } catch (error) {
           await apply();
@@ -175,13 +208,28 @@ export class SourceSession {
     }
   }
 
-  /** Runs a step in the log. Throws unless it was done. */
-  async #submit(step: Bytes, words: readonly Bytes[]): Promise<Reply> {
-    const reply = await this.#options.run([step, String(this.run), ...words]);
+  /** Runs a step in the log. Throws unless it was done. `what` names its data in an error. */
+  async #submit(step: Bytes, words: readonly Bytes[], what = "the full sync"): Promise<Reply> {
+    const reply = await this.#runWhenReady([step, String(this.run), ...words]);
     if (reply === STALE) throw new Superseded();
     if (!(reply instanceof ErrorReply)) return reply;
     if (IS_PASSING.test(reply.text)) throw new SourceError(`the log takes nothing: ${reply.text}`);
+    if (isTooMuchMemory(reply)) {
+      throw new CannotFollow(tooLargeToCopy(what, this.#options.limitBytes()));
+    }
     throw new CannotFollow(reply.text.replace(/^ERR /, ""));
+  }
+
+  /** Waits for state.db as a client that writes much does, and while the log is busy. */
+  async #runWhenReady(words: readonly Bytes[]): Promise<Reply> {
+    const { mustWait, sleep, run } = this.#options;
+    for (let retries = 0;; retries++) {
+      while (mustWait() && !this.#isClosed) await sleep(WAIT_MS);
+      const reply = await run(words);
+      const isNotDone = reply instanceof ErrorReply && IS_NOT_DONE.test(reply.text);
+      if (!isNotDone || this.#isClosed || retries === RETRIES_MAX) return reply;
+      await sleep(RETRY_MS);
+    }
   }
 
   async #ask(argv: readonly Bytes[]): Promise<Bytes> {
@@ -193,4 +241,8 @@ export class SourceSession {
     const parts = argv.map((argument) => `$${argument.length}\r\n${argument}\r\n`);
     this.#socket.write(`*${argv.length}\r\n${parts.join("")}`);
   }
+}
+
+function describeKey(key: Bytes | undefined): string {
+  return key === undefined ? "a value of the source" : `the source's key '${quoted(key, 128)}'`;
 }

@@ -9,7 +9,7 @@ export class SourceError extends Error {
 }
 
 /** With this much unread, no more is taken from the network. */
-const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
+const UNREAD_BYTES_MAX = 1024 * 1024;
 /** The longest delay that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const LINE_BYTES_MAX = 16 * 1024;

@@ -1,8 +1,10 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { quoted } from "../../commands/help.ts";
+import { tooLargeToCopy } from "../../commands/memory_limit.ts";
 import { resolve } from "../../commands/table.ts";
 import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
+import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { CannotFollow } from "./full_sync.ts";
 
@@ -45,6 +47,18 @@ export class SourceStream {
   /** Whether a portion is large enough to be applied. */
   get isFull(): boolean {
     return this.#complete.offset - this.#takenOffset >= COMMANDS_BYTES;
+  }
+
+  /**
+   * Throws CannotFollow if a command of `bytes` that begins with `argv` is too large, together with
+   * its transaction. As for a client's request, that is twice the limit for a command's memory.
+   */
+  checkSize(argv: readonly Bytes[], bytes: number, limitBytes: number): void {
+    const { offset, count } = this.#complete;
+    const before = this.#offset - offset + (this.#words.length - count) * ARGUMENT_OVERHEAD_BYTES;
+    if (before + bytes <= 2 * limitBytes) return;
+    const what = `${this.#isInTransaction ? "a transaction with " : ""}${describeWrite(argv)}`;
+    throw new CannotFollow(tooLargeToCopy(what, limitBytes));
   }
 
   /**
@@ -92,6 +106,13 @@ export class SourceStream {
     }
     this.#db = db;
   }
+}
+
+/** Names a command of the source by its first two words. */
+export function describeWrite([name, key]: readonly Bytes[]): string {
+  if (name === undefined) return "a write of the source";
+  const target = key === undefined ? "" : ` of key '${quoted(key, 128)}'`;
+  return `the source's ${quoted(name, 32)}${target}`;
 }
 
 function changesNoKeys(name: string, argv: readonly Bytes[]): boolean {

@@ -147,7 +147,7 @@ describe("an RDB file", () => {
         "\xfd\x01\0\0\0\xf8\x05\xf9\x07\xf3\x01kmet\x02\x05\0\x00\x01k\x01v\x00\x01l\x01w",
     ));
     expect(error).toBeUndefined();
-    const key = { kind: "key", db: 3, type: "string", version: 10 } as const;
+    const key = { kind: "key", db: 3, type: "string", version: 10, memoryBytes: 65 } as const;
     expect(items).toEqual([
       { kind: "module", name: "MBbloom--", db: 0 },
       { kind: "module", name: "MBbloom--", db: 3, key: "j" },
