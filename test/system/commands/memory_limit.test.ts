@@ -9,7 +9,7 @@ import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 
 const MIB = 2 ** 20;
-const LONG = 600_000;
+const LONG = 800_000;
 const OOM = "OOM command needs more memory than 'command-memory-limit'";
 
 afterAll(cleanupAll);
