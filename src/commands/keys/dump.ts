@@ -42,7 +42,7 @@ function dump(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Returns the value of a key in the format that RESTORE accepts. */
 export function dumpPayload(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  context.ops.work?.memory.need(record.dataBytes ?? 0);
+  needWhole(context, key, record);
   const value = partsToWrite(context, key, record) ?? valueOf(context, key, record);
   const { work } = context.ops;
   return withFooter(valueParts(value, work), versionOf(value), work);
@@ -68,7 +68,7 @@ function partsToWrite(
 /** Reads the value of a key without changing it. */
 export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): DumpedValue {
   const { ops, db, wall } = context;
-  ops.work?.memory.need(record.dataBytes ?? 0);
+  needWhole(context, key, record);
   switch (record.type) {
     case "string":
       return { type: "string", value: record.value };
@@ -225,3 +225,9 @@ export const dumpCommands: readonly Command[] = [
   // Nodes of Redis Cluster send it for MIGRATE.
   since(2, writeCommand("restore-asking", -4, restore, FIRST_KEY)),
 ];
+
+/** Checks that the command may read the whole value. Throws TooMuchMemory. */
+function needWhole({ ops, db }: DataContext, key: Bytes, record: KeyRecord): void {
+  const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
+  ops.work?.memory.need(stream?.countedBytes ?? record.dataBytes ?? 0);
+}

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { ITEM_BYTES } from "../keys/memory_meter.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { addUint64, type Uint64 } from "../../base/uint64.ts";
 import type { AsideKind } from "../beside_keys/change_recorder.ts";
@@ -91,6 +92,18 @@ export class CachedStream extends Collection implements StreamOperations, GroupH
   /** Only entries are looked up. */
   protected override get idOf(): IdOf {
     return (row) => idText(rows.idOf(row[0], row[1]));
+  }
+
+  /** By the nodes: after a trim in SQL, `dataBytes` is an estimate that differs between nodes. */
+  override get countedBytes(): number {
+    let bytes = this.length * ITEM_BYTES;
+    for (const node of this.#nodes.values()) bytes += node.bytes;
+    return bytes;
+  }
+
+  /** Older entries stay in SQL, and XREADGROUP limits the pending ones. */
+  override get residentBytes(): number {
+    return 0;
   }
 
   /** A stream is never deleted for being empty, only by a command that deletes keys. */

@@ -118,6 +118,8 @@ export interface StreamContents extends StreamCounters {
  * is removed.
  */
 export interface StreamOperations extends StreamCounters {
+  /** The size of all entries as the memory meter counts it. */
+  readonly countedBytes?: number;
   readonly length: number;
   readonly first: StreamEntry | undefined;
   readonly last: StreamEntry | undefined;
