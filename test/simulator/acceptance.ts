@@ -91,6 +91,9 @@ export class Acceptance {
     const [voters, leader] = [this.#voters, this.#leader];
     // An even number of voters has one to spare.
     if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
+    // So has a cluster in which a learner becomes a voter meanwhile.
+    const { learners, replicas = [] } = world.truth.configuration!;
+    if (learners.some((id) => !replicas.includes(id))) return true;
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
     const id = live[random.below(live.length)];
