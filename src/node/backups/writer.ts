@@ -94,7 +94,8 @@ export class BackupWriter {
     this.#term?.tick(nowMs);
     if (this.#term !== undefined) this.#follow(this.#term);
     this.#findLacking();
-    if (this.#term === undefined || !this.#isLate) return;
+    const isOpening = this.#term?.index === undefined && this.#term?.failures === 0;
+    if (this.#term === undefined || isOpening || !this.#isLate) return;
     const { place } = objects.store;
     const fields = { place, seconds: Math.round(this.#ageMs / 1000) };
     this.#repeated.tell("warn", "backup falls behind: it lacks the latest writes", fields, place);
@@ -141,10 +142,9 @@ export class BackupWriter {
     return this.#ageMs > this.#options.logEveryMs + LATE_MS;
   }
 
-  /** If the location cannot be read after a restart, all writes in the log count as lacking. */
-  #follow({ index, failures }: TermWriter): void {
-    const known = index ?? this.#index ?? (failures > 0 ? 0 : undefined);
-    if (known !== undefined) this.#restorableTo(known);
+  /** After a restart, all writes in the log count as lacking until the location has been read. */
+  #follow({ index }: TermWriter): void {
+    this.#restorableTo(index ?? this.#index ?? 0);
   }
 
   #restorableTo(index: number): void {

@@ -172,6 +172,8 @@ test("the age of a backup survives a change of leader and a restart in an outage
   ) {
     event();
     cluster.compact();
+    cluster.tick();
+    expect(cluster.leader.status.ageMs).toBe(round * 10_000);
     await site.wait(10_000);
     expect(cluster.leader.status.ageMs).toBe((round + 1) * 10_000);
     expect(cluster.leader.status.error).toBe("the location is down");
