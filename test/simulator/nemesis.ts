@@ -358,10 +358,14 @@ export class Nemesis {
   }
 
   #healLater(): void {
-    this.#after(4000, () => {
-      if (this.#world.network.hasCuts) this.#world.note("the network heals");
-      this.#world.network.heal();
-    });
+    this.#after(4000, () => this.#healNetwork());
+  }
+
+  /** Cuts made after the faults have ended belong to the acceptance steps, and stay. */
+  #healNetwork(): void {
+    if (this.#isOver) return;
+    if (this.#world.network.hasCuts) this.#world.note("the network heals");
+    this.#world.network.heal();
   }
 
   #slowLink(node: SimNode): boolean {
@@ -465,9 +469,9 @@ export class Nemesis {
     const node = spare[this.#random.below(spare.length)];
     this.#world.network.cut(leader.name, node.name);
     this.#world.network.cut(node.name, leader.name);
-    const { scheduler, network } = this.#world;
+    const { scheduler } = this.#world;
     scheduler.after(20 + this.#random.next() * 100, () => this.#revive(node));
-    scheduler.after(2000 + this.#random.next() * 3000, () => network.heal());
+    scheduler.after(2000 + this.#random.next() * 3000, () => this.#healNetwork());
     return this.#wipe(node);
   }
 
