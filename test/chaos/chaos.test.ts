@@ -51,7 +51,7 @@ test("nodes killed, paused and stopped under load: the history is linearizable",
 }, 300_000);
 
 testWithPowerLoss(
-  "nodes cut off, without power and without room: the history is linearizable",
+  "nodes cut off, without power and without free space: the history is linearizable",
   async () => {
     const faults = [...KINDS["partitions"], ...KINDS["power losses"], "disk_full", "kill"] as const;
     const options = { nodes: 3, durationMs: 10_000, seed: 20260102, faults, isWhole: true, log };

@@ -119,7 +119,7 @@ function changesNoKeys(name: string, argv: readonly Bytes[]): boolean {
   if (name === "ping" || name === "replconf") return true;
   if (!INDEX_COMMAND.test(name)) return false;
   if (!name.includes("drop")) return true;
-  // FT.DROPINDEX deletes the indexed keys with DD, and FT.DROP unless it is told to keep them.
+  // FT.DROPINDEX deletes the indexed keys with DD, and FT.DROP without KEEPDOCS.
   const option = argv[2]?.toLowerCase() ?? "";
   return name.includes("dropindex") ? option !== "dd" : option.endsWith("keepdocs");
 }

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
 export const ITEM_BYTES = 64;
-/** Values up to this size are not told apart, while a command has counted less than `FEW_BYTES`. */
+/** Values up to this size count at each change, while a command is below `FEW_BYTES`. */
 export const SMALL_BYTES = 2048;
 const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */

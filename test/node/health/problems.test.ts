@@ -154,7 +154,7 @@ test("a node alone needs no space for a snapshot", () => {
   expect(problemsOf(factsOf([{ own: { snapshotSpace: SPACE } }]))).toEqual([]);
 });
 
-test("a blocked node is told to give up its data only if the others are a majority", () => {
+test("the remedy for a blocked node drops its data only if the others are a majority", () => {
   const remedy = (...others: Member[]) =>
     problemsOf(factsOf([...others, BLOCKED])).find(({ code }) => code === "snapshot_blocked")
       ?.remedy;
