@@ -18,7 +18,7 @@ export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
  * The newest version of the state machine that this release knows. What commands of the log do
  * changes only with it: 1 is the first release, and a cluster rises when all its members know more.
  */
-export const STATE_VERSION_NEWEST = 5;
+export const STATE_VERSION_NEWEST = 6;
 
 // --- requests ----------------------------------------------------------------------------------
 /** A bulk string of this many bytes, or more, is refused (proto-max-bulk-len). */

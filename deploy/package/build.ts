@@ -20,7 +20,7 @@ writeLicenses(packagesOf([...ofConsole.inputs, ...ofProgram]));
 
 /** Returns the source files that went in. */
 async function bundle(): Promise<readonly string[]> {
-  const workers = ["src/storage/workers", "src/server/rdb", "src/node/imports"].flatMap((folder) =>
+  const workers = ["src/storage/workers", "src/storage/flush", "src/server/rdb"].flatMap((folder) =>
     readdirSync(join(ROOT, folder)).filter((name) => name.endsWith("_worker.ts"))
       .map((name) => join(ROOT, folder, name))
   );

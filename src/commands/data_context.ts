@@ -15,7 +15,7 @@ import type { Denial } from "./acl/denial.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/beside_keys/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
-import { ITEM_BYTES } from "../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import type { SettingsTable } from "../storage/beside_keys/settings.ts";
 import type { StreamTable } from "../storage/beside_keys/stream_position.ts";
 import type { SourceTable } from "../storage/beside_keys/source.ts";
@@ -290,7 +290,7 @@ export class DataContext {
     const record = this.find(key);
     if (record === undefined) return undefined;
     if (record.type !== type) return WRONG_TYPE;
-    return this.ops.collection(this.db, key, type, record);
+    return this.ops.collection(this.db, key, type);
   }
 
   /** Returns the number of elements at a key. This does not read the elements. */

@@ -1,5 +1,5 @@
 import type { Bytes } from "../base/bytes.ts";
-import type { WorkMeter } from "../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../storage/meters/work_meter.ts";
 
 /**
  * A pattern with more nested stars than this matches nothing, as in Redis 7.2.6 (CVE-2024-31228).

@@ -14,14 +14,11 @@ const ECONOMY_CHECK_MS = 1000;
 const QUIET_BYTES = 256 * 1024;
 const QUIET_MS = 5000;
 /**
- * A period in which keys are used fewer than USES times is quiet. After REST_AFTER such periods in
- * turn, keys rest. Four more later their garbage is gone, and memory is given back.
+ * A period in which keys are used fewer than USES times is quiet. After GIVE_BACK_AFTER such periods
+ * in a row, memory is given back to the system.
  */
 const USES = 50;
-const REST_AFTER = 4;
-const GIVE_BACK_AFTER = REST_AFTER + 4;
-/** Time between two steps of this, for clients that come back. */
-const REST_PAUSE_MS = 10;
+const GIVE_BACK_AFTER = 8;
 
 export interface HousekeeperOptions {
   readonly storage: NodeStorage;
@@ -49,7 +46,7 @@ export class Housekeeper {
   #economyCheckedMs = 0;
   /** The time of the last look at what is used, where the log ended, and the uses of keys. */
   #look = { ms: 0, bytes: 0, uses: 0 };
-  /** The number of quiet periods in turn. A node that has just started has no keys to rest. */
+  /** The number of quiet periods in turn. A node that has just started has garbage. */
   #quietPeriods = GIVE_BACK_AFTER - 1;
 
   constructor(options: HousekeeperOptions) {
@@ -84,20 +81,9 @@ export class Housekeeper {
     this.#look = { ms, bytes: log.endBytes, uses: ops.memory.lookups + ops.changeCount };
     if (this.#look.bytes - last.bytes < QUIET_BYTES) log.rest();
     this.#quietPeriods = this.#look.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
-    if (this.#quietPeriods === GIVE_BACK_AFTER) this.#options.onRest();
-    // Some keys may have been used since, in scans for example.
-    else if (this.#isQuiet && this.#quietPeriods % REST_AFTER === 0) this.#restKeys();
-  }
-
-  get #isQuiet(): boolean {
-    return this.#quietPeriods >= REST_AFTER;
-  }
-
-  /** Has keys take less memory, in small steps, until they are used again. */
-  #restKeys(): void {
-    if (this.#stopped || !this.#isQuiet) return;
-    const { storage, clock } = this.#options;
-    if (storage.ops.rest(FLUSH_BUDGET_MS)) clock.after(REST_PAUSE_MS, () => this.#restKeys());
+    if (this.#quietPeriods !== GIVE_BACK_AFTER) return;
+    ops.shrinkMemory();
+    this.#options.onRest();
   }
 
   stop(): void {

@@ -1,18 +1,20 @@
 import { assert } from "../base/assert.ts";
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { drawRun, type Entropy, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
-import { CachedRedisOperations } from "../storage/keys/cached_operations.ts";
-import type { WorkLimits } from "../storage/keys/options.ts";
-import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
+import { SpillFile } from "../storage/cache/spill_file.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
-import { type Disk } from "../storage/disk_interface.ts";
+import type { Disk } from "../storage/disk_interface.ts";
 import { isDiskFull } from "../storage/files.ts";
-import { DiskReserve } from "../storage/reserve.ts";
-import { type LogWriter, WorkerLogWriter } from "../storage/log/writer.ts";
+import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
+import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
+import { readAppliedState } from "../storage/flush/tables.ts";
+import type { WorkLimits } from "../storage/keys/options.ts";
+import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
-import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
+import { type LogWriter, WorkerLogWriter } from "../storage/log/writer.ts";
+import { DiskReserve } from "../storage/reserve.ts";
 import { checkStateAside, type CheckTask } from "../storage/snapshots/check.ts";
 import { SnapshotMaker } from "../storage/snapshots/maker.ts";
 import {
@@ -21,7 +23,6 @@ import {
   type StateFileOptions,
 } from "../storage/snapshots/state_file.ts";
 import { SnapshotStore } from "../storage/snapshots/store.ts";
-import { readAppliedState } from "../storage/flush/tables.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
 import { type BesideKeys, makeBesideKeys } from "./beside_keys.ts";
 import { RdbFiles } from "./rdb/rdb_files.ts";
@@ -32,7 +33,7 @@ export interface NodeStorage {
   readonly directory: DataDirectory;
   readonly disk: Disk;
   readonly log: RaftLog;
-  readonly ops: CachedRedisOperations;
+  readonly ops: SqlRedisOperations;
   /** The parts of the state that are not keys. */
   readonly beside: BesideKeys;
   /** The received snapshot. */
@@ -143,11 +144,12 @@ function open(
     }
     const beside = makeBesideKeys(options.changesBytes);
     const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = beside;
-    const ops = new CachedRedisOperations(state, {
+    const ops = new SqlRedisOperations(state, {
       cacheBytes: options.cacheBytes,
       ...options.workLimits,
       checkpointer: outside.checkpointer(state, driver),
       now: () => clock.monotonicMs(),
+      spill: new SpillFile(disk, `${directory.statePath}-spill`),
       hashSeed: randomUint32(outside.entropy),
       sideTables: [idempotency, changes, waiters, scripts, libraries, pieces, users, settings],
       changes: changes.recorder,

@@ -1,3 +1,7 @@
+import type { Bytes } from "../base/bytes.ts";
+import type { Collections, CollectionType, LongString } from "./collections/types.ts";
+import type { KeyUsage } from "./keys/key_usage.ts";
+import type { WorkMeter } from "./meters/work_meter.ts";
 import type {
   FoldersRequest,
   KeyType,
@@ -6,12 +10,6 @@ import type {
   Page,
   PageRequest,
 } from "./types.ts";
-import type { Bytes } from "../base/bytes.ts";
-import type { JoinedBytes } from "../base/joined_bytes.ts";
-import type { KeyUsage } from "./keys/key_usage.ts";
-import type { WorkMeter } from "./keys/work_meter.ts";
-import type { LongString } from "./strings/long_string.ts";
-import type { Collections, CollectionType } from "./collections/types.ts";
 import { NO_OFFSETS, type WallOffsets } from "./wall_offsets.ts";
 
 /** The encodings of strings that were not made by SET. */
@@ -22,13 +20,13 @@ export const NO_EXPIRY = Infinity;
 /** The most keys of one `prefetch`. */
 export const PREFETCH_MAX = 64;
 
-/** A stored key with its metadata. A string's record never changes: a change creates a new one. */
+/** A stored key with its metadata, as it was at the lookup. Read a long value before it changes. */
 export interface KeyRecord {
   readonly type: KeyType;
   /** The value of a string. "" for collections, whose elements have their own operations. */
   readonly value: Bytes;
   /** The same value by its parts, if it is kept in parts. `value` joins them. */
-  readonly long?: Pick<LongString, "length" | "read" | "onesOfParts">;
+  readonly long?: LongString;
   /** A point in log time (see wall_offsets.ts), or NO_EXPIRY. Storage compares it with no clock. */
   readonly expireAtMs: number;
   /** Increases with each change of the key and is never reused. WATCH compares it. */
@@ -119,8 +117,6 @@ export interface RedisOperations {
    * changes nothing.
    */
   prefetch?(db: number, keys: readonly Bytes[], count: number): void;
-  /** Like `prefetch`, for elements of the collection at a key. */
-  prefetchElements?(db: number, key: Bytes, names: readonly Bytes[], count: number): void;
   /** Runs a series of commands, whose reads from the disk then take less time. */
   readTogether?(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */
@@ -132,13 +128,17 @@ export interface RedisOperations {
   idleSeconds(db: number, key: Bytes): number;
   /** The value of a string. Undefined when the key does not exist or has another type. */
   getBinary(db: number, key: Bytes): Bytes | undefined;
-  /** The long arguments of the running command that came in parts. A value may be one of them. */
-  joined?: readonly JoinedBytes[];
   /**
    * Makes `key` a string with this value and replaces any old value. `encoding` is the answer of
    * OBJECT ENCODING if it differs from that for a value from SET.
    */
   set(db: number, key: Bytes, value: Bytes, expireAtMs: number, encoding?: StringEncoding): void;
+  /**
+   * Writes `patch` into the string at `key`, from byte `offset` on. A missing key is created, and a
+   * gap is filled with zero bytes. Returns the new length.
+   */
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number;
+
   /** Calls `set` for each pair, without expiry. */
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void;
   /** Deletes a key of any type. Returns false when it does not exist. */
@@ -153,13 +153,12 @@ export interface RedisOperations {
   // --- collections ---------------------------------------------------------------------------
   /**
    * The collection of this type at `key`, for reading. Undefined when there is none. It is valid
-   * until anything changes. `found` is the result of `find` for this key, if the caller has it.
+   * until anything changes.
    */
   collection<T extends CollectionType>(
     db: number,
     key: Bytes,
     type: T,
-    found?: KeyRecord,
   ): Collections[T] | undefined;
   /**
    * The collection at `key`, for changes. It is empty when the key does not exist. The key must not
@@ -168,9 +167,6 @@ export interface RedisOperations {
    * the entry is applied.
    */
   edit<T extends CollectionType>(db: number, key: Bytes, type: T): Collections[T];
-
-  /** The string at `key`, for changes. Its record must have `long`. */
-  editString?(db: number, key: Bytes): LongString;
 
   // --- a database ----------------------------------------------------------------------------
   /** The number of stored keys, including expired ones that are not deleted yet. */
@@ -230,8 +226,6 @@ export interface RedisOperations {
    * the log must be applied again from there.
    */
   goBack?(): void;
-  /** A command, or a call of a script, has ended: what it has only read may leave memory. */
-  commandEnded?(): void;
   /** Flushes at once if unflushed changes exceed their usual limit by more than `bytes`. */
   flushBeyond?(bytes: number): void;
   /** The state in state.db. After a restart, the log is applied from there. */

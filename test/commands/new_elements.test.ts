@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CachedRedisOperations } from "../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { LocalRunner } from "./local_runner.ts";
 
@@ -9,7 +9,7 @@ const NOW_MS = 1_700_000_000_000;
 /** A node's data, and the commands on them. */
 function start() {
   const sql = driver.open(":memory:", { synchronous: "normal", memory: true });
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 1e8, now: () => NOW_MS });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => NOW_MS });
   const runner = new LocalRunner(NOW_MS, ops);
   let index = 0;
   const run = (...argv: (string | number)[]) => {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SYSTEM_CLOCK } from "../../src/base/clock.ts";
 import { Housekeeper, type HousekeeperOptions } from "../../src/server/housekeeper.ts";
-import { CachedRedisOperations } from "../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 
@@ -15,7 +15,7 @@ const driver = await loadSqlite();
 test("memory is given back once nobody has used keys for some time, and after a start", () => {
   let nowMs = 0;
   const sql = driver.open(join(directory, "state.db"), { synchronous: "normal" });
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 1e9, now: () => nowMs });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => nowMs });
   const rests: number[] = [];
   const rest = ops.rest.bind(ops);
   ops.rest = (budgetMs) => {

@@ -1,4 +1,4 @@
-import type { MemoryMeter } from "../../src/storage/keys/memory_meter.ts";
+import type { MemoryMeter } from "../../src/storage/meters/memory_meter.ts";
 import type { NodeCore } from "../../src/node/core.ts";
 import type { NodeView } from "../../src/commands/local_context.ts";
 import type { NodeStorage } from "../../src/server/node_storage.ts";

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../src/base/bytes.ts";
 import { assert } from "../../src/base/assert.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { CachedRedisOperations } from "../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import {
   type AppliedState,
   NO_EXPIRY,
@@ -9,7 +9,7 @@ import {
   type RedisOperations,
 } from "../../src/storage/redis_operations.ts";
 import { nameBehind } from "../../src/storage/keys/key_names.ts";
-import { SqlRedisOperations } from "../../src/storage/sql_redis_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import {
   type SqlDatabase,
   type SqliteDriver,
@@ -158,7 +158,7 @@ class Fuzz {
   /** The probability that a transaction finds the disk full. */
   readonly #fullShare: number;
   #isFilling = false;
-  #cached: CachedRedisOperations;
+  #cached: SqlRedisOperations;
   #path: string;
   #images = 0;
   #nowMs = 0;
@@ -444,12 +444,12 @@ class Fuzz {
     };
   }
 
-  #openCached(): CachedRedisOperations {
+  #openCached(): SqlRedisOperations {
     const sql = this.#openFilling();
     const checkpointer = this.#chance(0.5)
       ? new InlineCheckpointer(sql)
       : new FakeFlushCheckpointer(sql, this.#openFilling(), () => this.#chance(0.5));
-    return new CachedRedisOperations(sql, {
+    return new SqlRedisOperations(sql, {
       checkpointer,
       cacheBytes: this.#cacheBytes,
       wholeElementsMax: this.#wholeElementsMax,

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { CachedRedisOperations } from "../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { WorkerCheckpointer } from "../../src/storage/flush/checkpointer.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
@@ -13,7 +13,7 @@ import { fuzzRedisOperations } from "./redis_operations_fuzz.ts";
 async function useWorker(driver: SqliteDriver, path: string): Promise<void> {
   const sql = driver.open(path, { synchronous: "normal" });
   const checkpointer = new WorkerCheckpointer(sql, driver.name);
-  const ops = new CachedRedisOperations(sql, {
+  const ops = new SqlRedisOperations(sql, {
     cacheBytes: 1e8,
     now: () => 0,
     checkpointer,

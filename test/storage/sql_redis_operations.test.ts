@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
-import { SqlRedisOperations } from "../../src/storage/sql_redis_operations.ts";
+import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { ModelRedisOperations } from "./model/redis_operations.ts";
 import { crashImage } from "./crash_image.ts";

@@ -9,7 +9,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
-import { PART_BYTES } from "../../storage/collections/element_tables.ts";
+import { PART_BYTES } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { bitAt, countBits, firstBit } from "./bits.ts";
 import type { Command, KeyPositions } from "../command.ts";
@@ -17,7 +17,7 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
-import { lengthOf, readPart, writePart } from "../strings/parts.ts";
+import { lengthOf, readPart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
 const OFFSET_RANGE = err("bit offset is not an integer or out of range");
@@ -25,6 +25,8 @@ const BIT_RANGE = err("bit is not an integer or out of range");
 const NOT_A_BIT = err("The bit argument must be 1 or 0.");
 const ONE_SOURCE = err("BITOP NOT must be called with a single source key.");
 const PART_BITS = 8 * PART_BYTES;
+/** The set bits of a long string are counted for so many parts at a time. */
+const STRETCH_PARTS = 64;
 const BITOP_KEYS: KeyPositions = { first: 2, last: -1, step: 1 };
 
 /**
@@ -54,7 +56,7 @@ function setbit(context: DataContext, argv: readonly Bytes[]): Reply {
   const mask = 0x80 >> (offset % 8);
   const changed = bit === 1 ? byte | mask : byte & ~mask;
   if (changed !== byte || found === "") {
-    writePart(context, argv[1], record, index, String.fromCharCode(changed));
+    context.ops.setRange(context.db, argv[1], index, String.fromCharCode(changed));
     context.notify("string", "setbit", argv[1]);
   }
   return (byte & mask) === 0 ? 0 : 1;
@@ -111,7 +113,7 @@ function countBitsOf(
 /** The offset of the first bit from first to last that equals `bit`, or -1. */
 function firstBitOf(record: KeyRecord, bit: 0 | 1, first: number, last: number): number {
   for (const { from, to, ones } of stretchesOf(record, first, last)) {
-    if (ones === (bit === 1 ? 0 : PART_BITS)) continue;
+    if (ones === (bit === 1 ? 0 : to - from + 1)) continue;
     const [part, at] = bytesWith(record, from, to);
     const found = firstBit(part, bit, from - at, to - at);
     if (found >= 0) return at + found;
@@ -119,7 +121,7 @@ function firstBitOf(record: KeyRecord, bit: 0 | 1, first: number, last: number):
   return -1;
 }
 
-/** Consecutive bits, with the number of set ones if they are a whole part of a long string. */
+/** Consecutive bits, with the number of set ones if they are whole parts of a long string. */
 interface Stretch {
   readonly from: number;
   readonly to: number;
@@ -134,9 +136,10 @@ function* stretchesOf({ long }: KeyRecord, first: number, last: number): Generat
   if (long !== undefined && firstPart < endPart) {
     from = firstPart * PART_BITS;
     if (first < from) yield { from: first, to: from - 1 };
-    for (const ones of long.onesOfParts(firstPart, endPart)) {
-      yield { from, to: from + PART_BITS - 1, ones };
-      from += PART_BITS;
+    for (let part = firstPart; part < endPart; part += STRETCH_PARTS) {
+      const end = Math.min(endPart, part + STRETCH_PARTS);
+      yield { from, to: end * PART_BITS - 1, ones: long.countOnes(part, end) };
+      from = end * PART_BITS;
     }
   }
   if (from <= last) yield { from, to: last };

@@ -17,7 +17,6 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, mayBeNoop, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { findField, livingFields } from "./living_field.ts";
-import { MANY_ELEMENTS, takesAtOnce } from "../new_elements.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
 
 const HASH_NOT_INTEGER = err("hash value is not an integer");
@@ -53,16 +52,12 @@ function setFields(
 
 /** Returns the number of new fields. */
 function setAll(context: DataContext, hash: HashOperations, argv: readonly Bytes[]): number {
-  const count = argv.length / 2 - 1;
-  if (count >= MANY_ELEMENTS) {
-    const names = Array.from({ length: count }, (_, at) => argv[2 * at + 2]);
-    if (takesAtOnce(context, hash, names, (at) => [argv[2 * at + 3], null])) return count;
-  }
   let created = 0;
   for (let index = 2; index < argv.length; index += 2) {
-    const isNew = findField(context, hash, argv[index]) === undefined;
-    hash.set(argv[index], argv[index + 1], NO_EXPIRY);
-    if (isNew) created++;
+    // A field that has expired and is not deleted yet counts as new.
+    const isMissing = hash.nextExpiryMs !== NO_EXPIRY &&
+      findField(context, hash, argv[index]) === undefined;
+    if (hash.set(argv[index], argv[index + 1], NO_EXPIRY) || isMissing) created++;
   }
   return created;
 }

@@ -9,7 +9,7 @@ import { FIRST_KEY, readCommand } from "../define.ts";
 import { globMatches } from "../glob.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { optionName } from "../parse.ts";
-import { sampleCount, SPARSE, takeSample } from "../sample.ts";
+import { sampleCount, takeSample } from "../sample.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 
 /** HSCAN in a script returns hashes up to this many fields as a whole. */
@@ -34,17 +34,10 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return hash === undefined ? null : randomField(context, hash);
   if (hash === undefined) return [];
   const all = () => livingFields(context, hash).map(([name]) => name);
-  if (Math.abs(count) * SPARSE > hash.size) hash.willDraw?.();
-  const values = new Map<Bytes, Bytes>();
-  const names = takeSample(count, hash.size, all, (length) => {
-    const drawn = hash.draw?.(() => context.prng.next(), length);
-    if (drawn === undefined) return Array.from({ length }, () => randomField(context, hash));
-    if (withValues) { for (const [name, value] of drawn) values.set(name, value); }
-    return drawn.map(([name]) => name);
-  });
+  const draw = (length: number) => Array.from({ length }, () => randomField(context, hash));
+  const names = takeSample(count, hash.size, all, draw);
   if (!withValues) return names;
-  const valueOf = (name: Bytes) => values.get(name) ?? hash.get(name)?.value ?? null;
-  return new PairsReply(names.map((name) => [name, valueOf(name)]));
+  return new PairsReply(names.map((name) => [name, hash.get(name)?.value ?? null]));
 }
 
 /** A random unexpired field. If most fields have expired, it may return an expired one. */

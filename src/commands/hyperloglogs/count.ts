@@ -68,8 +68,8 @@ function pfaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
   return 0;
 }
 
-/** What PFCOUNT has found. The record of a string never changes, unless the string is long. */
-const cardinalities = new WeakMap<KeyRecord, Reply>();
+/** The value that PFCOUNT has counted last, and the result. */
+const counted: { value: Bytes; cardinality: Reply } = { value: "", cardinality: 0 };
 
 /**
  * PFCOUNT key [key ...]
@@ -81,12 +81,11 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
     const record = context.find(argv[1]);
     if (record === undefined) return 0;
     context.ops.work?.spend(REGISTERS / 8);
-    const known = cardinalities.get(record);
-    if (known !== undefined) return known;
+    if (record.value !== "" && record.value === counted.value) return counted.cardinality;
     const log = logOf(record);
     if (log instanceof ErrorReply) return log;
     const cardinality = log.cardinality();
-    if (record.long === undefined) cardinalities.set(record, cardinality);
+    if (record.long === undefined) Object.assign(counted, { value: record.value, cardinality });
     return cardinality;
   }
   const union = unionOf(context, argv);

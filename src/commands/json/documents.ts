@@ -1,5 +1,5 @@
 import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
-import { SMALL_BYTES } from "../../storage/keys/memory_meter.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonPlace } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";

@@ -55,11 +55,11 @@ function partsToWrite(
   { type }: KeyRecord,
 ): WrittenValue | undefined {
   if (type === "list") {
-    return { type, parts: ops.collection(db, key, type)?.parts() ?? [], packsAll: version < 5 };
+    return { type, values: ops.collection(db, key, type)?.values(0) ?? [], packsAll: version < 5 };
   }
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream === undefined) return undefined;
-  const outline = shifted(stream.outline?.() ?? stream.contents(), wall.offsetMs);
+  const outline = shifted(stream.outline(), wall.offsetMs);
   const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
   const target = version >= 5 && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
   return { type: "stream", contents: { ...whole(), target } };
@@ -73,16 +73,16 @@ export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): Du
     case "string":
       return { type: "string", value: record.value };
     case "list":
-      return { type: "list", items: ops.collection(db, key, "list")?.all() ?? [] };
+      return { type: "list", items: [...ops.collection(db, key, "list")?.values(0) ?? []] };
     case "set":
-      return { type: "set", items: [...ops.collection(db, key, "set")?.members(true) ?? []] };
+      return { type: "set", items: [...ops.collection(db, key, "set")?.members() ?? []] };
     case "zset":
       return {
         type: "zset",
         members: [...ops.collection(db, key, "zset")?.range(0, Infinity) ?? []],
       };
     case "hash": {
-      const entries = ops.collection(db, key, "hash")?.entries(true) ?? [];
+      const entries = ops.collection(db, key, "hash")?.entries() ?? [];
       const fields = Array.from(entries, ([name, { value, expireAtMs }]) => ({
         name,
         value,
@@ -210,7 +210,7 @@ function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | 
 /** Creates the key, which must not exist. */
 function store({ ops, db, wall }: DataContext, key: Bytes, value: DumpedValue): void {
   if (value.type === "string") ops.set(db, key, value.value, NO_EXPIRY);
-  else fillCollection((type) => ops.edit(db, key, type), value, wall, ops.work);
+  else fillCollection((type) => ops.edit(db, key, type), value, wall);
 }
 
 /** Converts the consumer times of a stream between log time and Unix time. */

@@ -4,7 +4,7 @@ import {
   DEFAULT_ENCODING_LIMITS,
   encodingLimits,
 } from "../../storage/collections/encoding_limits.ts";
-import { LISTPACK_EMPTY_BYTES, listpackBytes } from "../../storage/collections/listpack_size.ts";
+import { LISTPACK_EMPTY_BYTES, listpackBytes } from "../../storage/listpack_size.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { DataContext } from "../data_context.ts";
 
@@ -42,7 +42,7 @@ function limitsOf(context: DataContext): typeof encodingLimits {
 function isSmallSet(context: DataContext, key: Bytes, record: KeyRecord): boolean {
   const { setEntries, setValueBytes } = limitsOf(context);
   if (record.size > setEntries) return false;
-  for (const member of context.ops.collection(context.db, key, "set", record)?.members() ?? []) {
+  for (const member of context.ops.collection(context.db, key, "set")?.members() ?? []) {
     if (member.length > setValueBytes) return false;
   }
   return true;
@@ -57,7 +57,7 @@ function isSmallList(context: DataContext, key: Bytes, record: KeyRecord): boole
   // No element takes less than two bytes.
   if (record.size * 2 > bytesMax) return false;
   let bytes = LISTPACK_EMPTY_BYTES;
-  for (const value of context.ops.collection(context.db, key, "list", record)?.values(0) ?? []) {
+  for (const value of context.ops.collection(context.db, key, "list")?.values(0) ?? []) {
     // Before Redis adds an element it counts the bytes of its text alone.
     if (bytes + value.length > bytesMax) return false;
     bytes += listpackBytes(value);

@@ -85,7 +85,7 @@ function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return null;
   const keyBytes = keyMemoryBytes(argv[2]);
   if (record.type === "ReJSON-RL") {
-    const json = context.ops.collection(context.db, argv[2], "ReJSON-RL", record);
+    const json = context.ops.collection(context.db, argv[2], "ReJSON-RL");
     return keyBytes + (json?.heldBytes ?? 0);
   }
   if (record.type === "string") return keyBytes + stringMemoryBytes(record.value);

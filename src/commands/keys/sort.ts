@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { itemsAt, orderNumbers, orderTexts, places, type TextOrder } from "../../base/order.ts";
 import {
   err,

@@ -1,5 +1,5 @@
 import { asBuffer, type Bytes, writeBytes } from "../../base/bytes.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /** The Jones polynomial with reversed bits, in two words. */
 const POLYNOMIAL_HIGH = 0x95ac9329;

@@ -1,5 +1,5 @@
 import { type Bytes, growBuffer, joinBuffers, sliceBytes, toBuffer } from "../../base/bytes.ts";
-import { ITEM_BYTES, TooMuchMemory } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { Crc64 } from "./crc64.ts";
 import { isKnownVersion, VALKEY_VERSION_MIN, VERSION, VERSION_EXPIRIES } from "./footer.ts";
 import { BadDump, CutOff, Reader } from "./reader.ts";

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { crc64 } from "./crc64.ts";
 import { littleEndian } from "./packed.ts";
 

@@ -7,7 +7,7 @@ import {
   writeBytes,
 } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
-import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+import { backLengthBytes } from "../../storage/listpack_size.ts";
 import { type BackLengthForm, isAmbiguousSize } from "./back_length.ts";
 
 /** The last byte of a listpack, and what its header has in place of a count above this. */

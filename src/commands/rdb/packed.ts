@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import { backLengthBytes } from "../../storage/collections/listpack_size.ts";
+import { backLengthBytes } from "../../storage/listpack_size.ts";
 import { isAmbiguousSize } from "./back_length.ts";
 import { COUNT_UNKNOWN, LISTPACK_END as END } from "./listpack_writer.ts";
 import { BadDump, Reader } from "./reader.ts";

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { PACKED_NODE } from "./read.ts";
 import { Reader } from "./reader.ts";
 import { elementSkipper } from "./skip.ts";

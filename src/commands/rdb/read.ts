@@ -1,8 +1,8 @@
-import { areDistinct } from "../new_elements.ts";
+import { NameMap } from "../../base/name_map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { readIntset, readListpack, readZiplist, readZipmap } from "./packed.ts";
@@ -231,4 +231,16 @@ function readOfValkey(reader: Reader, type: number): DumpedValue {
     fields.push({ name, value, expireAtMs: expireAtMs < 0 ? NO_EXPIRY : expireAtMs });
   }
   return { type: "hash", fields };
+}
+
+/** Whether no two names are the same. */
+function areDistinct(names: readonly Bytes[], work: WorkMeter | undefined): boolean {
+  const known = new NameMap<true>();
+  for (const name of names) {
+    const shard = known.shardOf(name);
+    if (shard.has(name)) return false;
+    shard.set(name, true);
+    work?.step();
+  }
+  return true;
 }

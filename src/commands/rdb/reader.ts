@@ -1,7 +1,7 @@
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
-import { ITEM_BYTES, TooMuchMemory } from "../../storage/keys/memory_meter.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /** Thrown for an invalid value. Only `readValue` catches it. */
 export class BadDump extends Error {

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { BadDump, type Reader } from "./reader.ts";
 import { type DumpMaker, RDB_TYPE, VALKEY_HASH } from "./value.ts";
 

@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
 import { hasNodeFields, type StreamNode } from "../../storage/streams/nodes.ts";
 import {

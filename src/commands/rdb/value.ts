@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { StreamContents } from "../../storage/streams/types.ts";
 
 /** A field of a hash. */

@@ -1,12 +1,10 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
-import { type Bytes, sliceBytes } from "../../base/bytes.ts";
-import type { BlockPart } from "../../storage/blocks/block_reader.ts";
-import type { ListPart } from "../../storage/collections/types.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import { type Bytes } from "../../base/bytes.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { formatCompactDouble } from "../numbers/double.ts";
 import { isAmbiguousLength } from "./back_length.ts";
-import { beginListpack, viewOf, writeListpack } from "./listpack_writer.ts";
+import { beginListpack, writeListpack } from "./listpack_writer.ts";
 import { littleEndian, writeIntset } from "./packed.ts";
 import { writeJsonModule } from "./json.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
@@ -29,7 +27,7 @@ export type WrittenValue =
   | DumpedValue
   | {
     readonly type: "list";
-    readonly parts: Iterable<ListPart>;
+    readonly values: Iterable<Bytes>;
     /** Whether every element goes into a listpack, as before version 5 of the state machine. */
     readonly packsAll: boolean;
   }
@@ -49,9 +47,9 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "string":
       return typed(RDB_TYPE.string, [writeString(value.value)]);
     case "list":
-      return "parts" in value
-        ? writeList(value.parts, value.packsAll, work)
-        : writeList([value.items], false, work);
+      return "values" in value
+        ? writeList(value.values, value.packsAll, work)
+        : writeList(value.items, false, work);
     case "set":
       return writeSet(value.items, work);
     case "zset": {
@@ -130,7 +128,7 @@ function isCompact(words: readonly Bytes[], each: number): boolean {
 }
 
 function writeList(
-  parts: Iterable<ListPart>,
+  items: Iterable<Bytes>,
   packsAll: boolean,
   work: WorkMeter | undefined,
 ): Bytes[] {
@@ -153,31 +151,13 @@ function writeList(
     bytes = 0;
     nodes.push(writeLength(PLAIN_NODE) + writeString(item));
   };
-  const addItems = (items: readonly Bytes[]) => {
-    for (const item of items) {
-      if (isPlain(item.length)) {
-        addPlain(item);
-        continue;
-      }
-      makeRoom(item.length);
-      out.string(item);
+  for (const item of items) {
+    if (isPlain(item.length)) {
+      addPlain(item);
+      continue;
     }
-  };
-  const addSlices = ({ block, from, to }: BlockPart) => {
-    const { data, ends } = block;
-    const view = viewOf(data);
-    for (let at = from, start = block.startOf(from); at < to; start = ends[at++]) {
-      if (isPlain(ends[at] - start)) {
-        addPlain(sliceBytes(data, start, ends[at]));
-        continue;
-      }
-      makeRoom(ends[at] - start);
-      out.slice(data, view, start, ends[at]);
-    }
-  };
-  for (const part of parts) {
-    if ("block" in part) addSlices(part);
-    else addItems(part);
+    makeRoom(item.length);
+    out.string(item);
   }
   if (bytes > 0) endNode();
   return typed(RDB_TYPE.listQuicklist2, [writeLength(nodes.length), ...nodes]);

@@ -19,7 +19,7 @@ import { timeReply } from "../server/time.ts";
 import { parseWait } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
 import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
-import { ITEM_BYTES, MemoryMeter } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
 import { runNoted } from "../effects_view.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
@@ -140,7 +140,6 @@ export class ScriptCalls implements ScriptHost {
     // A change keeps its arguments, which the log does not have.
     if (this.#isWrite) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
     this.#isWrite = false;
-    this.#context.ops.commandEnded?.();
     return reply;
   }
 

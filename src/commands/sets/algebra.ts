@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { type AllRows, namesByPlace } from "../../storage/collections/all_rows.ts";
 import { type Combination, combine, EMPTY_INPUT } from "../../storage/collections/combine.ts";
-import type { SetOperations } from "../../storage/collections/types.ts";
+import { sortByPlace } from "../../storage/collections/insertion_order.ts";
+import type { CombinedElement, SetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
@@ -33,8 +33,8 @@ function setsAt(context: DataContext, keys: readonly Bytes[]): Sets | ErrorReply
   return sets;
 }
 
-/** Returns the rows of up to `limit` members, in any order. */
-function combineSets(combination: Combination, sets: Sets, limit?: number): AllRows {
+/** Returns up to `limit` members, in any order. */
+function combineSets(combination: Combination, sets: Sets, limit?: number): CombinedElement[] {
   const inputs = sets.map((set) => set ?? EMPTY_INPUT);
   // Redis looks up the members of the smallest set in the others.
   if (combination === "inter") inputs.sort((a, b) => a.size - b.size);
@@ -46,7 +46,8 @@ function combined(combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(1));
     if (sets instanceof ErrorReply) return sets;
-    return new SetReply(inReplyOrder(namesByPlace(combineSets(combination, sets))));
+    const members = sortByPlace(combineSets(combination, sets)).map(({ name }) => name);
+    return new SetReply(inReplyOrder(members));
   };
 }
 
@@ -83,7 +84,7 @@ function sunioncard(context: DataContext, argv: readonly Bytes[]): Reply {
   const { sets, limit, isApproximate } = counting;
   if (!isApproximate) return combineSets("union", sets, limit).length;
   const log = HyperLogLog.empty();
-  for (const set of sets) for (const member of set?.members(true) ?? []) log.add(member);
+  for (const set of sets) for (const member of set?.members() ?? []) log.add(member);
   return Math.min(Number(log.cardinality()), limit);
 }
 

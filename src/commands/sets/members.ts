@@ -20,7 +20,6 @@ import {
   TWO_KEYS,
   writeCommand,
 } from "../define.ts";
-import { MANY_ELEMENTS, takesAtOnce } from "../new_elements.ts";
 import { globMatches } from "../glob.ts";
 import { parseOffset, parsePositive } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
@@ -65,14 +64,10 @@ export function membersOf(set: SetOperations): readonly Bytes[] {
 function sadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const set = context.edit(argv[1], "set");
   if (set instanceof ErrorReply) return set;
-  const added = argv.length === 3 ? Number(set.add(argv[2])) : addAll(context, set, argv.slice(2));
+  let added = 0;
+  for (let i = 2; i < argv.length; i++) if (set.add(argv[i])) added += 1;
   if (added > 0) context.notify("set", "sadd", argv[1]);
   return added;
-}
-
-function addAll(context: DataContext, set: SetOperations, members: readonly Bytes[]): number {
-  const isTaken = members.length >= MANY_ELEMENTS && takesAtOnce(context, set, members);
-  return isTaken ? members.length : set.addAll(members);
 }
 
 /** SADD of members that are all there. */
@@ -178,10 +173,11 @@ function popSome(
     return members;
   }
   const random = () => context.prng.next();
-  const popped = set.pop?.(random, count) ?? [];
+  const popped: Bytes[] = [];
   while (popped.length < count) {
     const member = set.random(random);
     set.remove(member);
+    context.take(member.length);
     popped.push(member);
   }
   return popped;
@@ -203,7 +199,7 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function draw(set: SetOperations, length: number, random: () => number): Bytes[] {
-  return set.draw?.(random, length) ?? Array.from({ length }, () => set.random(random));
+  return Array.from({ length }, () => set.random(random));
 }
 
 function parseSampleSize(text: Bytes): number | ErrorReply {

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import { strtod } from "../numbers/double.ts";
 
 const NOT_A_SCORE = err("min or max is not a float");

@@ -1,22 +1,23 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
-import type { AllRows } from "../../storage/collections/all_rows.ts";
 import {
   type Combination,
   combine,
   EMPTY_INPUT,
   type ScoreRule,
 } from "../../storage/collections/combine.ts";
-import type { PlacedElement } from "../../storage/collections/name_stream.ts";
-import type { SetOperations, SortedSetOperations } from "../../storage/collections/types.ts";
-import { compareScored } from "../../storage/sorted_sets/compare_scored.ts";
+import { compareScored } from "../../storage/collections/compare_scored.ts";
+import type {
+  CombinedElement,
+  SetOperations,
+  SortedSetOperations,
+} from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../define.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
 import { membersReply } from "./range.ts";
-import { storeCombined, storeSortedSet } from "./store.ts";
 import {
   type Aggregate,
   AGGREGATES,
@@ -25,6 +26,7 @@ import {
   numberOrZero,
   type Source,
 } from "./sources.ts";
+import { storeCombined, storeSortedSet } from "./store.ts";
 
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
 const LIMIT_NEGATIVE = err("LIMIT can't be negative");
@@ -65,13 +67,9 @@ function combined(form: Form): DataRun {
       const members = combineInOrder(form.operation, sources, options.aggregate);
       return storeSortedSet(context, argv[1], members, form.name);
     }
-    const rows = combineSources(form.operation, sources, options);
-    if (form.result === "count") return rows.length;
-    if (form.result === "store") return storeCombined(context, argv[1], rows, form.name);
-    const members = Array.from({ length: rows.length }, (_, at) => {
-      const [name, , score] = rows.row(at);
-      return { name: name as Bytes, score: score as number };
-    });
+    const members = combineSources(form.operation, sources, options);
+    if (form.result === "count") return members.length;
+    if (form.result === "store") return storeCombined(context, argv[1], members, form.name);
     return membersReply(context, members.sort(compareScored), options.withScores);
   };
 }
@@ -89,18 +87,18 @@ function sourceOf(input: Input, weight: number): Source {
   return { input: isMissing ? EMPTY_INPUT : input, weight };
 }
 
-/** Returns the rows of the result, in any order. */
+/** Returns the members of the result, in any order. */
 function combineSources(
   operation: Combination,
   sources: readonly Source[],
   { aggregate, limit }: Options,
-): AllRows {
+): CombinedElement[] {
   const sorted = operation === "diff" ? sources : bySize(sources);
-  const weighted = (input: number, { score = 1 }: PlacedElement) => sorted[input].weight * score;
+  const weighted = (input: number, score: number) => sorted[input].weight * score;
   const score: ScoreRule = {
-    first: (input, element) => numberOrZero(weighted(input, element)),
-    next: (total, input, element) => {
-      const own = weighted(input, element);
+    first: (input, score) => numberOrZero(weighted(input, score)),
+    next: (total, input, score) => {
+      const own = weighted(input, score);
       return aggregate(total, operation === "union" ? numberOrZero(own) : own);
     },
   };

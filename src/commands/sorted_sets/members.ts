@@ -16,7 +16,6 @@ import { doubleReply, formatCompactDouble, formatDouble, parseDouble } from "../
 import { globMatches } from "../glob.ts";
 import { optionName } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
-import { MANY_ELEMENTS, takesAtOnce } from "../new_elements.ts";
 import { notifyRemoved } from "./store.ts";
 
 const NX_AND_XX = err("XX and NX options at the same time are not compatible");
@@ -115,13 +114,6 @@ export function addMembers(
 ): Reply {
   const zset = context.edit(key, "zset");
   if (zset instanceof ErrorReply) return zset;
-  if (scores.length >= MANY_ELEMENTS && !options.xx) {
-    const members = scores.map((_, at) => memberAt(at));
-    if (takesAtOnce(context, zset, members, (at) => [scores[at]])) {
-      context.notify("zset", "zadd", key);
-      return members.length;
-    }
-  }
   let added = 0;
   let updated = 0;
   for (let i = 0; i < scores.length; i++) {

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX, parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
@@ -47,17 +47,11 @@ function randomMembers(
   zset: SortedSetOperations,
   length: number,
 ): ScoredMember[] {
-  return membersAt(context, zset, Array.from({ length }, () => context.prng.below(zset.size)));
+  return membersAt(zset, Array.from({ length }, () => context.prng.below(zset.size)));
 }
 
-function membersAt(
-  context: DataContext,
-  zset: SortedSetOperations,
-  ranks: readonly number[],
-): ScoredMember[] {
-  // A script that writes must draw the same members on all nodes.
-  const numbered = context.isLocal ? zset.numbered?.(ranks) : undefined;
-  return numbered ?? ranks.map((rank) => {
+function membersAt(zset: SortedSetOperations, ranks: readonly number[]): ScoredMember[] {
+  return ranks.map((rank) => {
     const [member] = zset.range(rank, rank);
     return member;
   });
@@ -80,7 +74,7 @@ function distinctMembers(
     const rank = context.prng.below(limit + 1);
     ranks.add(ranks.has(rank) ? limit : rank);
   }
-  return membersAt(context, zset, [...ranks]);
+  return membersAt(zset, [...ranks]);
 }
 
 /** The command ZRANDMEMBER. */

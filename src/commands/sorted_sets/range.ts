@@ -8,7 +8,7 @@ import {
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
@@ -191,7 +191,7 @@ function zremrange(kind: RangeKind): DataCommand {
     const zset = context.edit(argv[1], "zset");
     if (zset instanceof ErrorReply) return zset;
     const members = Array.from(select(zset));
-    zset.removeAll(members);
+    for (const { name } of members) zset.remove(name);
     if (members.length > 0) notifyRemoved(context, argv[1], event, zset);
     return members.length;
   };

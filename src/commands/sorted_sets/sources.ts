@@ -1,7 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Combination, CombinedInput } from "../../storage/collections/combine.ts";
+import type { Combination } from "../../storage/collections/combine.ts";
+import type { CombinedInput } from "../../storage/collections/types.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 
 /** A key to combine with others: a sorted set, or a set whose members all have the score 1. */
 export interface Source {
@@ -42,9 +43,9 @@ export function combineInOrder(
     let total: number | undefined = score;
     if (combination !== "diff") total = numberOrZero(first.weight * score);
     for (const { input, weight } of combination === "union" ? [] : others) {
-      const found = input.element(name);
+      const found = input.score(name);
       if (combination === "diff") total = found === undefined ? total : undefined;
-      else total = found === undefined ? found : aggregate(total, (found.score ?? 1) * weight);
+      else total = found === undefined ? found : aggregate(total, found * weight);
       if (total === undefined) break;
     }
     if (total !== undefined) scores.set(name, total);
@@ -65,5 +66,5 @@ function* membersOf({ input }: Source): Iterable<ScoredMember> {
     yield* (input as SortedSetOperations).range(0, input.size - 1, true);
     return;
   }
-  for (const { name } of input.elements()) yield { name, score: 1 };
+  yield* input.elements();
 }

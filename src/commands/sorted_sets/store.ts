@@ -1,8 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { type AllRows, allRows } from "../../storage/collections/all_rows.ts";
-import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import type { ScoredMember } from "../../storage/sorted_sets/compare_scored.ts";
-import type { DataContext } from "../data_context.ts";
+import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
+import type { CombinedElement, SortedSetOperations } from "../../storage/collections/types.ts";
+import { DataContext } from "../data_context.ts";
 
 /**
  * Replaces a key of any type by a sorted set of these members, or deletes it when there are none.
@@ -14,24 +13,24 @@ export function storeSortedSet(
   members: readonly ScoredMember[],
   event: string,
 ): number {
-  const rows = members.map(({ name, score }, at) => [name, at + 1, score]);
-  return storeCombined(context, key, allRows(rows), event);
+  const placed = members.map(({ name, score }, at) => ({ name, place: at + 1, score }));
+  return storeCombined(context, key, placed, event);
 }
 
 /** Like `storeSortedSet`, for the result of `combine`. */
 export function storeCombined(
   context: DataContext,
   key: Bytes,
-  rows: AllRows,
+  members: readonly CombinedElement[],
   event: string,
 ): number {
   const existed = context.find(key) !== undefined;
   context.ops.del(context.db, key);
-  if (rows.length > 0) {
-    context.ops.edit(context.db, key, "zset").assign(rows);
+  if (members.length > 0) {
+    context.ops.edit(context.db, key, "zset").assign(members);
     context.notify("zset", event, key);
   } else if (existed) context.notify("generic", "del", key);
-  return rows.length;
+  return members.length;
 }
 
 /** Sends the event for removed members, and "del" if the key is gone. */

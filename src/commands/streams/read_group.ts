@@ -1,6 +1,6 @@
 import { addInt64, type Int64 } from "../../base/int64.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, KeyedReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import {
   type PendingEntry,

@@ -1,7 +1,7 @@
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import {
   type DataCommand,
   inOneShape,

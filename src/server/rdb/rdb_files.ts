@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
-import type { CachedRedisOperations } from "../../storage/keys/cached_operations.ts";
+import type { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { RdbFile, RdbTask } from "./task.ts";
 
@@ -12,7 +12,7 @@ const FLUSH_WAIT_MS = 30_000;
 const FLUSH_LOOK_MS = 2;
 
 export interface RdbFilesOptions {
-  readonly ops: Pick<CachedRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
+  readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
   readonly clock: Clock;
   readonly disk: Disk;
   /** The directory for files, which is emptied of them when the node starts. */

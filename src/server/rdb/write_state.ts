@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { AMBIGUOUS_LENGTH_MIN } from "../../commands/rdb/back_length.ts";
-import { OPCODE } from "../../commands/rdb/value.ts";
 import { VALKEY_VERSION_MIN, VERSION } from "../../commands/rdb/footer.ts";
 import {
   isAmbiguous,
@@ -15,6 +14,7 @@ import {
   type DumpedField,
   type DumpedValue,
   noCounts,
+  OPCODE,
   RDB_TYPE,
   type RdbTarget,
   VALKEY_HASH,
@@ -22,14 +22,22 @@ import {
 } from "../../commands/rdb/value.ts";
 import { writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
-import { NO_EXPIRY } from "../../storage/redis_operations.ts";
-import type { StateView, ViewedKey } from "../../storage/snapshots/state_view.ts";
-import { compareScored } from "../../storage/sorted_sets/compare_scored.ts";
+import type { Collections, CollectionType } from "../../storage/collections/types.ts";
+import type { JsonValue } from "../../storage/json/value.ts";
+import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
+import { StateView } from "../../storage/snapshots/state_view.ts";
+import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
-import type { RdbOutput } from "./output.ts";
+import { RdbOutput } from "./output.ts";
 
 /** Collections with more elements are written one element after the other. */
 const WHOLE_ELEMENTS_MAX = 512;
+
+interface ViewedKey {
+  readonly db: number;
+  readonly key: Bytes;
+  readonly record: KeyRecord;
+}
 
 export interface WriteOptions {
   readonly target?: RdbTarget;
@@ -95,30 +103,39 @@ class StateWriter {
       output.byte(OPCODE.resizeDb);
       output.length(database.keys);
       output.length(database.expiring);
-      for (const key of view.keys(database)) {
+      for (const key of view.ops.keys(database.db)) {
         this.#progress?.(done++, total);
-        this.#key(key);
+        this.#key({
+          db: database.db,
+          key,
+          record: view.ops.findWithoutUse(database.db, key) as KeyRecord,
+        });
       }
     }
     output.end();
     return this.#counts;
   }
 
-  #key(record: ViewedKey): void {
-    const { type, expireAtMs, value, size } = record;
+  #key(viewed: ViewedKey): void {
+    const { type, expireAtMs, value, size } = viewed.record;
     if (expireAtMs !== NO_EXPIRY && this.#isPast(expireAtMs)) return;
+    const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
     if (type === "string") {
-      this.#begin(record, RDB_TYPE.string);
+      this.#begin(viewed, RDB_TYPE.string);
       this.#output.string(value);
-    } else if (type === "stream") this.#stream(record);
-    else if (type === "hash" && record.expires && this.#isForValkey) this.#valkeyHash(record);
-    else if (size <= WHOLE_ELEMENTS_MAX) this.#whole(record);
-    else if (type === "hash" && record.expires) this.#expiringHash(record);
-    else this.#elements(record);
+    } else if (type === "stream") this.#stream(viewed);
+    else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
+    else if (size <= WHOLE_ELEMENTS_MAX) this.#whole(viewed);
+    else if (expires) this.#expiringHash(viewed);
+    else this.#elements(viewed);
+  }
+
+  #read<T extends CollectionType>({ db, key }: ViewedKey, type: T): Collections[T] {
+    return this.#view.ops.collection(db, key, type) as Collections[T];
   }
 
   /** What stands before a value. */
-  #begin({ key, expireAtMs }: ViewedKey, type: number): void {
+  #begin({ key, record: { expireAtMs } }: ViewedKey, type: number): void {
     const output = this.#output;
     if (expireAtMs !== NO_EXPIRY) {
       output.byte(OPCODE.expiryMs);
@@ -129,90 +146,88 @@ class StateWriter {
     countKey(this.#counts, type);
   }
 
-  #whole(record: ViewedKey): void {
-    const value = this.#valueOf(record);
+  #whole(viewed: ViewedKey): void {
+    const value = this.#valueOf(viewed);
     if (value.type === "hash" && value.fields.length === 0) return;
     const written = writeValue(value);
-    this.#begin(record, written.charCodeAt(0));
+    this.#begin(viewed, written.charCodeAt(0));
     this.#output.raw(written.slice(1));
   }
 
   /** A small collection. */
-  #valueOf(record: ViewedKey): DumpedValue {
-    const { type, owner } = record;
-    const view = this.#view;
+  #valueOf(viewed: ViewedKey): DumpedValue {
+    const { type } = viewed.record;
     switch (type) {
       case "list":
-        return { type, items: [...view.items(record)] };
+        return { type, items: [...this.#read(viewed, type).values(0)] };
       case "set":
-        return { type, items: [...view.members(record, true)] };
+        return { type, items: [...this.#read(viewed, type).members()] };
       case "zset":
-        return { type, members: [...view.scored(record)].sort(compareScored) };
+        return { type, members: [...this.#read(viewed, type).range(0, Infinity)] };
       case "hash":
-        return { type, fields: [...this.#fields(record, true)] };
+        return { type, fields: [...this.#fields(viewed)] };
       case "ReJSON-RL":
-        return { type, root: view.document(owner) };
+        return { type, root: this.#read(viewed, type).root as JsonValue };
     }
     throw new Error(`A key of the type ${type} cannot be written to an RDB file`);
   }
 
-  *#fields(record: ViewedKey, few: boolean): Generator<DumpedField> {
-    for (const field of this.#view.fields(record, few)) {
-      const { expireAtMs } = field;
-      if (expireAtMs === NO_EXPIRY) yield field;
+  *#fields(viewed: ViewedKey): Generator<DumpedField> {
+    for (const [name, { value, expireAtMs }] of this.#read(viewed, "hash").entries()) {
+      if (expireAtMs === NO_EXPIRY) yield { name, value, expireAtMs };
       else if (!this.#isPast(expireAtMs)) {
-        yield { ...field, expireAtMs: this.#wallTimeOf(expireAtMs) };
+        yield { name, value, expireAtMs: this.#wallTimeOf(expireAtMs) };
       }
     }
   }
 
   /** A large collection, in the forms for which Redis needs no more than their size. */
-  #elements(record: ViewedKey): void {
-    const { type, size } = record;
-    const [view, output] = [this.#view, this.#output];
+  #elements(viewed: ViewedKey): void {
+    const { type, size } = viewed.record;
+    const output = this.#output;
     const begin = (form: number) => {
-      this.#begin(record, form);
+      this.#begin(viewed, form);
       output.length(size);
     };
     let left = size;
     if (type === "list") {
       begin(RDB_TYPE.list);
-      for (const item of view.items(record)) left--, output.string(item);
+      for (const item of this.#read(viewed, type).values(0)) left--, output.string(item);
     } else if (type === "set") {
       begin(RDB_TYPE.set);
-      for (const member of view.members(record)) left--, output.string(member);
+      for (const member of this.#read(viewed, type).members()) left--, output.string(member);
     } else if (type === "zset") {
       begin(RDB_TYPE.zset2);
-      for (const { name, score } of view.scored(record)) {
+      for (const { name, score } of this.#read(viewed, type).range(0, Infinity, true)) {
         left--;
         output.string(name);
         output.double(score);
       }
     } else {
       begin(RDB_TYPE.hash);
-      for (const { name, value } of view.fields(record)) {
+      for (const { name, value } of this.#fields(viewed)) {
         left--;
         output.string(name);
         output.string(value);
       }
     }
-    checkCount(record, left);
+    checkCount(viewed, left);
   }
 
   /** A large hash whose fields expire, in the form of Redis 7.4. */
-  #expiringHash(record: ViewedKey): void {
+  #expiringHash(viewed: ViewedKey): void {
     const output = this.#output;
     let [count, earliestMs] = [0, NO_EXPIRY];
-    for (const { expireAtMs } of this.#fields(record, false)) {
+    for (const { expireAtMs } of this.#fields(viewed)) {
       count++;
       earliestMs = Math.min(earliestMs, expireAtMs);
     }
     if (count === 0) return;
     if (earliestMs === NO_EXPIRY) earliestMs = 0;
-    this.#begin(record, RDB_TYPE.hashWithExpiries);
+    this.#begin(viewed, RDB_TYPE.hashWithExpiries);
     output.time(earliestMs);
     output.length(count);
-    for (const { name, value, expireAtMs } of this.#fields(record, false)) {
+    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
       output.length(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliestMs + 1);
       output.string(name);
       output.string(value);
@@ -220,30 +235,33 @@ class StateWriter {
   }
 
   /** A hash whose fields expire, in the form of Valkey 9. */
-  #valkeyHash(record: ViewedKey): void {
+  #valkeyHash(viewed: ViewedKey): void {
     const output = this.#output;
     let count = 0;
-    for (const _ of this.#fields(record, false)) count++;
+    for (const _ of this.#fields(viewed)) count++;
     if (count === 0) return;
-    this.#begin(record, VALKEY_HASH);
+    this.#begin(viewed, VALKEY_HASH);
     output.length(count);
-    for (const { name, value, expireAtMs } of this.#fields(record, false)) {
+    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
       output.string(name);
       output.string(value);
       output.time(expireAtMs === NO_EXPIRY ? -1 : expireAtMs);
     }
   }
 
-  #stream(record: ViewedKey): void {
-    let stream: StreamSource = this.#view.stream(record.owner);
+  #stream(viewed: ViewedKey): void {
+    const stored = this.#read(viewed, "stream");
+    const outline = stored.outline();
+    const whole = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
+    let stream: StreamSource = whole();
     if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
       const target = isAmbiguous(stream) ? this.#target : undefined;
       if (target !== undefined) this.#counts.ambiguous++;
       // The entries can be read only once.
-      stream = { ...this.#view.stream(record.owner), target };
+      stream = { ...whole(), target };
     }
     const groups = shiftGroups(stream.groups, this.#view.applied.wall.offsetMs);
-    this.#begin(record, streamType(stream));
+    this.#begin(viewed, streamType(stream));
     for (const part of streamParts({ ...stream, groups })) this.#output.raw(part);
   }
 
@@ -257,7 +275,7 @@ class StateWriter {
   }
 }
 
-function checkCount({ key, type }: { key: Bytes; type: string }, left: number): void {
+function checkCount({ key, record: { type } }: ViewedKey, left: number): void {
   if (left === 0) return;
   throw new Error(
     `state.db is damaged: a ${type} has not as many elements as its key says: ${key}`,

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
 

@@ -2,7 +2,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier, ReplyTooLong } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { ageMaxMs, isStale } from "../../commands/read_level.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";

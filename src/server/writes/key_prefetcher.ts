@@ -2,9 +2,8 @@ import type { Bytes } from "../../base/bytes.ts";
 import { PREFETCH_MAX, type RedisOperations } from "../../storage/redis_operations.ts";
 import { EXEC_NAME, firstWriteIn, nextWriteIn } from "./transaction_entry.ts";
 
-/** The bit of lower-case letters, and "z", "ev" and "fc" as numbers. */
+/** The bit of lower-case letters, and "ev" and "fc" as numbers. */
 const LOWER = 0x20;
-const Z = 0x7a;
 const EV = 0x6576;
 const FC = 0x6663;
 
@@ -46,7 +45,6 @@ export class KeyPrefetcher {
       if (count === 0 || argv[place] !== keys[count - 1]) keys[count++] = argv[place];
     }
     if (count > 1) this.#ops.prefetch(db, keys, count);
-    else if (count === 1 && end - at > 1) this.#elements(commands, at, end);
   }
 
   /** Adds the first key of each write of an EXEC to `count` others. Returns the new count. */
@@ -62,20 +60,6 @@ export class KeyPrefetcher {
   #fetch(db: number): number {
     this.#ops.prefetch?.(db, this.#keys, PREFETCH_MAX);
     return 0;
-  }
-
-  /** All of these commands have one key, which may be a large collection. */
-  #elements(commands: readonly Keyed[], at: number, end: number): void {
-    const names = this.#keys;
-    const key = names[0];
-    let count = 0;
-    for (let i = at; i < end; i++) {
-      const { argv } = commands[i];
-      // A score comes before the member in ZADD and ZINCRBY.
-      const place = argv.length > 3 && (argv[0].charCodeAt(0) | LOWER) === Z ? 3 : 2;
-      if (place < argv.length) names[count++] = argv[place];
-    }
-    if (count > 1) this.#ops.prefetchElements?.(commands[at].db, key, names, count);
   }
 }
 

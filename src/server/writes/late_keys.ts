@@ -123,7 +123,7 @@ function isLate(ops: RedisOperations, db: number, key: Bytes): boolean {
   const { wall } = ops.applied;
   if (isBefore(wall, record.expireAtMs)) return true;
   if (record.type !== "hash") return false;
-  const hash = ops.collection(db, key, "hash", record);
+  const hash = ops.collection(db, key, "hash");
   if (hash === undefined || hash.expired(Infinity, 1).length === 0) return false;
   for (const [, { expireAtMs }] of hash.entries()) if (isBefore(wall, expireAtMs)) return true;
   return false;

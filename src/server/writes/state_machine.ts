@@ -1,7 +1,6 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
-import { joinedIn } from "../../base/joined_bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -12,7 +11,7 @@ import { FORGET_REPLIES_PER_ENTRY } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { BesideKeys } from "../beside_keys.ts";
@@ -264,7 +263,6 @@ export class StateMachine implements Applying {
   #ends(): void {
     this.#running = undefined;
     this.#limit.end();
-    this.#ops.commandEnded?.();
     if (this.#local.audience.hasMessages) this.#local.audience.release();
   }
 
@@ -320,7 +318,6 @@ export class StateMachine implements Applying {
         const failure = this.#begins();
         const applied = this.#pieces.complete(node, commands[i]);
         if (applied === undefined) continue;
-        if (applied !== commands[i]) this.#ops.joined = joinedIn(applied.argv);
         this.#applyForeign(applied, node, incarnation, firstSequence + i, failure);
       }
     }
@@ -344,7 +341,6 @@ export class StateMachine implements Applying {
       const applied = this.#pieces.complete(node, commands[i], pending?.argv);
       if (applied === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
       if (applied === undefined || applied.argv.length === 0) continue;
-      if (applied !== commands[i]) this.#ops.joined = joinedIn(applied.argv);
       if (pending === undefined || failure !== undefined || this.#isElsewhere) {
         this.#applyForeign(applied, node, incarnation, sequence, failure);
         if (pending !== undefined) this.#giveUp(pending, failure ?? REPLY_LOST);
@@ -496,7 +492,6 @@ export class StateMachine implements Applying {
 
   #endCommand({ name }: DataCommand, argv: readonly Bytes[], session?: Session): void {
     this.#local.applied(session);
-    this.#ops.joined = undefined;
     if (this.#context.isReplica && this.#waiters.size > 0) {
       this.#waiting.endAll((reply) => this.#digest = digestReply(this.#digest, reply));
     }

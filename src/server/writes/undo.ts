@@ -4,8 +4,8 @@ import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import type { Entry } from "../../raft/types.ts";
 import { err, type ErrorReply } from "../../resp/reply.ts";
 import { DamagedStateError } from "../../storage/errors.ts";
-import { TooMuchMemory } from "../../storage/keys/memory_meter.ts";
-import { TooMuchWork } from "../../storage/keys/work_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { TooMuchWork } from "../../storage/meters/work_meter.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending } from "../clients/session.ts";
 

@@ -2,8 +2,8 @@ import type { Bytes } from "../../base/bytes.ts";
 import { NO_MEMORY_NOW, tooMuchMemory } from "../../commands/memory_limit.ts";
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { ITEM_BYTES, SMALL_BYTES } from "../../storage/keys/memory_meter.ts";
-import type { WorkMeter } from "../../storage/keys/work_meter.ts";
+import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /**
  * Limits the work and the memory of each write in the log, and of all writes in an entry together.

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { ITEM_BYTES } from "../../storage/keys/memory_meter.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
-import { ExpiryHeap, type ExpiryItem } from "../keys/expiry_heap.ts";
+import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";

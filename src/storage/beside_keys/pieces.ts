@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
-import { bytesFor } from "../flush/recorded_database.ts";
+import { bytesFor } from "../sqlite/recorded_database.ts";
 import type { SideTable } from "./side_table.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";

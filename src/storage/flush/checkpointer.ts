@@ -1,10 +1,10 @@
 import type { Worker } from "node:worker_threads";
-import { PacedSync } from "./paced_sync.ts";
-import { type FlushWriter, WorkerFlushWriter } from "./writer.ts";
 import { type SqlDatabase, type SqliteDriverName, SqliteError } from "../sqlite/types.ts";
 import { IdleTimer } from "../workers/idle_timer.ts";
-import { startWorker } from "../workers/start.ts";
 import { WorkerOutcome } from "../workers/outcome.ts";
+import { startWorker } from "../workers/start.ts";
+import { PacedSync } from "./paced_sync.ts";
+import { type FlushWriter, WorkerFlushWriter } from "./writer.ts";
 
 /** Copies committed pages from the -wal file to the database file, to limit the -wal file. */
 export interface Checkpointer {
@@ -177,7 +177,7 @@ export class WorkerCheckpointer implements Checkpointer {
       driver: this.#driver,
       memory: this.#outcome.memory,
     };
-    const worker = startWorker("state_worker.ts", workerData);
+    const worker = startWorker("state_worker.ts", workerData, import.meta.url);
     worker.on("message", ({ code, message }: CheckpointResult) => {
       // Another worker may have begun a checkpoint while this one closes the file.
       if (worker !== this.#worker) return;

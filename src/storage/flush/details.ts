@@ -1,45 +1,65 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { type CacheRecord, TREE } from "../cache/record.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { timeToSql } from "../sqlite/time.ts";
 import type { SqlRow } from "../sqlite/types.ts";
 
-/** The stored data of a key, except the text. */
+/** The stored data of a key, except its value. */
 export interface StoredDetails {
   /** The encoding of a collection, or "raw" for a string that was not made by SET. */
   readonly encoding: Bytes;
-  /** The id of a collection or long string in the tables of elements. 0 for other strings. */
+  /** Identifies the pages of a tree. 0 for a string that is not one. The others: see CacheRecord. */
   readonly owner: number;
-  /** The number of elements, and their earliest expiry. */
   readonly size: number;
   readonly nextExpiryMs: number;
-  /** See Collection. */
-  readonly turns?: number;
-  /** The size of the elements, as maxmemory counts it. Undefined in older files. */
-  readonly dataBytes?: number;
+  readonly turns: number;
+  readonly elementBytes: number;
+  readonly lastPlace: number;
+}
+
+/** The details of an empty tree. */
+export const NO_DETAILS: StoredDetails = {
+  encoding: "raw",
+  owner: 0,
+  size: 0,
+  nextExpiryMs: NO_EXPIRY,
+  turns: 0,
+  elementBytes: 0,
+  lastPlace: 0,
+};
+
+/** Sets the details of a record whose value is a tree, except the encoding. */
+export function setDetails(record: CacheRecord, details: StoredDetails): void {
+  record.owner = details.owner;
+  record.size = details.size;
+  record.nextExpiryMs = details.nextExpiryMs;
+  record.turns = details.turns;
+  record.elementBytes = details.elementBytes;
+  record.lastPlace = details.lastPlace;
 }
 
 /** The column `details`, as JSON. The owner has a column of its own. */
-export function detailsToSql(details: StoredDetails | undefined): string | null {
-  if (details === undefined) return null;
-  const { encoding, owner, size, nextExpiryMs, turns, dataBytes } = details;
+export function detailsToSql(record: CacheRecord): string | null {
+  const { encoding } = record;
   // Encodings are plain words. JSON.stringify would take five times as long.
-  if (owner === 0) return `{"encoding":"${encoding}"}`;
+  if (!record.has(TREE)) return encoding === undefined ? null : `{"encoding":"${encoding}"}`;
+  const { size, nextExpiryMs, turns, elementBytes, lastPlace } = record;
   const dueMs = timeToSql(nextExpiryMs);
   return `{"encoding":"${encoding}","size":${size}` +
-    (dueMs === null ? "" : `,"elements_due_ms":${dueMs}`) +
-    (turns ? `,"turns":${turns}` : "") +
-    (dataBytes === undefined ? "}" : `,"data_bytes":${dataBytes}}`);
+    (dueMs === null ? "" : `,"elements_due_ms":${dueMs}`) + (turns ? `,"turns":${turns}` : "") +
+    `,"data_bytes":${elementBytes},"last_place":${lastPlace}}`;
 }
 
 /** Reads the columns `details` and `owner`. */
 export function detailsFromSql(row: SqlRow): StoredDetails {
-  const { encoding, size, elements_due_ms, turns, data_bytes } = JSON.parse(String(row.details));
+  const stored = JSON.parse(String(row.details));
   return {
-    encoding,
+    encoding: stored.encoding,
     owner: Number(row.owner),
-    size: size ?? 0,
-    nextExpiryMs: elements_due_ms ?? NO_EXPIRY,
-    turns,
-    dataBytes: data_bytes,
+    size: stored.size ?? 0,
+    nextExpiryMs: stored.elements_due_ms ?? NO_EXPIRY,
+    turns: stored.turns ?? 0,
+    elementBytes: stored.data_bytes ?? 0,
+    lastPlace: stored.last_place ?? 0,
   };
 }

@@ -1,30 +1,42 @@
-import type { FrozenPart, FrozenState } from "./frozen_state.ts";
 import { assert } from "../../base/assert.ts";
-import { type CachedKey, prefetchRecords } from "../keys/cached_key.ts";
-import { BYTES_PER_ROW, PURGED_PER_LOOK, writeElements } from "./frozen_elements.ts";
-import type { Keyspace } from "../keys/keyspace.ts";
-import type { Ledger } from "../keys/ledger.ts";
-import { type AppliedState, PREFETCH_MAX } from "../redis_operations.ts";
-import { mergeStates, recordBytesOf } from "./merge.ts";
-import { rollBack } from "./read_transaction.ts";
-import type { FlushRetry } from "./retry.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
-import type { StateTables } from "./tables.ts";
+import { Cache } from "../cache/cache.ts";
+import { PAGE } from "../cache/record.ts";
+import { rollBack } from "../sqlite/read_transaction.ts";
+import { type AppliedState, readTogether } from "../redis_operations.ts";
+import { RecordWriter } from "./record_writer.ts";
+import type { FlushRetry } from "./retry.ts";
+import { StateTables, type StoredDatabase } from "./tables.ts";
 import {
   type FlushTransaction,
   LocalTransaction,
   RemoteTransaction,
   type RemoteWriter,
 } from "./transactions.ts";
-import { WriteOrder } from "./write_order.ts";
 
 /** Smaller flushes with few rows are written on this thread: 4 MiB take about 10 ms. */
 const REMOTE_BYTES_MIN = 4 * 1024 * 1024;
 
+/** The rows that are deleted between two checks of the clock. */
+const PURGED_PER_CHECK = 64;
+
+/** The state as of one applied index, beside the frozen records. One transaction writes it. */
+export interface FrozenState {
+  readonly applied: Readonly<AppliedState>;
+  readonly version: number;
+  /** The rows of `database`, by database number. */
+  readonly databases: readonly StoredDatabase[];
+  /** The keyspaces of these databases. The records of others are not written. */
+  readonly spaces: ReadonlySet<number>;
+  /** Slots of flushed databases and owners of deleted values: their rows are to be deleted. */
+  readonly purges: readonly number[];
+  readonly ownerPurges: readonly number[];
+  committed(): void;
+}
+
 export interface StateFlusherOptions {
-  /** A monotonic clock in milliseconds. It is checked after each `rowsPerLook` rows. */
+  /** A monotonic clock in milliseconds. */
   readonly now: () => number;
-  readonly rowsPerLook: number;
   readonly sideTables: readonly SideTable[];
 }
 
@@ -36,49 +48,42 @@ export class StateFlusher {
   /** Slots whose rows are to be deleted, according to the durable state. */
   readonly purges: Set<number>;
   durable: Readonly<AppliedState>;
-  /** The duration of the last flush's commit, the only step that cannot be divided. */
-  commitMs = 0;
   /** Whether the file has so many free pages that `shrink` is due. */
   isSparse: boolean;
+  /** Whether the last flush has failed. The next one includes its changes. */
+  hasFailed = false;
   readonly #tables: StateTables;
-  readonly #ledger: Ledger;
+  readonly #cache: Cache;
+  readonly #records: RecordWriter;
   readonly #now: () => number;
   readonly #sideTables: readonly SideTable[];
-  readonly #rowsPerLook: number;
-  #frozen: FrozenState | undefined;
-  /** Whether the last attempt to write the state failed, so that no write is in progress. */
-  hasFailed = false;
-  #phase: "sort" | "begin" | "write" | "elements" | "committing" | "settle" = "sort";
   readonly #remote: RemoteWriter | undefined;
+  /** The state that is being written, or whose flush has failed. */
+  #frozen: FrozenState | undefined;
+  /** Whether it is large enough for another thread. */
+  #isLarge = false;
+  #phase: "records" | "rest" | "committing" = "records";
   /** Undefined before the transaction begins, and after its commit or rollback. */
   #transaction: FlushTransaction | undefined;
-  /** The sorted frozen records of each part. */
-  #sorted: FrozenPart[] = [];
-  #order: WriteOrder | undefined;
-  /** The part and the index of the next record to write. */
-  #part = 0;
-  #at = 0;
-  /** Writes the remaining changed elements. Each attempt creates a new iterator. */
-  #elements: Iterator<void> | undefined;
-  /** Whether there are elements of deleted collections. */
+  /** Whether there are pages of deleted values. */
   #hasOwnerPurges: boolean;
 
   constructor(
     tables: StateTables,
-    ledger: Ledger,
+    cache: Cache,
     durable: Readonly<AppliedState>,
-    { now, rowsPerLook, sideTables }: StateFlusherOptions,
+    { now, sideTables }: StateFlusherOptions,
     remote?: RemoteWriter,
   ) {
     this.#remote = remote;
     this.#tables = tables;
+    this.#cache = cache;
+    this.#records = new RecordWriter(tables.sql);
     this.#sideTables = sideTables;
-    this.#ledger = ledger;
     this.#now = now;
-    this.#rowsPerLook = rowsPerLook;
     this.durable = durable;
     this.purges = new Set(tables.purges());
-    this.#hasOwnerPurges = tables.hasOwnerPurges;
+    this.#hasOwnerPurges = tables.pages.hasPurges;
     this.isSparse = tables.isSparse;
   }
 
@@ -88,7 +93,7 @@ export class StateFlusher {
   }
 
   get isActive(): boolean {
-    return this.#frozen !== undefined;
+    return this.#frozen !== undefined && !this.hasFailed;
   }
 
   /** Whether another thread writes the current flush. */
@@ -117,40 +122,38 @@ export class StateFlusher {
     }
   }
 
-  /**
-   * Starts to write a state, along with the previous one if that failed. Returns the size of the
-   * keys that remain from the previous one, in bytes.
-   */
-  start(frozen: FrozenState): number {
-    assert(this.#frozen === undefined || this.hasFailed, "one flush at a time");
-    const older = this.#frozen;
-    this.#frozen = older === undefined ? frozen : mergeStates(older, frozen);
+  /** Starts to write a state and the dirty records, along with those of a flush that failed. */
+  start(frozen: FrozenState): void {
+    assert(!this.isActive, "one flush at a time");
+    const cache = this.#cache;
+    const purges = frozen.purges.concat(this.#frozen?.purges ?? []);
+    const ownerPurges = frozen.ownerPurges.concat(this.#frozen?.ownerPurges ?? []);
+    const deleted = new Set(ownerPurges);
+    this.#frozen = { ...frozen, purges, ownerPurges };
+    let bytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
+    for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;
+    this.#isLarge = bytes >= REMOTE_BYTES_MIN ||
+      cache.dirtyCount >= (this.#remote?.writer.rowsMin ?? 0);
+    this.#phase = "records";
     this.hasFailed = false;
-    this.#phase = "sort";
-    this.#sorted = [];
-    this.#order = undefined;
-    return older === undefined ? 0 : recordBytesOf(this.#frozen) - recordBytesOf(frozen);
+    cache.freeze((record) =>
+      frozen.spaces.has(record.space) && !(record.has(PAGE) && deleted.has(record.pageOwner))
+    );
   }
 
   /**
-   * Continues to write until `deadlineMs`, but makes at least some progress. Returns true when the
-   * flush is complete. An error loses no data: the next step writes the same state again from the
-   * start.
+   * Continues to write until `deadlineMs`, but makes at least some progress. Returns true when no
+   * flush is running any more. An error loses no data: the records stay in the cache.
    */
   step(deadlineMs: number): boolean {
     // A command may flush. Later reads have to see what the other thread has committed.
     this.#remote?.recorder.reads.end();
-    const frozen = this.#frozen;
-    if (frozen === undefined) return true;
-    this.hasFailed = false;
+    if (!this.isActive) return true;
     try {
-      if (this.isWaiting) {
-        if (deadlineMs !== Infinity) return false;
-        this.#transaction?.wait();
-      }
-      return this.#step(frozen, deadlineMs);
+      return this.#step(this.#frozen as FrozenState, deadlineMs);
     } catch (error) {
       this.#rollback();
+      this.#cache.failed();
       this.hasFailed = true;
       throw error;
     }
@@ -166,18 +169,18 @@ export class StateFlusher {
   purge(deadlineMs: number): void {
     const done = new Set<number>();
     this.#inTransaction(() => {
-      while (!this.#tables.purgeOwners(PURGED_PER_LOOK)) {
+      while (!this.#tables.pages.purge(PURGED_PER_CHECK)) {
         if (this.#now() >= deadlineMs) return;
       }
       for (const slot of this.purges) {
-        while (!this.#tables.purge(slot, PURGED_PER_LOOK)) {
+        while (!this.#tables.purge(slot, PURGED_PER_CHECK)) {
           if (this.#now() >= deadlineMs) return;
         }
         done.add(slot);
       }
     });
     for (const slot of done) this.purges.delete(slot);
-    this.#hasOwnerPurges = this.#tables.hasOwnerPurges;
+    this.#hasOwnerPurges = this.#tables.pages.hasPurges;
     this.isSparse = this.#tables.isSparse;
   }
 
@@ -196,13 +199,13 @@ export class StateFlusher {
    */
   economize(isShort: boolean, retry: FlushRetry): void {
     this.#tables.isThrifty = isShort;
-    if (!isShort || this.isActive || this.hasGarbage) return;
+    if (!isShort || this.#frozen !== undefined || this.hasGarbage) return;
     this.isSparse = this.#tables.isSparse;
     if (!this.isSparse && retry.mayCheckpoint(this.#tables)) this.#tables.cutFiles();
   }
 
   #inTransaction(body: () => void): void {
-    assert(this.#frozen === undefined, "a flush has a transaction of its own");
+    assert(!this.isActive, "a flush has a transaction of its own");
     this.#tables.sql.exec("BEGIN IMMEDIATE");
     try {
       body();
@@ -214,156 +217,56 @@ export class StateFlusher {
   }
 
   #step(frozen: FrozenState, deadlineMs: number): boolean {
-    if (this.#phase === "sort") {
-      if (!this.#sort(frozen, deadlineMs)) return false;
-      this.#phase = "begin";
-    }
-    if (this.#phase === "begin") {
-      this.#transaction = this.#begin(frozen, deadlineMs);
-      this.#phase = "write";
-      this.#part = this.#at = 0;
-    }
-    const transaction = this.#transaction;
-    if (transaction !== undefined) {
-      if (this.#phase !== "committing") {
-        const isWritten = transaction.write(() => this.#writeAll(frozen, deadlineMs));
-        if (!isWritten) return false;
-        this.#phase = "committing";
+    const transaction = this.#transaction ??= this.#begin(deadlineMs);
+    for (;;) {
+      if (transaction.isFull) {
+        if (deadlineMs !== Infinity) return false;
+        transaction.wait();
       }
-      if (deadlineMs === Infinity) transaction.wait();
-      if (!transaction.isCommitted()) return false;
-      this.commitMs = transaction.commitMs;
-      this.#transaction = undefined;
-      this.#committed(frozen);
-      this.#phase = "settle";
-      this.#part = this.#at = 0;
+      if (this.#phase === "committing") break;
+      if (this.#phase === "records") {
+        const batch = this.#cache.takeFrozen();
+        if (batch === undefined) this.#phase = "rest";
+        else transaction.writeRecords(batch);
+      } else if (transaction.write(() => this.#writeRest(frozen, deadlineMs))) {
+        this.#phase = "committing";
+        continue;
+      }
       if (this.#now() >= deadlineMs) return false;
     }
-    if (!this.#eachRecord(deadlineMs, this.#settle)) return false;
-    this.#finish(frozen);
+    if (!transaction.isCommitted()) return false;
+    this.#committed(frozen);
     return true;
   }
 
   /** Uses the other thread for a large flush, unless all must be written at once. */
-  #begin(frozen: FrozenState, deadlineMs: number): FlushTransaction {
-    let rows = frozen.elements.length;
-    for (const { changes } of frozen.elements) for (const { size } of changes) rows += size;
-    for (const { records } of frozen.parts) rows += records.length;
-    let bytes = this.#ledger.frozenBytes;
-    for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;
-    const isRemote = this.#remote !== undefined && deadlineMs !== Infinity &&
-      (rows >= this.#remote.writer.rowsMin || bytes >= REMOTE_BYTES_MIN);
-    return isRemote
+  #begin(deadlineMs: number): FlushTransaction {
+    return this.#remote !== undefined && this.#isLarge && deadlineMs !== Infinity
       ? new RemoteTransaction(this.#remote)
-      : new LocalTransaction(this.#tables.sql, this.#now);
+      : new LocalTransaction(this.#tables.sql, this.#records);
   }
 
-  /** Continues to write rows. Returns false when the time is up before the last row. */
-  #writeAll(frozen: FrozenState, deadlineMs: number): boolean {
-    if (this.#phase === "write") {
-      if (!this.#eachRecord(deadlineMs, this.#write)) return false;
-      this.#phase = "elements";
-      this.#elements = writeElements(this.#tables, frozen, {
-        rowsPerLook: this.#rowsPerLook,
-        isRemote: this.isRemote,
-      });
-    }
-    while (!this.#elements?.next().done) if (this.#now() >= deadlineMs) return false;
-    if (!this.#writeSideTables(deadlineMs)) return false;
-    this.#writeRest(frozen);
-    return true;
-  }
-
-  /** Sorts the records. Returns false when the time is up before all are sorted. */
-  #sort(frozen: FrozenState, deadlineMs: number): boolean {
-    while (this.#sorted.length < frozen.parts.length) {
-      const { keyspace, records } = frozen.parts[this.#sorted.length];
-      this.#order ??= new WriteOrder(records);
-      const sorted = this.#order.step();
-      if (sorted !== undefined) {
-        this.#sorted.push({ keyspace, records: sorted });
-        this.#order = undefined;
-      }
-      if (records.length > 0 && this.#now() >= deadlineMs) return false;
-    }
-    return true;
-  }
-
-  /** Continues to call `visit` for each record. False when the time is up before the last one. */
-  #eachRecord(
-    deadlineMs: number,
-    visit: (keyspace: Keyspace, record: CachedKey) => void,
-  ): boolean {
-    const rowsPerLook = this.#rowsPerLook;
-    let rows = 0;
-    let bytes = 0;
-    for (; this.#part < this.#sorted.length; this.#part++, this.#at = 0) {
-      const { keyspace, records } = this.#sorted[this.#part];
-      while (this.#at < records.length) {
-        if (this.#at % PREFETCH_MAX === 0) prefetchRecords(records, this.#at);
-        const record = records[this.#at++];
-        visit(keyspace, record);
-        bytes += record.text.length;
-        if (++rows < rowsPerLook && bytes < rowsPerLook * BYTES_PER_ROW) continue;
-        rows = bytes = 0;
-        if (this.#now() >= deadlineMs) return false;
-      }
-    }
-    return true;
-  }
-
-  /** Returns false when the time is up before all tables are written. */
-  #writeSideTables(deadlineMs: number): boolean {
+  /** Writes all that is not in the cache. Returns false when the time is up before the end. */
+  #writeRest(frozen: FrozenState, deadlineMs: number): boolean {
     for (const table of this.#sideTables) {
-      while (!table.writeSome()) {
-        if (this.#now() >= deadlineMs) return false;
-      }
+      while (!table.writeSome()) if (this.#now() >= deadlineMs) return false;
     }
-    return true;
-  }
-
-  readonly #write = (keyspace: Keyspace, record: CachedKey): void => {
-    const { id, rowId } = record;
-    if (id !== 0 && id === rowId) return this.#tables.update(keyspace.slot, record, record.stored);
-    if (rowId !== 0) this.#tables.delete(keyspace.slot, rowId);
-    if (id !== 0) this.#tables.insert(keyspace.slot, record, record.stored);
-  };
-
-  readonly #settle = (keyspace: Keyspace, record: CachedKey): void => {
-    keyspace.settle(record);
-  };
-
-  #writeRest(frozen: FrozenState): void {
     for (const [db, row] of frozen.databases.entries()) this.#tables.setDatabase(db, row);
     for (const slot of frozen.purges) this.#tables.addPurge(slot);
-    for (const { type, owner } of frozen.ownerPurges) this.#tables.addOwnerPurge(type, owner);
+    for (const owner of frozen.ownerPurges) this.#tables.pages.addPurge(owner);
     this.#tables.setApplied(frozen.applied, frozen.version);
+    return true;
   }
 
   #committed(frozen: FrozenState): void {
+    this.#frozen = this.#transaction = undefined;
     this.durable = frozen.applied;
+    this.#cache.committed();
+    frozen.committed();
     for (const table of this.#sideTables) table.committed();
     for (const slot of frozen.purges) this.purges.add(slot);
     if (frozen.ownerPurges.length > 0) this.#hasOwnerPurges = true;
-    this.#resetWindows(frozen);
-  }
-
-  #finish(frozen: FrozenState): void {
-    for (const { keyspace } of frozen.parts) keyspace.settled();
-    for (const { collection } of frozen.elements) collection.settled();
-    this.#resetWindows(frozen);
-    this.#ledger.frozenBytes = 0;
-    this.#ledger.cleanBelow = this.#ledger.generation;
-    this.#frozen = undefined;
-    this.#sorted = [];
-    this.#elements = undefined;
     this.isSparse = this.#tables.isSparse;
-  }
-
-  #resetWindows(frozen: FrozenState): void {
-    for (const [db, { keyspace }] of frozen.parts.entries()) {
-      keyspace.resetExpiries(frozen.databases[db].due);
-    }
   }
 
   /** Rolls back the current transaction. Without a commit, nothing of the state is written. */
@@ -371,11 +274,7 @@ export class StateFlusher {
     const transaction = this.#transaction;
     if (transaction === undefined) return;
     this.#transaction = undefined;
-    this.#phase = "begin";
     for (const table of this.#sideTables) table.rewind();
-    for (const { copied } of this.#frozen?.elements ?? []) {
-      if (copied !== undefined) copied.isWritten = false;
-    }
     transaction.rollback();
   }
 }

@@ -1,8 +1,8 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import type { ScannedKey } from "../redis_operations.ts";
 import { bytesFromSql, isText } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlDatabase, SqlValue } from "../sqlite/types.ts";
-import type { ScannedKey } from "../redis_operations.ts";
 import type { KeyType, NameRange } from "../types.ts";
 import { SLOT_STRIDE } from "./schema.ts";
 

@@ -1,39 +1,26 @@
 import { assert } from "../../base/assert.ts";
-import { sequenceWriteOf } from "../blocks/sequence_rows.ts";
-import { ElementTables } from "../collections/element_tables.ts";
 import { crashPoint } from "../crash_point.ts";
-import { ElementWrites, isElementWrite, prepareWrite, type Write } from "./element_writes.ts";
-import { GroupedWrites } from "./grouped_writes.ts";
-import type { FlushBatch } from "./writer.ts";
-import { type Recording, RecordingReader } from "./recording.ts";
-import { type SqlDatabase, SqliteError, type SqlValue } from "../sqlite/types.ts";
+import { rollBack } from "../sqlite/read_transaction.ts";
+import { RecordingReader } from "../sqlite/recording.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import type { WorkerOutcome } from "../workers/outcome.ts";
+import { RecordWriter } from "./record_writer.ts";
+import type { FlushBatch, FlushPart } from "./writer.ts";
 
-/** Statements that must find exactly one row. */
-const KEYED = /^(UPDATE|DELETE FROM) keys .*WHERE id = \?$/;
-
-interface FlushStatement {
-  readonly write: Write;
-  readonly isKeyed: boolean;
-  readonly isElement: boolean;
-}
-
-/** Runs the statements of flushes. After an error it runs nothing until the next flush begins. */
+/** Runs the batches of flushes. After an error it runs nothing until the next flush begins. */
 export class FlushRunner {
   readonly #sql: SqlDatabase;
-  readonly #tables: ElementTables;
   readonly #outcome: WorkerOutcome;
-  readonly #statements: FlushStatement[] = [];
-  readonly #elements = new ElementWrites();
-  readonly #groups = new GroupedWrites();
+  readonly #statements: SqlStatement[] = [];
+  readonly #records: RecordWriter;
   /** The strings that came for the next batch. */
   #strings: readonly string[] = [];
   #isOpen = false;
 
   constructor(sql: SqlDatabase, outcome: WorkerOutcome) {
     this.#sql = sql;
-    this.#tables = new ElementTables(sql);
     this.#outcome = outcome;
+    this.#records = new RecordWriter(sql, () => outcome.progress());
   }
 
   /** Takes the strings that come before their batch. */
@@ -44,17 +31,17 @@ export class FlushRunner {
   take(batch: FlushBatch): void {
     const strings = this.#strings;
     this.#strings = [];
-    this.run(batch, { data: batch.data, strings });
+    this.run(batch, { data: batch.data, records: batch.records, strings });
   }
 
-  /** Runs the recorded statements of a batch. */
-  run({ kind, texts, first, last }: Omit<FlushBatch, "data">, recording: Recording): void {
+  /** Writes the records of a batch, and runs its recorded statements. */
+  run({ kind, texts, first, last }: Omit<FlushBatch, "data" | "records">, part: FlushPart): void {
     let isCommitted = false;
     try {
-      for (const text of texts) this.#prepare(text);
+      for (const text of texts) this.#statements.push(this.#sql.prepare(text));
       if (kind === "abandon") this.rollback();
       if (first) this.#begin();
-      if (this.#isOpen) this.#run(new RecordingReader(recording));
+      if (this.#isOpen) this.#run(part);
       if (this.#isOpen && last) isCommitted = this.#commit();
     } catch (error) {
       this.rollback();
@@ -63,26 +50,11 @@ export class FlushRunner {
     this.#outcome.advance(isCommitted);
   }
 
-  #prepare(text: string): void {
-    this.#statements.push({
-      write: sequenceWriteOf(this.#tables, text, () => this.#outcome.progress()) ??
-        prepareWrite(this.#sql, text),
-      isKeyed: KEYED.test(text),
-      isElement: isElementWrite(text),
-    });
-  }
-
   rollback(): void {
-    this.#elements.clear();
-    this.#groups.clear();
+    this.#records.clear();
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    try {
-      this.#sql.exec("ROLLBACK");
-    } catch (error) {
-      // After some errors, such as a full disk, SQLite has already rolled back by itself.
-      if (!(error instanceof SqliteError)) throw error;
-    }
+    rollBack(this.#sql);
   }
 
   #begin(): void {
@@ -92,8 +64,7 @@ export class FlushRunner {
   }
 
   #commit(): true {
-    this.#runElements();
-    this.#groups.run();
+    this.#records.finish();
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
@@ -101,31 +72,10 @@ export class FlushRunner {
     return true;
   }
 
-  #run(reader: RecordingReader): void {
-    while (!reader.isAtEnd) {
-      const { write, isKeyed, isElement } = this.#statements[reader.statement()];
-      const params = reader.params();
-      if (isElement) {
-        if (this.#elements.add(write, params)) this.#runElements();
-        continue;
-      }
-      this.#runElements();
-      if (!isKeyed) {
-        this.#write(write, params);
-        continue;
-      }
-      this.#groups.run();
-      assert(write.run(...params) === 1, "the row to change exists");
-      this.#outcome.progress();
+  #run(part: FlushPart): void {
+    if (part.records !== undefined) this.#records.add(part.records);
+    for (const reader = new RecordingReader(part); !reader.isAtEnd; this.#outcome.progress()) {
+      this.#statements[reader.statement()].run(...reader.params());
     }
   }
-
-  #runElements(): void {
-    this.#elements.run(this.#write);
-  }
-
-  readonly #write = (write: Write, params: readonly SqlValue[]): void => {
-    this.#groups.add(write, params);
-    this.#outcome.progress();
-  };
 }

@@ -1,9 +1,4 @@
-import { RECORD_OVERHEAD_BYTES } from "../keys/cached_key.ts";
-import type { Ledger } from "../keys/ledger.ts";
-
-/** While a commit takes longer than COMMIT_MS_MAX, flushes get smaller, down to this many keys. */
-const FLUSH_KEYS_MIN = 4000;
-const COMMIT_MS_MAX = 10;
+import type { Cache } from "../cache/cache.ts";
 
 /** While a large command arrives in pieces, changes may be this many times as old. */
 const UNFINISHED_AGES = 4;
@@ -14,7 +9,7 @@ const UNFINISHED_AGES = 4;
  */
 const DIRTY_SHARE = 0.55;
 /**
- * The same for the bytes to write, which are limited in absolute terms too. A larger flush may not
+ * The same for the bytes of new data, which are limited in absolute terms too. A larger flush may not
  * fit on the disk at once, and the log cannot be purged before the flush is complete.
  */
 const WRITTEN_SHARE = 0.25;
@@ -26,7 +21,7 @@ export interface FlushScheduleOptions {
   readonly flushIdleMs: number;
   /** … or when the first unflushed change is this old … */
   readonly flushAgeMs: number;
-  /** … or at this many changed keys (fewer if commits are slow), or 55% of the cache. */
+  /** … or at this many changed keys and pages, or 55% of the cache. */
   readonly flushKeys: number;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
@@ -37,8 +32,6 @@ export class FlushSchedule {
   /** Whether the log is too long, so that a flush must start at once to let the log be purged. */
   isUrgent = false;
   readonly #options: FlushScheduleOptions;
-  /** The number of changed keys that starts a flush. It depends on how long commits take. */
-  #flushKeys: number;
   /** The applied index at the last check, and when checks last and first found a change. */
   #seenIndex: number;
   #lastChangeMs = 0;
@@ -46,7 +39,6 @@ export class FlushSchedule {
 
   constructor(options: FlushScheduleOptions, appliedIndex: number) {
     this.#options = options;
-    this.#flushKeys = options.flushKeys;
     this.#seenIndex = appliedIndex;
   }
 
@@ -54,12 +46,17 @@ export class FlushSchedule {
    * Milliseconds until the next flush must start. Call this only if there are changes.
    * `isUnfinished`: a command has arrived in part. Its pieces need no rows if the rest comes first.
    */
-  waitMs(ledger: Ledger, appliedIndex: number, isUnfinished = false): number {
-    const { cacheBytes, flushIdleMs, flushAgeMs, now } = this.#options;
-    const { dirtyBytes, dirtyCount } = ledger;
+  waitMs(
+    cache: Pick<Cache, "dirtyBytes" | "dirtyCount">,
+    addedBytes: number,
+    appliedIndex: number,
+    isUnfinished = false,
+  ): number {
+    const { cacheBytes, flushIdleMs, flushAgeMs, flushKeys, now } = this.#options;
+    const { dirtyBytes, dirtyCount } = cache;
     if (this.isUrgent) return 0;
-    if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= this.#flushKeys) return 0;
-    const writtenBytes = dirtyBytes - dirtyCount * RECORD_OVERHEAD_BYTES;
+    if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
+    const writtenBytes = Math.min(addedBytes, dirtyBytes);
     if (writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX)) return 0;
     const nowMs = now();
     this.#firstChangeMs ??= nowMs;
@@ -77,16 +74,5 @@ export class FlushSchedule {
   started(): void {
     this.isUrgent = false;
     this.#firstChangeMs = undefined;
-  }
-
-  /**
-   * Adjusts the size of flushes to the duration of the last commit. It grows with the number of
-   * written pages (SQLite computes new checksums for pages that were written twice), so only a
-   * smaller flush makes it shorter.
-   */
-  committed(commitMs: number): void {
-    const slow = commitMs > COMMIT_MS_MAX;
-    const next = Math.max(FLUSH_KEYS_MIN, this.#flushKeys * (slow ? 0.5 : 1.1));
-    this.#flushKeys = Math.min(this.#options.flushKeys, next);
   }
 }

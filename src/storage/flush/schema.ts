@@ -1,16 +1,12 @@
 import { STORED_DATABASE_COUNT } from "../../constants.ts";
-import {
-  createElementIndexes,
-  createElementTables,
-  ELEMENT_TABLES,
-} from "../collections/element_tables.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
-export const STATE_FORMAT_VERSION = 2;
-/** Formats of the same tables, with data that earlier releases would misread. */
-const STATE_FORMAT_NEWEST = 5;
+export const STATE_FORMAT = 6;
+/** Files from this format on are converted when they are opened. */
+const STATE_FORMAT_OLDEST = 2;
+
 /** The page cache for state.db. A larger one makes commits longer, see README.md. */
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 /** "BLSA": distinguishes a state.db from other programs' files. */
@@ -26,13 +22,12 @@ export const SLOT_STRIDE = 2 ** 44;
 export const SLOT_COUNT = 2 ** 53 / SLOT_STRIDE;
 
 /**
- * `keys` has a row for each key. It contains the value of a string, or all elements of a small
- * collection: see ../collections/packing.ts. The elements of other collections are in the table of
- * their type, under the `owner`, and so are the parts of a long string.
+ * `keys` has a row for each key. Its value is a string, or the root of a tree if it has an `owner`.
+ * The other pages of the tree are in `page`: see ../pages/page.ts.
  * `due_at_ms` is the earliest expiry of the key and its elements.
  *
  * A logical database refers to the slot with its keys, so FLUSHDB and SWAPDB change only
- * `database`. Rows of the slots in `purge` and elements of the owners in `purge_owner` are deleted
+ * `database`. Rows of the slots in `purge` and pages of the owners in `purge_owner` are deleted
  * in the background.
  */
 const TABLES = `
@@ -46,8 +41,7 @@ CREATE TABLE applied(
   origins TEXT NOT NULL,
   configuration BLOB NOT NULL,
   state_version INTEGER NOT NULL,
-  wall TEXT,
-  counted_at INTEGER NOT NULL
+  wall TEXT
 );
 CREATE TABLE database(
   db INTEGER PRIMARY KEY,
@@ -60,7 +54,7 @@ CREATE TABLE database(
   data_bytes INTEGER NOT NULL
 );
 CREATE TABLE purge(slot INTEGER PRIMARY KEY);
-CREATE TABLE purge_owner(owner INTEGER PRIMARY KEY, type TEXT NOT NULL);
+CREATE TABLE purge_owner(owner INTEGER PRIMARY KEY);
 CREATE TABLE keys(
   id INTEGER PRIMARY KEY,
   slot INTEGER NOT NULL,
@@ -75,72 +69,43 @@ CREATE TABLE keys(
 );
 CREATE UNIQUE INDEX keys_by_name ON keys(slot, key);
 CREATE INDEX keys_by_due ON keys(slot, due_at_ms) WHERE due_at_ms IS NOT NULL;
-CREATE VIEW owned AS
-  SELECT d.db, k.key, k.owner FROM database AS d JOIN keys AS k ON k.slot = d.slot
-  WHERE k.owner IS NOT NULL;
+CREATE TABLE page(id INTEGER PRIMARY KEY, owner INTEGER NOT NULL, data BLOB NOT NULL);
+CREATE INDEX page_by_owner ON page(owner);
 `;
 
-/** The format of a file whose data have this version. */
-export function formatOf(version: number): number {
-  return Math.min(STATE_FORMAT_VERSION + version - 1, STATE_FORMAT_NEWEST);
-}
-
 /**
- * Creates the tables of a new state.db, or checks those of an existing one. Throws an Error with
- * the reason if the file belongs to another program or has another format. With `isReadOnly`,
- * missing newer tables are not added.
+ * The format of a state.db, or 0 for an empty file. Throws an Error with the reason if the file
+ * belongs to another program or has an unknown format.
  */
-export function prepareSchema(sql: SqlDatabase, isReadOnly = false): void {
+export function formatOf(sql: SqlDatabase): number {
   const tables = pragma(sql, "SELECT count(*) FROM sqlite_schema");
   const applicationId = pragma(sql, "PRAGMA application_id");
-  const version = pragma(sql, "PRAGMA user_version");
-  if (tables === 0 && applicationId === 0) return create(sql);
+  const format = pragma(sql, "PRAGMA user_version");
+  if (tables === 0 && applicationId === 0) return 0;
   if (applicationId !== APPLICATION_ID) {
     throw new Error(`Cannot open ${sql.path}: it is a database of another program`);
   }
-  if (version < STATE_FORMAT_VERSION || version > STATE_FORMAT_NEWEST) {
-    throw new Error(
-      `Cannot open ${sql.path}: its format is ${version}, this program reads ` +
-        `${STATE_FORMAT_VERSION} to ${STATE_FORMAT_NEWEST}`,
-    );
-  }
-  if (isReadOnly) return;
-  const names = Object.keys(ELEMENT_TABLES).map((name) => `'${name}'`);
-  if (pragma(sql, `SELECT count(*) FROM sqlite_schema WHERE name IN (${names})`) < names.length) {
-    sql.exec("BEGIN IMMEDIATE");
-    sql.exec(createElementTables());
-    sql.exec("COMMIT");
-  }
-  addColumn(sql, "stream_consumer", "active_at_ms INTEGER");
-  addColumn(sql, "applied", "state_version INTEGER NOT NULL DEFAULT 1");
-  addColumn(sql, "database", "turns INTEGER NOT NULL DEFAULT 0");
-  addColumn(sql, "database", "data_bytes INTEGER NOT NULL DEFAULT 0");
-  addColumn(sql, "applied", "counted_at INTEGER NOT NULL DEFAULT -1");
-  addColumn(sql, "applied", "wall TEXT");
-  sql.exec(createElementIndexes());
-  createViews(sql);
-  addDatabases(sql);
+  if (format >= STATE_FORMAT_OLDEST && format <= STATE_FORMAT) return format;
+  throw new Error(
+    `Cannot open ${sql.path}: its format is ${format}, this program reads ` +
+      `${STATE_FORMAT_OLDEST} to ${STATE_FORMAT}`,
+  );
 }
 
-/** Adds a column if an old state.db lacks it. */
-function addColumn(sql: SqlDatabase, table: string, column: string): void {
-  const [name] = column.split(" ");
-  if (!hasColumn(sql, table, name)) sql.exec(`ALTER TABLE ${table} ADD COLUMN ${column}`);
+/** Creates the tables of a new state.db. Returns its format, and throws as `formatOf` does. */
+export function prepareSchema(sql: SqlDatabase): number {
+  if (formatOf(sql) === 0) create(sql);
+  return formatOf(sql);
 }
 
 /** Adds the rows of databases that are missing, each with a slot that nothing uses. */
-function addDatabases(sql: SqlDatabase): void {
+export function addDatabases(sql: SqlDatabase): void {
   const add = sql.prepare(
     "INSERT INTO database SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0 " +
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
   const count = pragma(sql, "SELECT count(*) FROM database");
   for (let db = count; db < STORED_DATABASE_COUNT; db++) add.run(db, db);
-}
-
-function hasColumn(sql: SqlDatabase, table: string, name: string): boolean {
-  const known = `SELECT count(*) FROM pragma_table_info('${table}') WHERE name = '${name}'`;
-  return pragma(sql, known) > 0;
 }
 
 function create(sql: SqlDatabase): void {
@@ -150,13 +115,11 @@ function create(sql: SqlDatabase): void {
   sql.exec("VACUUM");
   sql.exec("BEGIN IMMEDIATE");
   sql.exec(TABLES);
-  sql.exec(createElementTables());
-  sql.exec(createElementIndexes());
   createViews(sql);
-  sql.exec("INSERT INTO applied VALUES (1, 0, 0, 0, 0, 0, '[]', x'', 1, NULL, 0)");
+  sql.exec("INSERT INTO applied VALUES (1, 0, 0, 0, 0, 0, '[]', x'', 1, NULL)");
   addDatabases(sql);
   sql.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
-  sql.exec(`PRAGMA user_version = ${STATE_FORMAT_VERSION}`);
+  sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
   sql.exec("COMMIT");
 }
 

@@ -1,58 +1,29 @@
 import { pushAll } from "../../base/arrays.ts";
-import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
-import {
-  type AppliedState,
-  NO_EXPIRY,
-  type OriginState,
-  type ScannedKey,
-} from "../redis_operations.ts";
-import { type KeyType } from "../types.ts";
-import { dataBytesIn, SampledRows, sumDataBytes } from "./sampled_rows.ts";
-import { formatOf, prepareSchema, SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
-import { bytesFor } from "./recorded_database.ts";
-import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
+import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
-import { withBlocks } from "../blocks/block_table.ts";
-import { TABLES_OF } from "../collections/types.ts";
-import { ElementTables } from "../collections/element_tables.ts";
-import { detailsFromSql, detailsToSql, type StoredDetails } from "./details.ts";
-import { RowCopier } from "./row_copier.ts";
-import { RowsByName } from "./rows_by_name.ts";
-import { timeFromSql, timeToSql } from "../sqlite/time.ts";
-import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
+import { timeFromSql } from "../sqlite/time.ts";
+import type { SqlDatabase } from "../sqlite/types.ts";
+import type { KeyType } from "../types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
+import { detailsFromSql, type StoredDetails } from "./details.ts";
+import { PageRows } from "./page_rows.ts";
+import { RowsByName } from "./rows_by_name.ts";
+import { SampledRows } from "./sampled_rows.ts";
+import { prepareSchema, SLOT_COUNT, SLOT_STRIDE, STATE_FORMAT } from "./schema.ts";
 
 /** A row of `keys`. `id` counts within the slot: it is SCAN's cursor, not the row id. */
 export interface StoredKey {
   readonly id: number;
-  readonly key: Bytes;
   readonly type: KeyType;
   readonly version: number;
   readonly expireAtMs: number;
-  /** The value of a string, unless it is long. All elements of a packed collection. */
-  readonly text: Bytes;
+  /** The value of a string, or the root of a tree. */
+  readonly value: string | Uint8Array;
   /** Undefined for most strings. */
   readonly details: StoredDetails | undefined;
-}
-
-/** The data of a row that a change needs before it overwrites the row. */
-export interface StoredId {
-  readonly id: number;
-  readonly expireAtMs: number;
-  readonly dueAtMs: number;
-  readonly type: KeyType;
-  /** The id of its elements. 0 when it has none. */
-  readonly owner: number;
-  /** The size of the key with its elements, as maxmemory counts it. */
-  readonly dataBytes: number;
-}
-
-/** The earliest expiry of a key and its elements. */
-export function dueAtMsOf(
-  { expireAtMs, details }: Pick<StoredKey, "expireAtMs" | "details">,
-): number {
-  return details === undefined ? expireAtMs : Math.min(expireAtMs, details.nextExpiryMs);
 }
 
 /** A row of `database`. */
@@ -92,70 +63,40 @@ const FREE_PAGES_MIN = 1024;
 /** The same limit when the disk has little free space. The share does not matter then. */
 const FREE_PAGES_MIN_THRIFTY = 64;
 
-/** Deleting a part of a long string takes as long as deleting so many other rows. */
-const ROWS_PER_PART = 16;
-
 const COLUMNS =
-  "id, key, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, value, owner, details";
+  "id, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, value, owner, details";
 
 /** All SQL statements for the data in state.db. It makes no decisions and opens no transaction. */
 export class StateTables {
   readonly sql: SqlDatabase;
-  readonly elements: ElementTables;
-  readonly copier: RowCopier;
+  readonly pages: PageRows;
   readonly samples: SampledRows;
   readonly byName: RowsByName;
   /** Whether the disk has little free space, so that the file shrinks even for few free pages. */
   isThrifty = false;
   readonly #find;
-  readonly #findId;
-  readonly #insert;
-  readonly #update;
-  /** Like `#update`, for a string without expiry: the most frequent case, with few parameters. */
-  readonly #updatePlain;
-  readonly #delete;
   readonly #page;
   readonly #pageDown;
   readonly #expiriesAt;
   readonly #expiriesAfter;
   readonly #setDatabase;
   readonly #setApplied;
-  readonly #format;
-  readonly #setFormat: ReadonlyMap<number, SqlStatement>;
   readonly #addPurge;
   readonly #dropPurge;
   readonly #purge;
   readonly #purgeOwners;
-  readonly #addOwnerPurge;
-  readonly #nextOwnerPurge;
-  readonly #dropOwnerPurge;
   readonly #freePages;
-  readonly #pages;
+  readonly #pageCount;
   #pageBytes: number | undefined;
 
   /** Takes an open connection, and creates or checks its tables. */
   constructor(sql: SqlDatabase) {
-    prepareSchema(sql);
+    assert(prepareSchema(sql) === STATE_FORMAT, "an older state.db is converted before it is used");
     this.sql = sql;
-    this.elements = new ElementTables(sql);
-    this.copier = new RowCopier(sql);
+    this.pages = new PageRows(sql);
     this.samples = new SampledRows(sql);
     this.byName = new RowsByName(sql);
     this.#find = sql.prepare(`SELECT ${COLUMNS} FROM keys WHERE slot = ? AND key = ?`);
-    this.#findId = sql.prepare(
-      "SELECT id, type, owner, details, length(value) AS value_bytes, " +
-        "CAST(expire_at_ms AS REAL) AS expire_at_ms, CAST(due_at_ms AS REAL) AS due_at_ms FROM keys WHERE slot = ? AND key = ?",
-    );
-    this.#insert = sql.prepare("INSERT INTO keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
-    this.#update = sql.prepare(
-      "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
-        "owner = ?, details = ? WHERE id = ?",
-    );
-    this.#updatePlain = sql.prepare(
-      "UPDATE keys SET type = 'string', version = ?, expire_at_ms = NULL, value = ?, " +
-        "due_at_ms = NULL, owner = NULL, details = NULL WHERE id = ?",
-    );
-    this.#delete = sql.prepare("DELETE FROM keys WHERE id = ?");
     this.#page = sql.prepare(
       "SELECT id, key FROM keys WHERE id > ? AND id < ? ORDER BY id LIMIT +?",
     );
@@ -178,25 +119,19 @@ export class StateTables {
     );
     this.#setApplied = sql.prepare(
       "UPDATE applied SET log_index = ?, log_term = ?, log_time_ms = ?, digest = ?, version = ?, " +
-        "origins = ?, configuration = ?, state_version = ?, wall = ?, counted_at = ?",
-    );
-    this.#format = sql.prepare("PRAGMA user_version");
-    this.#setFormat = new Map(
-      [2, 3, 4].map(formatOf).map((to) => [to, sql.prepare(`PRAGMA user_version = ${to}`)]),
+        "origins = ?, configuration = ?, state_version = ?, wall = ?",
     );
     this.#addPurge = sql.prepare("INSERT OR IGNORE INTO purge VALUES (?)");
     this.#dropPurge = sql.prepare("DELETE FROM purge WHERE slot = ?");
     this.#freePages = sql.prepare("PRAGMA freelist_count");
-    this.#pages = sql.prepare("PRAGMA page_count");
+    this.#pageCount = sql.prepare("PRAGMA page_count");
     const first = "FROM keys WHERE id >= ? AND id < ? ORDER BY id LIMIT +?";
     this.#purge = sql.prepare(`DELETE FROM keys WHERE id IN (SELECT id ${first})`);
+    // The first byte of a root is its level.
     this.#purgeOwners = sql.prepare(
-      "INSERT OR IGNORE INTO purge_owner SELECT owner, type FROM keys " +
-        `WHERE owner IS NOT NULL AND length(value) = 0 AND id IN (SELECT id ${first})`,
+      "INSERT OR IGNORE INTO purge_owner SELECT owner FROM keys " +
+        `WHERE owner IS NOT NULL AND value >= x'01' AND id IN (SELECT id ${first})`,
     );
-    this.#addOwnerPurge = sql.prepare("INSERT OR IGNORE INTO purge_owner VALUES (?, ?)");
-    this.#nextOwnerPurge = sql.prepare("SELECT owner, type FROM purge_owner LIMIT 1");
-    this.#dropOwnerPurge = sql.prepare("DELETE FROM purge_owner WHERE owner = ?");
   }
 
   find(slot: number, key: Bytes): StoredKey | undefined {
@@ -204,69 +139,12 @@ export class StateTables {
     if (row === undefined) return undefined;
     return {
       id: Number(row.id) - slot * SLOT_STRIDE,
-      key,
       type: row.type as KeyType,
       version: Number(row.version),
       expireAtMs: timeFromSql(row.expire_at_ms),
-      text: bytesFromSql(row.value),
+      value: row.value as string | Uint8Array | null ?? "",
       details: row.details === null ? undefined : detailsFromSql(row),
     };
-  }
-
-  /** The row of a key, without its value. */
-  findId(slot: number, key: Bytes): StoredId | undefined {
-    const row = this.#findId.get(slot, bytesToSql(key));
-    if (row === undefined) return undefined;
-    return {
-      id: Number(row.id) - slot * SLOT_STRIDE,
-      expireAtMs: timeFromSql(row.expire_at_ms),
-      dueAtMs: timeFromSql(row.due_at_ms),
-      type: row.type as KeyType,
-      // The elements of a packed collection are in this row.
-      owner: Number(row.value_bytes) > 0 ? 0 : Number(row.owner),
-      dataBytes: dataBytesIn(row, key),
-    };
-  }
-
-  insert(slot: number, row: StoredKey, value = row.text): void {
-    assert(row.id > 0 && row.id < SLOT_STRIDE, "ids of a slot stay within its range");
-    this.#insert.run(
-      slot * SLOT_STRIDE + row.id,
-      slot,
-      bytesFor(this.sql, row.key),
-      row.type,
-      row.version,
-      timeToSql(row.expireAtMs),
-      bytesFor(this.sql, value),
-      timeToSql(dueAtMsOf(row)),
-      row.details === undefined || row.details.owner === 0 ? null : row.details.owner,
-      detailsToSql(row.details),
-    );
-  }
-
-  /** Overwrites the row with this id. The key's name stays the same. */
-  update(slot: number, row: StoredKey, value = row.text): void {
-    const id = slot * SLOT_STRIDE + row.id;
-    if (row.type === "string" && row.expireAtMs === NO_EXPIRY && row.details === undefined) {
-      const changed = this.#updatePlain.run(row.version, bytesFor(this.sql, value), id);
-      return assert(changed === 1, "the row to update exists");
-    }
-    const changed = this.#update.run(
-      row.type,
-      row.version,
-      timeToSql(row.expireAtMs),
-      bytesFor(this.sql, value),
-      timeToSql(dueAtMsOf(row)),
-      row.details === undefined || row.details.owner === 0 ? null : row.details.owner,
-      detailsToSql(row.details),
-      id,
-    );
-    assert(changed === 1, "the row to update exists");
-  }
-
-  delete(slot: number, id: number): void {
-    const changed = this.#delete.run(slot * SLOT_STRIDE + id);
-    assert(changed === 1, "the row to delete exists");
   }
 
   /** Up to `limit` keys with after < id <= `last`, ascending. */
@@ -305,9 +183,6 @@ export class StateTables {
 
   /** The rows of all databases, by number. */
   databases(): StoredDatabase[] {
-    // A release that does not count the size of the data may have written the file since.
-    const isCounted = this.sql.prepare("SELECT 1 FROM applied WHERE counted_at = log_index")
-      .get() !== undefined;
     return this.sql.prepare("SELECT * FROM database ORDER BY db").all().map((row) => ({
       slot: Number(row.slot),
       keys: Number(row.keys),
@@ -315,7 +190,7 @@ export class StateTables {
       due: Number(row.due),
       lastId: Number(row.last_id),
       turns: Number(row.turns),
-      dataBytes: isCounted ? Number(row.data_bytes) : sumDataBytes(this.sql, Number(row.slot)),
+      dataBytes: Number(row.data_bytes),
     }));
   }
 
@@ -329,8 +204,7 @@ export class StateTables {
     return appliedIn(this.sql);
   }
 
-  /** `isCounted`: the rows of the databases have the size of their data. */
-  setApplied(state: Readonly<AppliedState>, version: number, isCounted = true): void {
+  setApplied(state: Readonly<AppliedState>, version: number): void {
     const { index, term, logTimeMs, digest, origins, configuration } = state;
     this.#setApplied.run(
       index,
@@ -342,11 +216,7 @@ export class StateTables {
       toBuffer(configuration),
       state.version,
       JSON.stringify(state.wall),
-      isCounted ? index : -1,
     );
-    // Releases that do not know this version of the data must not open the file.
-    const format = formatOf(state.version);
-    if (Number(this.#format.get()?.user_version) < format) this.#setFormat.get(format)?.run();
   }
 
   /** Slots whose rows are to be deleted. */
@@ -367,29 +237,6 @@ export class StateTables {
     return true;
   }
 
-  /** Marks the elements of an owner for deletion. */
-  addOwnerPurge(type: KeyType, owner: number): void {
-    this.#addOwnerPurge.run(owner, type);
-  }
-
-  /** Whether elements of deleted collections are still to be deleted. */
-  get hasOwnerPurges(): boolean {
-    return this.#nextOwnerPurge.get() !== undefined;
-  }
-
-  /** Deletes up to `limit` elements of deleted collections. Returns true when none is left. */
-  purgeOwners(limit: number): boolean {
-    const row = this.#nextOwnerPurge.get();
-    if (row === undefined) return true;
-    const owner = Number(row.owner);
-    const rows = row.type === "string" ? Math.ceil(limit / ROWS_PER_PART) : limit;
-    for (const table of TABLES_OF[row.type as KeyType].flatMap(withBlocks)) {
-      if (!this.elements.purge(table, owner, rows)) return false;
-    }
-    this.#dropOwnerPurge.run(owner);
-    return false;
-  }
-
   /** Whether enough of the file is free to make it shorter. */
   get isSparse(): boolean {
     return this.#hasFree(4);
@@ -406,7 +253,7 @@ export class StateTables {
   /** The size that the file has after a checkpoint. */
   get bytes(): number {
     this.#pageBytes ??= Number(readPragma(this.sql, "page_size"));
-    return Number(this.#pages.get()?.page_count) * this.#pageBytes;
+    return Number(this.#pageCount.get()?.page_count) * this.#pageBytes;
   }
 
   /** Copies what is in the -wal file, if nobody reads it. The next transaction writes over it. */
@@ -429,13 +276,13 @@ export class StateTables {
   #hasFree(share: number): boolean {
     const free = Number(this.#freePages.get()?.freelist_count);
     if (this.isThrifty) return free >= FREE_PAGES_MIN_THRIFTY;
-    return free >= FREE_PAGES_MIN && free > Number(this.#pages.get()?.page_count) / share;
+    return free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / share;
   }
 }
 
 /** The applied state in a state.db or a copy of one. Throws for any other file. */
 export function readAppliedState(sql: SqlDatabase): AppliedState {
-  prepareSchema(sql, true);
+  prepareSchema(sql);
   return appliedIn(sql).applied;
 }
 

@@ -1,12 +1,13 @@
 import { assert } from "../../base/assert.ts";
 import { crashPoint } from "../crash_point.ts";
+import { rollBack } from "../sqlite/read_transaction.ts";
+import type { RecordedDatabase } from "../sqlite/recorded_database.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
-import { rollBack } from "./read_transaction.ts";
-import type { RecordedDatabase } from "./recorded_database.ts";
+import type { RecordWriter } from "./record_writer.ts";
 import type { FlushWriter } from "./writer.ts";
 
 /** The most batches that wait for the other thread. */
-const REMOTE_BATCHES_MAX = 8;
+const REMOTE_BATCHES_MAX = 16;
 
 /** The transaction of one flush. Its rows are written in steps. */
 export interface FlushTransaction {
@@ -14,9 +15,9 @@ export interface FlushTransaction {
   readonly isRemote: boolean;
   /** Whether it takes no more rows for now. */
   readonly isFull: boolean;
-  /** How long the commit blocked this thread. */
-  readonly commitMs: number;
-  /** Runs `rows`, which writes rows and returns whether they were the last. Then it commits. */
+  /** Writes a batch of records. */
+  writeRecords(batch: ArrayBuffer): void;
+  /** Runs `rows`, which runs statements and returns whether they were the last. Then it commits. */
   write(rows: () => boolean): boolean;
   /** Whether the commit is complete. Call it after the last rows. Throws the error if it failed. */
   isCommitted(): boolean;
@@ -29,23 +30,25 @@ export interface FlushTransaction {
 export class LocalTransaction implements FlushTransaction {
   readonly isRemote = false;
   readonly isFull = false;
-  commitMs = 0;
   readonly #sql: SqlDatabase;
-  readonly #now: () => number;
+  readonly #records: RecordWriter;
 
-  constructor(sql: SqlDatabase, now: () => number) {
+  constructor(sql: SqlDatabase, records: RecordWriter) {
     this.#sql = sql;
-    this.#now = now;
+    this.#records = records;
     sql.exec("BEGIN IMMEDIATE");
+  }
+
+  writeRecords(batch: ArrayBuffer): void {
+    this.#records.add(batch);
+    this.#records.finish();
   }
 
   write(rows: () => boolean): boolean {
     if (!rows()) return false;
-    const startMs = this.#now();
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
-    this.commitMs = this.#now() - startMs;
     return true;
   }
 
@@ -69,7 +72,6 @@ export interface RemoteWriter {
 /** A transaction on another thread. This thread records the statements and sends batches. */
 export class RemoteTransaction implements FlushTransaction {
   readonly isRemote = true;
-  readonly commitMs = 0;
   readonly #writer: FlushWriter;
   readonly #recorder: RecordedDatabase;
   #hasSent = false;
@@ -84,6 +86,10 @@ export class RemoteTransaction implements FlushTransaction {
     return this.#writer.pending >= (this.#isComplete ? 1 : REMOTE_BATCHES_MAX);
   }
 
+  writeRecords(batch: ArrayBuffer): void {
+    this.#send(batch);
+  }
+
   write(rows: () => boolean): boolean {
     const recorder = this.#recorder;
     recorder.isOn = true;
@@ -92,10 +98,14 @@ export class RemoteTransaction implements FlushTransaction {
     } finally {
       recorder.isOn = false;
     }
-    const place = { first: !this.#hasSent, last: this.#isComplete };
-    this.#writer.write(recorder.texts, recorder.take(), place);
-    this.#hasSent = true;
+    this.#send(undefined);
     return this.#isComplete;
+  }
+
+  #send(records: ArrayBuffer | undefined): void {
+    const place = { first: !this.#hasSent, last: this.#isComplete };
+    this.#writer.write(this.#recorder.texts, { ...this.#recorder.take(), records }, place);
+    this.#hasSent = true;
   }
 
   isCommitted(): boolean {

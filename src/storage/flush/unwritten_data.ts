@@ -1,4 +1,4 @@
-import type { Ledger } from "../keys/ledger.ts";
+import type { Cache } from "../cache/cache.ts";
 
 /** If unwritten changes exceed this share of the cache, clients with many writes must wait … */
 const MUCH_SHARE = 0.9;
@@ -10,28 +10,33 @@ const RESERVE_SHARE = 0.25;
  */
 const FLUSHING_SHARE_MAX = 0.6;
 
+type UnwrittenSums = Pick<
+  Cache,
+  "generation" | "isFlushing" | "dirtyBytes" | "frozenBytes" | "spilledBytes"
+>;
+
 /** The size of the changes that are not in state.db yet, and whether there is room for more. */
 export class UnwrittenData {
-  readonly #ledger: Ledger;
+  readonly #cache: UnwrittenSums;
   readonly #cacheBytes: number;
   /** The unflushed bytes at the end of the last command. */
   #dirtyBytes = 0;
   /** The bytes of the largest command since the last flush began. */
   #largestBytes = 0;
 
-  constructor(ledger: Ledger, cacheBytes: number) {
-    this.#ledger = ledger;
+  constructor(cache: UnwrittenSums, cacheBytes: number) {
+    this.#cache = cache;
     this.#cacheBytes = cacheBytes;
   }
 
   /** The number of flushes that have begun. */
   get generation(): number {
-    return this.#ledger.generation;
+    return this.#cache.generation / 2;
   }
 
   /** Whether a flush is in progress. */
   get isFlushing(): boolean {
-    return this.#ledger.isFlushing;
+    return this.#cache.isFlushing;
   }
 
   /** Whether changes come faster than they are written, so that heavy writers must wait. */
@@ -48,7 +53,7 @@ export class UnwrittenData {
 
   /** Notes the end of a command. Returns the bytes that it added. */
   endCommand(): number {
-    const { dirtyBytes } = this.#ledger;
+    const dirtyBytes = this.#cache.dirtyBytes + this.#cache.spilledBytes;
     const bytes = dirtyBytes - this.#dirtyBytes;
     this.#dirtyBytes = dirtyBytes;
     if (bytes > this.#largestBytes) this.#largestBytes = bytes;
@@ -57,12 +62,12 @@ export class UnwrittenData {
 
   /** Notes that a flush with all present changes has begun. */
   frozen(): void {
-    this.#dirtyBytes = 0;
+    this.#dirtyBytes = this.#cache.spilledBytes;
     this.#largestBytes = 0;
   }
 
   get #bytes(): number {
-    const { dirtyBytes, frozenBytes } = this.#ledger;
-    return dirtyBytes + Math.min(frozenBytes, this.#cacheBytes * FLUSHING_SHARE_MAX);
+    const { dirtyBytes, frozenBytes, spilledBytes } = this.#cache;
+    return dirtyBytes + Math.min(frozenBytes + spilledBytes, this.#cacheBytes * FLUSHING_SHARE_MAX);
   }
 }

@@ -1,101 +1,129 @@
+import { LIST_ELEMENTS } from "../collections/list.ts";
+import { BY_NAME } from "../collections/named_collection.ts";
+import { BY_SCORE } from "../collections/sorted_set.ts";
+import { PAGE_BYTES, PAGE_HEADER_BYTES, SLOT_BYTES } from "../pages/page.ts";
 import { TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
+import { ENTRIES, GROUPS, PENDING, WIDE_KEY } from "../streams/layout.ts";
+import type { KeyType } from "../types.ts";
 
-/** Keys with the elements of small collections. `head` has the ends of the strings in `value`. */
-function packed(type: string): string {
-  return `SELECT d.db, k.key, k.owner, k.value, instr(k.value, ']') AS start,
-    json_extract(k.details, '$.size') AS size,
-    CAST(substr(k.value, 1, instr(k.value, ']')) AS TEXT) AS head
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot
-    WHERE k.type = '${type}' AND length(k.value) > 0`;
+/*
+ * The views decode pages in SQL: see ../pages/page.ts. SQLite has no function for the value of a
+ * byte, so `instr` finds it in the blob of all bytes but zero.
+ */
+const ALL_BYTES = `x'${
+  Array.from({ length: 255 }, (_, at) => (at + 257).toString(16).slice(1)).join("")
+}'`;
+
+/** The unsigned big-endian number of `count` bytes of a blob, from the position `at` (1: first). */
+function unsigned(blob: string, at: string, count: number): string {
+  const bytes = Array.from(
+    { length: count },
+    (_, i) => `(instr(all_bytes, substr(${blob}, ${at} + ${i}, 1)) << ${8 * (count - 1 - i)})`,
+  );
+  return `(${bytes.join(" | ")})`;
 }
 
-/** The string number `at` of a packed collection. */
-function stringAt(at: string): string {
-  const end = (of: string) => `json_extract(p.head, '$[' || (${of}) || ']')`;
-  const from = `CASE ${at} WHEN 0 THEN 0 ELSE ${end(`max(0, ${at} - 1)`)} END`;
-  return `substr(p.value, p.start + 1 + ${from}, ${end(at)} - ${from})`;
+/** The f64 with these 64 bits: an integer if it is one. */
+function double(bits: string): string {
+  const exponent = `(${bits} >> 52 & 2047)`;
+  const mantissa = `(${bits} & ${2 ** 52 - 1} | (${exponent} > 0) << 52)`;
+  const real = `iif(${bits} < 0, -1, 1) * ${mantissa} * pow(2, max(${exponent}, 1) - 1075)`;
+  return `(SELECT iif(real = CAST(real AS INTEGER), CAST(real AS INTEGER), real) FROM (SELECT ${real} AS real))`;
 }
 
-/** A string as its own row would have it: short ASCII is TEXT. */
+/** A string as the row of a key would have it: short ASCII is TEXT. */
 function plain(name: string): string {
   const text = `CAST(${name} AS TEXT)`;
-  return `CASE WHEN length(${text}) = length(${name}) AND length(${name}) <= ${TEXT_LENGTH_MAX} AND
-    ${text} NOT GLOB '*[^' || char(1) || '-' || char(127) || ']*' THEN ${text} ELSE ${name} END`;
+  return `CASE WHEN ifnull(length(${name}), 0) = 0 THEN '' WHEN length(${text}) = length(${name})
+    AND length(${name}) <= ${TEXT_LENGTH_MAX}
+    AND ${text} NOT GLOB '*[^' || char(1) || '-' || char(127) || ']*' THEN ${text} ELSE ${name} END`;
 }
 
-const PACKED_HASHES = `SELECT db, key, owner, n, ${plain("field")}, ${plain("value")} FROM (
-    SELECT p.db, p.key, p.owner, e.key AS n, ${stringAt("e.key")} AS field,
-    ${stringAt("e.key + 1")} AS value
-    FROM (${packed("hash")}) AS p, json_each(p.head) AS e
-    WHERE e.key < 2 * p.size AND e.key % 2 = 0)`;
+/** The numbers of the slots that a page can have. */
+const SLOTS = `[${Array.from({ length: Math.floor(PAGE_BYTES / SLOT_BYTES) }, (_, at) => at)}]`;
+const SLOT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * slot.value`;
 
-const PACKED_ZSETS = `SELECT db, key, owner, ${plain("member")},
-    CASE score WHEN 'Infinity' THEN 9e999 WHEN '-Infinity' THEN -9e999
-    ELSE CAST(score AS NUMERIC) END FROM (
-    SELECT p.db, p.key, p.owner, ${stringAt("e.key")} AS member,
-    CAST(${stringAt("e.key + 1")} AS TEXT) AS score
-    FROM (${packed("zset")}) AS p, json_each(p.head) AS e
-    WHERE e.key < 2 * p.size AND e.key % 2 = 0)`;
+/**
+ * The entries in the leaves of all trees. `bits` are those of the key, and `tag` is a blob that
+ * sorts as the tag does.
+ */
+const PAGE_ENTRIES = `
+  SELECT db, key, type, owner, kind >> 2 AS section, bits, kind & 3 AS tag_size,
+    substr(entry, name_at, name_length) AS name,
+    substr(entry, name_at + name_length, (1 << (kind & 3)) & 14) AS tag,
+    substr(entry, name_at + name_length + ((1 << (kind & 3)) & 14)) AS value, all_bytes
+  FROM (
+    SELECT *, iif(entry < x'ff', 2, 6) AS name_at,
+      iif(entry < x'ff', ${unsigned("entry", "1", 1)}, ${unsigned("entry", "2", 4)}) AS name_length
+    FROM (
+      SELECT db, key, type, owner, kind, bits, all_bytes, substr(data, entries_at + start, finish - start) AS entry
+      FROM (
+        SELECT db, leaf.key, leaf.type, owner, data, all_bytes,
+          ${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * count AS entries_at,
+          ${unsigned("data", SLOT, 1)} AS kind, ${unsigned("data", `${SLOT} + 1`, 8)} AS bits,
+          iif(slot.value = 0, 0, ${unsigned("data", `${SLOT} - 4`, 4)}) AS start,
+          ${unsigned("data", `${SLOT} + 9`, 4)} AS finish
+        FROM (
+          SELECT *, ${unsigned("data", "2", 2)} AS count FROM (
+            SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
+            FROM database AS d JOIN keys AS k ON k.slot = d.slot
+            LEFT JOIN page AS p ON p.owner = k.owner WHERE k.owner IS NOT NULL
+          ) WHERE data < x'01'
+        ) AS leaf JOIN json_each('${SLOTS}') AS slot ON slot.value < leaf.count
+      )
+    )
+  )`;
 
-const packedSingles = (type: "set" | "list") =>
-  `SELECT db, key, owner, n, ${plain("item")} FROM (
-    SELECT p.db, p.key, p.owner, e.key AS n, ${stringAt("e.key")} AS item
-    FROM (${packed(type)}) AS p, json_each(p.head) AS e WHERE e.key < p.size)`;
-
-/** The elements of a table of blocks. `key` selects their keys from a block `b` and an end `e`. */
-function inBlocks(table: string, key: string): string {
-  const start =
-    "CASE e.key WHEN 0 THEN 0 ELSE json_extract(b.ends, '$[' || (e.key - 1) || ']') END";
-  return `SELECT r.db, r.key, owner, ${key},
-    CASE WHEN e.value = ${start} THEN '' ELSE substr(b.data, ${start} + 1, e.value - ${start}) END
-    AS item FROM owned AS r JOIN ${table} AS b USING (owner), json_each(b.ends) AS e`;
+/** The entries of one section of a type. */
+function entries(type: KeyType, section: number): string {
+  return `page_entries WHERE type = '${type}' AND section = ${section}`;
 }
 
-/** A column of an element's key. `at` is its index in the block's keys. */
-function keyPart(name: string, at: string): string {
-  const distance = `json_extract(b.keys, '$[' || (${at}) || ']')`;
-  return `CASE WHEN typeof(${distance}) = 'text' OR typeof(b.first_${name}) = 'text'
-    THEN ${distance} ELSE b.first_${name} + ${distance} END AS ${name}`;
+/** The id in a name of two numbers, each after a letter for its length. */
+function idOf(name: string): string {
+  const [text, length] = [`CAST(${name} AS TEXT)`, `(unicode(${name}) - 64)`];
+  return `substr(${text}, 2, ${length}) || '-' || substr(${text}, ${length} + 3)`;
 }
-
-// Elements of a list need no more than their order.
-const LIST_BLOCKS = `SELECT db, key, owner, n, ${plain("item")} FROM (
-    ${inBlocks("list_block", "b.first_position + e.key AS n")})`;
-
-const STREAM_BLOCKS = `SELECT db, key, owner, ms, seq, ${plain("item")} FROM (
-    ${
-  inBlocks("stream_block", `${keyPart("ms", "2 * e.key")}, ${keyPart("seq", "2 * e.key + 1")}`)
-})`;
 
 /** The views for people: keys, and the elements of collections with their keys. */
 const VIEWS: Readonly<Record<string, string>> = {
   // Expiry times are those of the present wall clock.
-  redis: `SELECT d.db, k.key, k.type, CASE k.type WHEN 'string' THEN k.value ELSE '' END AS value,
-    strftime('%Y-%m-%d %H:%M:%f',
-    (k.expire_at_ms + coalesce(json_extract(a.wall, '$.offsetMs'), 0)) / 1000.0, 'unixepoch'
-    ) AS expires_utc
-  FROM database AS d JOIN keys AS k ON k.slot = d.slot, applied AS a`,
-  hashes: `SELECT db, key, field, value FROM (
-    SELECT r.db, r.key, owner, e.n, e.field, e.value FROM owned AS r JOIN hash AS e USING (owner)
-    UNION ALL ${PACKED_HASHES}) ORDER BY owner, n`,
-  sets: `SELECT db, key, member FROM (
-    SELECT r.db, r.key, owner, e.n, e.member FROM owned AS r JOIN "set" AS e USING (owner)
-    UNION ALL ${packedSingles("set")}) ORDER BY owner, n`,
-  lists: `SELECT db, key, value FROM (
-    SELECT r.db, r.key, owner, e.position, e.value FROM owned AS r JOIN list AS e USING (owner)
-    UNION ALL ${LIST_BLOCKS} UNION ALL ${packedSingles("list")}) ORDER BY owner, position`,
-  zsets: `SELECT db, key, member, score FROM (
-    SELECT r.db, r.key, owner, e.member, e.score FROM owned AS r JOIN zset AS e USING (owner)
-    UNION ALL ${PACKED_ZSETS}) ORDER BY owner, score, member`,
-  streams: `SELECT db, key, ms || '-' || seq AS id, fields FROM (
-    SELECT r.db, r.key, owner, e.ms, e.seq, e.fields
-    FROM owned AS r JOIN stream_entry AS e USING (owner)
-    UNION ALL ${STREAM_BLOCKS}) ORDER BY owner, ms, seq`,
-  streams_pending:
-    `SELECT r.db, r.key, e.group_name, e.ms || '-' || e.seq AS id, e.consumer, e.deliveries
-  FROM owned AS r JOIN stream_pending AS e USING (owner)
-  ORDER BY r.owner, e.group_name, e.ms, e.seq`,
+  redis: `SELECT d.db, k.key, k.type, iif(k.owner IS NULL, k.value, '') AS value,
+      strftime('%Y-%m-%d %H:%M:%f',
+        (k.expire_at_ms + coalesce(json_extract(a.wall, '$.offsetMs'), 0)) / 1000.0, 'unixepoch'
+      ) AS expires_utc
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot, applied AS a`,
+  page_entries: PAGE_ENTRIES,
+  hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
+    FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,
+  sets: `SELECT db, key, ${plain("name")} AS member
+    FROM ${entries("set", BY_NAME)} ORDER BY owner, tag_size, tag`,
+  lists: `SELECT db, key, ${plain("value")} AS value
+    FROM ${entries("list", LIST_ELEMENTS)} ORDER BY owner, ${double("bits")}`,
+  zsets: `SELECT db, key, ${plain("name")} AS member, ${double("bits")} AS score
+    FROM ${entries("zset", BY_SCORE)} ORDER BY owner, score, name`,
+  streams: `SELECT db, key,
+      iif(${double("bits")} = ${WIDE_KEY}, ${idOf("name")},
+        ${double("bits")} || '-' || substr(CAST(name AS TEXT), 2)) AS id,
+      ${plain("value")} AS fields
+    FROM ${entries("stream", ENTRIES)} ORDER BY owner, bits, name`,
+  streams_pending: `WITH groups AS MATERIALIZED (
+      SELECT owner, name, iif(tag_size = 1, ${unsigned("tag", "1", 2)}, ${
+    unsigned("tag", "1", 4)
+  }) AS number
+      FROM ${entries("stream", GROUPS)}
+    ), pending AS MATERIALIZED (
+      SELECT db, key, owner, name, ${double("bits")} AS number, ${
+    unsigned("value", "9", 8)
+  } AS count,
+        substr(value, iif(substr(value, 9, 2) = x'ffff', 25, 17)) AS rest
+      FROM ${entries("stream", PENDING)}
+    )
+    SELECT db, key, ${plain("g.name")} AS group_name, ${idOf("p.name")} AS id,
+      iif(length(rest) > 0, ${plain("substr(rest, 2)")}, NULL) AS consumer,
+      iif(count < 0, NULL, ${double("count")}) AS deliveries
+    FROM pending AS p JOIN groups AS g USING (owner, number) ORDER BY owner, g.name, p.name`,
 };
 
 /** Creates the views, and replaces those of other releases. */

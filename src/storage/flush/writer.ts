@@ -1,10 +1,15 @@
 import type { Worker } from "node:worker_threads";
-import type { Recording } from "./recording.ts";
+import type { Recording } from "../sqlite/recording.ts";
 import type { WorkerOutcome } from "../workers/outcome.ts";
+
+/** A part of a flush: recorded statements, and a batch of records from the cache. */
+export interface FlushPart extends Recording {
+  readonly records?: ArrayBuffer;
+}
 
 /** Runs the statements of a flush in one transaction on another thread. */
 export interface FlushWriter {
-  /** The number of changed keys, collections and elements that makes a flush worth another thread. */
+  /** The number of changed keys and pages that makes a flush worth another thread. */
   readonly rowsMin: number;
   /** The number of batches sent but not yet run. */
   readonly pending: number;
@@ -14,7 +19,7 @@ export interface FlushWriter {
    */
   write(
     texts: readonly string[],
-    recording: Recording,
+    part: FlushPart,
     place: { first: boolean; last: boolean },
   ): void;
   /** Whether the transaction is committed. If it failed, it was rolled back: throws the error. */
@@ -35,6 +40,7 @@ export interface FlushBatch {
   readonly texts: readonly string[];
   /** The data of a recording. */
   readonly data: ArrayBuffer;
+  readonly records?: ArrayBuffer;
   readonly first: boolean;
   readonly last: boolean;
 }
@@ -75,17 +81,18 @@ export class WorkerFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    recording: Recording,
+    part: FlushPart,
     { first, last }: { first: boolean; last: boolean },
   ): void {
     this.#isOpen = !last;
     if (first) this.#outcome.begin();
     const added = texts.slice(this.#textsKnown);
     this.#textsKnown = texts.length;
-    const { data, strings } = recording;
-    this.sentBytes += strings.reduce((sum, { length }) => sum + length, data.byteLength);
+    const { data, strings, records } = part;
+    this.sentBytes += strings.reduce((sum, { length }) => sum + length, data.byteLength) +
+      (records?.byteLength ?? 0);
     if (strings.length > 0) this.#worker().postMessage(strings);
-    this.#send({ kind: "write", texts: added, data, first, last });
+    this.#send({ kind: "write", texts: added, data, records, first, last });
   }
 
   isCommitted(): boolean {
@@ -103,7 +110,7 @@ export class WorkerFlushWriter implements FlushWriter {
   }
 
   #send(batch: FlushBatch): void {
-    this.#worker().postMessage(batch, [batch.data]);
+    this.#worker().postMessage(batch, batch.records ? [batch.data, batch.records] : [batch.data]);
     this.#sent = (this.#sent + 1) | 0;
   }
 }

@@ -1,11 +1,11 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { Collection } from "../collections/collection.ts";
-import type { CollectionChanges } from "../collections/unwritten_rows.ts";
-import type { CollectionHost } from "../collections/collection_host.ts";
-import { bytesOf, type ElementTables } from "../collections/element_tables.ts";
+import type { CacheRecord } from "../cache/record.ts";
+import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { SLOT_BYTES } from "../pages/page.ts";
+import { PagedValue } from "../pages/paged_value.ts";
 import { applyChange, type JsonChange, readChange, writeChange } from "./change.ts";
 import { parseJson } from "./parse.ts";
-import { copyValue, heldBytesOf, type JsonValue } from "./value.ts";
+import { heldBytesOf, type JsonValue } from "./value.ts";
 import { writeJson } from "./write.ts";
 
 /** The operations on the document of a key. */
@@ -20,172 +20,131 @@ export interface JsonOperations {
   change(change: JsonChange): void;
 }
 
-/** A document that takes less memory is written as a whole when it changes. */
-const WHOLE_BYTES_MAX = 16 * 1024;
-/** The size of a row of text, so that a flush can pause between two rows. */
-const PIECE_BYTES = 64 * 1024;
-/** What a row with a change takes besides its text, about. */
-const ROW_BYTES = 50;
-
-/** The values of `is_change`. */
-const TEXT = 0;
-const CHANGE = 1;
-
-/**
- * A JSON document. Its rows are its text, in pieces, and the changes made since. When the changes
- * have become as long as the text, the text is written anew and all rows before are deleted.
- *
- * Which rows there are, and their numbers, depends on the changes alone and not on when they are
- * flushed, so that state.db is the same on all nodes.
- */
-export class CachedJson extends Collection implements JsonOperations {
-  readonly type = "ReJSON-RL";
-  protected readonly elementOverheadBytes = 0;
-  root: JsonValue | undefined;
-  heldBytes = 0;
-  /** How many rows there are, those to be written included. */
-  #rows = 0;
-  /** The number of the next row. */
-  #nextRow = 0;
-  /** The size of the text in the rows, and of the changes after it. */
-  #textBytes = 0;
-  #changeBytes = 0;
-  /** The number of the first row of a text that is due: it has no rows yet. */
-  #dueRow: number | undefined;
-  /** This text, if it is known. */
-  #text: Bytes | undefined;
-
-  constructor(host: CollectionHost) {
-    super(host, "raw");
-  }
-
-  protected get loadedSize(): number {
-    return this.root === undefined ? 0 : 1;
-  }
-
-  assign(root: JsonValue, text?: Bytes): void {
-    const held = heldBytesOf(root);
-    const added = held - this.heldBytes;
-    this.root = root;
-    this.heldBytes = held;
-    this.count(added, held, 1);
-    this.#renew(text);
-    this.tell();
-  }
-
-  change(change: JsonChange): void {
-    const root = this.root as JsonValue;
-    const row = this.#rowOf(change, root);
-    const added = applyChange(root, change);
-    this.host.work.spend(CHANGE_UNITS);
-    this.heldBytes += added;
-    if (row === undefined) {
-      const isCounted = this.#dueRow !== undefined;
-      this.count(added, isCounted ? 0 : this.#textBytes, isCounted ? 0 : 1);
-      this.#renew();
-    } else {
-      this.#changeBytes += row.length + ROW_BYTES;
-      this.#rows++;
-      const at = this.#nextRow++;
-      this.note(0, at, [at, CHANGE, row], added);
-    }
-    this.tell();
-  }
-
-  /** The text of a change for a row of its own; undefined if the document is written anew. */
-  #rowOf(change: JsonChange, root: JsonValue): Bytes | undefined {
-    if (this.heldBytes <= WHOLE_BYTES_MAX) return undefined;
-    this.#writeDue(root);
-    const row = writeChange(change);
-    return this.#changeBytes + row.length > this.#textBytes ? undefined : row;
-  }
-
-  /** Has the text written anew, as it is now: at the next flush, or before the next change. */
-  #renew(text?: Bytes): void {
-    this.#text = text !== undefined && text.length <= this.heldBytes ? text : undefined;
-    this.#dueRow = this.#nextRow;
-    this.#nextRow += numbersFor(this.heldBytes);
-  }
-
-  override takeChanges(): CollectionChanges {
-    if (this.root !== undefined) this.#writeDue(this.root);
-    return super.takeChanges();
-  }
-
-  #writeDue(root: JsonValue): void {
-    const first = this.#dueRow;
-    if (first === undefined) return;
-    const text = this.#text ?? writeJson(root);
-    this.#text = this.#dueRow = undefined;
-    if (this.#rows > 0) {
-      this.noteTrimmed(0, [first - 1], this.#rows, 0);
-      this.noteCleared(0, [first - 1]);
-    }
-    this.#rows = Math.ceil(text.length / PIECE_BYTES);
-    for (let piece = 0; piece < this.#rows; piece++) {
-      const at = piece * PIECE_BYTES;
-      this.putCounted(0, first + piece, [first + piece, TEXT, text.slice(at, at + PIECE_BYTES)]);
-    }
-    this.#textBytes = text.length;
-    this.#changeBytes = 0;
-  }
-
-  override release(): void {
-    super.release();
-    this.#rows = this.#nextRow = 0;
-    this.#textBytes = this.#changeBytes = 0;
-    this.#text = this.#dueRow = undefined;
-  }
-
-  copyTo(other: this): void {
-    this.host.work.copyBytes(this.heldBytes);
-    if (this.root !== undefined) other.assign(copyValue(this.root));
-  }
-
-  protected fill(elements: ElementTables): void {
-    const stored = readDocument(elements, this.owner);
-    this.root = stored.root;
-    this.heldBytes = stored.heldBytes;
-    this.#textBytes = stored.textBytes;
-    this.#changeBytes = stored.changeBytes;
-    this.#rows = stored.rows;
-    this.#nextRow = stored.nextRow;
-    this.bytes += this.heldBytes;
-  }
-}
+/** The sections of a document: its text in parts, and the changes since. Keys count from 0. */
+export const JSON_TEXT = 0;
+export const JSON_CHANGES = 1;
+/** The size of a part of the text. It fills a page. */
+export const JSON_PART_BYTES = 4000;
 
 /** The units of work for a change. */
 const CHANGE_UNITS = 32;
+/**
+ * A document counts for the memory meter with this share of its size, and in full only when it
+ * grows. So it never becomes too large to be read and made smaller.
+ */
+const LOADED_SHARE = 1 / 2;
 
-/** How many numbers are left for the rows of a text. It is less than twice as long as this. */
-function numbersFor(heldBytes: number): number {
-  return Math.ceil(2 * heldBytes / PIECE_BYTES);
-}
-
-interface StoredDocument {
+/** A parsed document. The cache keeps it as the attachment of its key. */
+interface Parsed {
   readonly root: JsonValue;
-  readonly heldBytes: number;
+  heldBytes: number;
+  /** The size of the stored text, and the size and number of the stored changes. */
   readonly textBytes: number;
-  readonly changeBytes: number;
-  readonly rows: number;
-  readonly nextRow: number;
+  changeBytes: number;
+  changes: number;
 }
 
-/** Reads a document from its rows: the text, and the changes made since. */
-export function readDocument(elements: ElementTables, owner: number): StoredDocument {
-  const rows = elements.read("json", owner).sort((a, b) => Number(a.n) - Number(b.n));
-  const isText = (row: typeof rows[number]) => Number(row.is_change) === TEXT;
-  const text = rows.filter(isText).map((row) => bytesOf(row.data)).join("");
-  const root = parseJson(text);
-  let heldBytes = heldBytesOf(root);
-  const afterText = Number(rows[0].n) + numbersFor(heldBytes);
-  let changeBytes = 0;
-  for (const row of rows) {
-    if (isText(row)) continue;
-    const data = bytesOf(row.data);
-    changeBytes += data.length + ROW_BYTES;
-    heldBytes += applyChange(root, readChange(data));
+/**
+ * A JSON document. A change is stored as an entry of its own. When the changes have become as long
+ * as the text, the text is written anew.
+ */
+export class PagedJson extends PagedValue implements JsonOperations {
+  readonly type = "ReJSON-RL";
+  protected readonly firstEncoding = "raw";
+  /** The document as of a version of the key, even if the cache has evicted it since. */
+  #parsed: Parsed | undefined;
+  #version = 0;
+
+  get root(): JsonValue | undefined {
+    return this.#load()?.root;
   }
-  const nextRow = Math.max(afterText, Number(rows[rows.length - 1].n) + 1);
-  return { root, heldBytes, textBytes: text.length, changeBytes, rows: rows.length, nextRow };
+
+  get heldBytes(): number {
+    return Math.max(0, (this.record?.elementBytes ?? 0) - ELEMENT_BYTES);
+  }
+
+  assign(root: JsonValue, text?: Bytes): void {
+    const heldBytes = heldBytesOf(root);
+    this.#store(
+      this.#rewrite(root, heldBytes, text && text.length <= heldBytes ? text : undefined),
+    );
+  }
+
+  change(change: JsonChange): void {
+    const parsed = this.#load() as Parsed;
+    const text = writeChange(change);
+    parsed.heldBytes += applyChange(parsed.root, change);
+    this.work.spend(CHANGE_UNITS);
+    parsed.changeBytes += SLOT_BYTES + text.length;
+    if (parsed.changeBytes > parsed.textBytes) {
+      return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));
+    }
+    this.put(JSON_CHANGES, parsed.changes++, "", 0, text);
+    this.#store(parsed);
+  }
+
+  protected override get copyVersions(): number {
+    return 1;
+  }
+
+  override copyTo(other: this): void {
+    this.work.copyBytes(this.heldBytes);
+    super.copyTo(other);
+  }
+
+  #rewrite(root: JsonValue, heldBytes: number, text = writeJson(root)): Parsed {
+    const parts = Math.ceil(text.length / JSON_PART_BYTES);
+    const first = this.rankOf(JSON_TEXT, parts);
+    this.deleteRanks(first, this.rankOf(JSON_CHANGES + 1) - first);
+    for (let part = 0; part < parts; part++) {
+      const at = part * JSON_PART_BYTES;
+      this.put(JSON_TEXT, part, "", 0, text.slice(at, at + JSON_PART_BYTES));
+      this.work.step();
+    }
+    return { root, heldBytes, textBytes: text.length, changeBytes: 0, changes: 0 };
+  }
+
+  #store(parsed: Parsed): void {
+    const { size, elementBytes, owner } = this.edit();
+    const bytes = parsed.heldBytes + ELEMENT_BYTES;
+    this.work.memory.keepValue(owner, bytes * (bytes > elementBytes ? 1 : LOADED_SHARE));
+    this.changed(1 - size, bytes - elementBytes);
+    this.#keep(parsed);
+  }
+
+  #keep(parsed: Parsed): Parsed {
+    const record = this.record as CacheRecord;
+    this.context.cache.attach(record, { value: parsed, bytes: parsed.heldBytes });
+    this.#version = record.version;
+    return this.#parsed = parsed;
+  }
+
+  #load(): Parsed | undefined {
+    const { record } = this;
+    if (record === undefined) return undefined;
+    if (record.version === this.#version) return this.#parsed;
+    this.work.memory.needValue(record.owner, record.elementBytes * LOADED_SHARE);
+    this.#version = record.version;
+    return this.#parsed = record.attachment?.value as Parsed | undefined ??
+      this.#keep(this.#parse());
+  }
+
+  #parse(): Parsed {
+    const parts: Bytes[] = [];
+    for (const walk = this.walk(JSON_TEXT, 0); walk.next();) parts.push(walk.value);
+    const text = parts.join("");
+    const root = parseJson(text);
+    const parsed = {
+      root,
+      heldBytes: this.heldBytes,
+      textBytes: text.length,
+      changeBytes: 0,
+      changes: 0,
+    };
+    for (const walk = this.walkFrom(JSON_CHANGES); walk.next(); parsed.changes++) {
+      parsed.changeBytes += SLOT_BYTES + walk.valueLength;
+      applyChange(root, readChange(walk.value));
+    }
+    return parsed;
+  }
 }

@@ -1,8 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { CacheRecord } from "../cache/record.ts";
+import type { ScannedKey } from "../redis_operations.ts";
 
 /**
- * The ids of a slot's keys, which are their places in SCAN. It has the names of keys that are not
- * in SQL yet, and assigns ids to new keys.
+ * The ids of a slot's keys, which are their places in SCAN. It assigns ids to new keys, and finds
+ * the keys that are not in SQL yet by their ids.
  */
 export class CreatedKeys {
   /** The highest assigned id. */
@@ -10,36 +12,37 @@ export class CreatedKeys {
   /** Rows with ids up to this one are durable in SQL. `#frozenLastId` is its next value. */
   storedLastId: number;
   #frozenLastId: number;
-  /** The names of keys with ids above `storedLastId`, in order. Undefined for a deleted key. */
-  #names: (Bytes | undefined)[] = [];
+  /** The hashes of the keys with ids above `storedLastId`, in order. */
+  #hashes: number[] = [];
   /** The ids of the keys that the current entry has deleted. */
   readonly #left = new Map<Bytes, number>();
+  readonly #find: (hash: number, id: number) => CacheRecord | undefined;
 
-  constructor(lastId: number) {
-    this.lastId = lastId;
-    this.storedLastId = lastId;
-    this.#frozenLastId = lastId;
+  /** `find` returns the existing key with a hash and an id. */
+  constructor(lastId: number, find: (hash: number, id: number) => CacheRecord | undefined) {
+    this.lastId = this.storedLastId = this.#frozenLastId = lastId;
+    this.#find = find;
   }
 
-  /** The name of the key with this id, which must be above `storedLastId`. */
-  name(id: number): Bytes | undefined {
-    return this.#names[id - this.storedLastId - 1];
+  /** The key with this id, which must be above `storedLastId`. Undefined if it was deleted. */
+  at(id: number): CacheRecord | undefined {
+    return this.#find(this.#hashes[id - this.storedLastId - 1], id);
   }
 
   /**
    * Assigns an id to a new key: the next one, or its old one if the same entry deleted the key.
    * Clients never saw such a key missing, so it keeps its place.
    */
-  add(name: Bytes): number {
-    const id = this.#left.get(name) ?? ++this.lastId;
-    if (id > this.storedLastId) this.#names[id - this.storedLastId - 1] = name;
-    return id;
+  add(name: Bytes, hash: number): number {
+    const id = this.#left.size === 0 ? undefined : this.#left.get(name);
+    if (id !== undefined) return id;
+    this.#hashes.push(hash);
+    return ++this.lastId;
   }
 
-  /** Notes a deleted key. With `mayReturn`, it keeps its id if the same entry creates it again. */
-  remove(name: Bytes, id: number, mayReturn: boolean): void {
-    if (id > this.storedLastId) this.#names[id - this.storedLastId - 1] = undefined;
-    if (mayReturn) this.#left.set(name, id);
+  /** Notes a deleted key, which keeps its id if the same entry creates it again. */
+  reserve(name: Bytes, id: number): void {
+    this.#left.set(name, id);
   }
 
   /** Called when an entry was applied. */
@@ -52,9 +55,21 @@ export class CreatedKeys {
     this.#frozenLastId = this.lastId;
   }
 
-  /** … and when it is durable. */
-  settled(): void {
-    this.#names = this.#names.slice(this.#frozenLastId - this.storedLastId);
+  /** … and when it is committed. */
+  committed(): void {
+    this.#hashes = this.#hashes.slice(this.#frozenLastId - this.storedLastId);
     this.storedLastId = this.#frozenLastId;
   }
+}
+
+/** The keys of a slot in memory. They override its rows in SQL. */
+export interface CachedKeys {
+  readonly slot: number;
+  readonly created: CreatedKeys;
+  /** The record of a name, also of a deleted key. Its id is 0 then. It reads nothing from SQL. */
+  peek(name: Bytes): CacheRecord | undefined;
+}
+
+export function scannedKey({ name, type, expireAtMs }: CacheRecord): ScannedKey {
+  return { key: name, type, expireAtMs };
 }

@@ -2,8 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { NAME_KINDS, type NameKind, type RowsByName } from "../flush/rows_by_name.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import type { FoldersRequest, NamePage, NameRange, NamesRequest } from "../types.ts";
-import type { CreatedKeys } from "./created_keys.ts";
-import type { KeyMap } from "./key_map.ts";
+import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
 
 /** Rows that are read at once to find the next folder. */
 const ROWS = 32;
@@ -31,14 +30,14 @@ export function folderOf(key: Bytes, prefix: Bytes, delimiter: Bytes): Bytes {
 export class KeyNames {
   readonly #rows: RowsByName;
   readonly #slot: number;
-  readonly #records: KeyMap;
+  readonly #records: CachedKeys;
   readonly #created: CreatedKeys;
 
-  constructor(rows: RowsByName, slot: number, records: KeyMap, created: CreatedKeys) {
+  constructor(rows: RowsByName, keys: CachedKeys) {
     this.#rows = rows;
-    this.#slot = slot;
-    this.#records = records;
-    this.#created = created;
+    this.#slot = keys.slot;
+    this.#records = keys;
+    this.#created = keys.created;
   }
 
   /** See RedisOperations.names. */
@@ -54,15 +53,17 @@ export class KeyNames {
       const rows = this.#rows.matching(this.#slot, kind, { from, to: end }, part, limit);
       if (rows.length === limit) end = rows[limit - 1].key;
       for (const row of rows) {
-        if (this.#isAsStored(row)) found.push(this.#records.get(row.key) ?? row);
+        if (!this.#isAsStored(row)) continue;
+        const record = this.#records.peek(row.key);
+        found.push(record === undefined ? row : scannedKey(record));
       }
     }
     const hasPart = (name: Bytes) => name.includes(part) ? name : undefined;
     const created = this.#firstCreated({ from, to: end }, limit, hasPart);
     if (created.length === limit) end = created[limit - 1];
     for (const name of created) {
-      const record = this.#records.get(name);
-      if (record !== undefined) found.push(record);
+      const record = this.#records.peek(name);
+      if (record !== undefined) found.push(scannedKey(record));
     }
     return {
       next: end === to ? undefined : end,
@@ -130,7 +131,7 @@ export class KeyNames {
   /** Whether the key of a row exists, and is not among the created ones. */
   #isAsStored({ id, key }: { readonly id: number; readonly key: Bytes }): boolean {
     if (id > this.#created.storedLastId) return false;
-    const record = this.#records.get(key);
+    const record = this.#records.peek(key);
     return record === undefined || record.id === id;
   }
 
@@ -153,7 +154,7 @@ export class KeyNames {
     };
     const { storedLastId, lastId } = this.#created;
     for (let id = storedLastId + 1; id <= lastId; id++) {
-      const name = this.#created.name(id);
+      const name = this.#created.at(id)?.name;
       if (name === undefined || name < from || (end !== undefined && name >= end)) continue;
       const entry = entryOf(name);
       if (entry === undefined) continue;

@@ -1,10 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { CacheRecord } from "../cache/record.ts";
 import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
 import type { KeyType, Page, PageRequest } from "../types.ts";
-import type { CachedKey } from "./cached_key.ts";
-import type { CreatedKeys } from "./created_keys.ts";
-import type { KeyMap } from "./key_map.ts";
+import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
 const ROWS_MORE = 256;
@@ -15,22 +14,23 @@ export interface KeySize {
   readonly size: number;
 }
 
-function sizeOf({ type, text, long, size }: CachedKey): KeySize {
-  return { type, size: type === "string" ? long?.length ?? text.length : size };
+function sizeOf(record: CacheRecord): KeySize {
+  const { type } = record;
+  return { type, size: type === "string" ? record.valueBytes : record.size };
 }
 
 /** The keys of one slot by place. Records in memory override the rows in SQL. */
 export class KeyPages {
   readonly #tables: StateTables;
   readonly #slot: number;
-  readonly #records: KeyMap;
+  readonly #records: CachedKeys;
   readonly #created: CreatedKeys;
 
-  constructor(tables: StateTables, slot: number, records: KeyMap, created: CreatedKeys) {
+  constructor(tables: StateTables, keys: CachedKeys) {
     this.#tables = tables;
-    this.#slot = slot;
-    this.#records = records;
-    this.#created = created;
+    this.#slot = keys.slot;
+    this.#records = keys;
+    this.#created = keys.created;
   }
 
   /** A page from the newest key to the oldest. */
@@ -39,11 +39,10 @@ export class KeyPages {
     const found: ScannedKey[] = [];
     let next = 0;
     for (let id = Math.min(before - 1, lastId); id > storedLastId; id--) {
-      const name = this.#created.name(id);
-      const record = name === undefined ? undefined : this.#records.get(name);
+      const record = this.#created.at(id);
       if (record === undefined) continue;
       if (found.length === count) return { next, found };
-      found.push(record);
+      found.push(scannedKey(record));
       next = id;
     }
     let gaps = 0;
@@ -51,13 +50,13 @@ export class KeyPages {
     for (let from = Math.min(before, storedLastId + 1);;) {
       const rows = this.#tables.pageDown(this.#slot, from, limit);
       for (const row of rows) {
-        const record = this.#records.get(row.key);
+        const record = this.#records.peek(row.key);
         if (record !== undefined && record.id !== row.id) {
           if (++gaps >= gapsMax) return { next: row.id, found };
           continue;
         }
         if (found.length === count) return { next, found };
-        found.push(record ?? row);
+        found.push(record === undefined ? row : scannedKey(record));
         next = row.id;
       }
       if (rows.length < limit) return { next: 0, found };
@@ -71,8 +70,7 @@ export class KeyPages {
     const { lastId, storedLastId } = this.#created;
     let left = limit;
     for (let id = lastId; id > storedLastId && left > 0; id--) {
-      const name = this.#created.name(id);
-      const record = name === undefined ? undefined : this.#records.get(name);
+      const record = this.#created.at(id);
       if (record === undefined) continue;
       yield sizeOf(record);
       left--;
@@ -80,7 +78,7 @@ export class KeyPages {
     for (let before = storedLastId + 1; left > 0;) {
       const rows = this.#tables.samples.page(this.#slot, before, Math.min(left, ROWS_MORE));
       for (const row of rows) {
-        const record = this.#records.get(row.key);
+        const record = this.#records.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;
         yield record === undefined ? row : sizeOf(record);
         left--;
@@ -102,7 +100,7 @@ export class KeyPages {
     if (from < storedLastId) {
       const rows = this.#tables.page(this.#slot, from, storedLastId, limit);
       for (const { id, key } of rows) {
-        const record = this.#records.get(key);
+        const record = this.#records.peek(key);
         if (record === undefined || record.id === id) keys.push(key);
       }
       if (rows.length === limit) return { cursor: rows[limit - 1].id, keys };
@@ -111,7 +109,7 @@ export class KeyPages {
     }
     const last = Math.min(lastId, from + left);
     for (let id = from + 1; id <= last; id++) {
-      const key = this.#created.name(id);
+      const key = this.#created.at(id)?.name;
       if (key !== undefined) keys.push(key);
     }
     return { cursor: last >= lastId ? 0 : last, keys };

@@ -1,11 +1,11 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { ABSENT, type CacheRecord, PAGE } from "../cache/record.ts";
 import type { StoredSample } from "../flush/sampled_rows.ts";
 import type { StateTables } from "../flush/tables.ts";
-import type { Keyspace } from "./keyspace.ts";
-import type { Ledger } from "./ledger.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
+import type { Keyspace } from "./keyspace.ts";
 
 /** A key that may be evicted, and what this node knows of it. */
 export interface KeySample {
@@ -37,8 +37,7 @@ const ATTEMPTS = 64;
 export class KeySampler {
   readonly #keyspace: Keyspace;
   readonly #tables: StateTables;
-  readonly #ledger: Ledger;
-  /** Stored keys that were not in memory when they were read. */
+  /** Stored keys that were read and not drawn yet. */
   #rows: StoredSample[] = [];
   #before = Infinity;
   /** Stored keys with an expiry, and the position after them in the order of expiry. */
@@ -46,10 +45,9 @@ export class KeySampler {
   #afterMs = -Infinity;
   #afterId = 0;
 
-  constructor(keyspace: Keyspace, tables: StateTables, ledger: Ledger) {
+  constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace;
-    this.#tables = tables;
-    this.#ledger = ledger;
+    this.#tables = keyspace.context.tables;
   }
 
   /** A random key, with `expires` one that has an expiry. Undefined if none was found. */
@@ -73,32 +71,44 @@ export class KeySampler {
 
   /** What is known of a key now. Undefined if it is in memory and was changed or deleted. */
   again(sample: KeySample): KeySample | undefined {
-    const record = this.#keyspace.records.get(sample.key);
+    const record = this.#keyspace.peek(sample.key);
     if (record === undefined) return sample;
     return record.id === 0 || record.version !== sample.version
       ? undefined
-      : this.#sampleOf(record);
+      : this.#sampleOfRecord(record);
   }
 
   #drawAny(random: () => number): KeySample | undefined {
-    const { keys, resident, records } = this.#keyspace;
+    const records = this.#keyspace;
+    const { keys, resident, created } = records;
     if (random() * keys < resident) {
-      const record = records.draw(random);
-      return record === undefined || record.id === 0 ? undefined : this.#sampleOf(record);
+      // The cache also has pages and the keys of other databases.
+      for (let left = ATTEMPTS; left > 0; left--) {
+        const record = records.context.cache.draw(random);
+        if (record?.space === records.space && !record.has(PAGE | ABSENT)) {
+          return this.#sampleOfRecord(record);
+        }
+      }
+    }
+    const unwritten = created.lastId - created.storedLastId;
+    if (resident === keys && random() * keys < unwritten) {
+      const record = created.at(created.lastId - Math.floor(random() * unwritten));
+      return record && this.#sampleOfRecord(record);
     }
     if (this.#rows.length < ROWS / 4) this.#readRows();
     const row = takeRandom(this.#rows, random);
-    // It may have been read, changed or deleted since.
-    return row === undefined || records.get(row.key) !== undefined
-      ? undefined
-      : this.#sampleOf(row);
+    if (row === undefined) return undefined;
+    const record = records.peek(row.key);
+    if (record === undefined) return this.#sampleOf(row);
+    // Keys in memory are drawn there, unless they are too few among all records.
+    return record.id === 0 || resident < keys ? undefined : this.#sampleOfRecord(record);
   }
 
   #readRows(): void {
-    const { slot, records } = this.#keyspace;
+    const { slot } = this.#keyspace;
     const rows = this.#tables.samples.page(slot, this.#before, ROWS);
     this.#before = rows.length < ROWS ? Infinity : rows[rows.length - 1].id;
-    for (const row of rows) if (records.get(row.key) === undefined) this.#rows.push(row);
+    pushAll(this.#rows, rows);
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {
@@ -121,14 +131,19 @@ export class KeySampler {
   }
 
   #find(key: Bytes): KeySample | undefined {
-    const record = this.#keyspace.records.get(key);
-    if (record !== undefined) return record.id === 0 ? undefined : this.#sampleOf(record);
+    const record = this.#keyspace.peek(key);
+    if (record !== undefined) return record.id === 0 ? undefined : this.#sampleOfRecord(record);
     const row = this.#tables.samples.find(this.#keyspace.slot, key);
     return row && this.#sampleOf(row);
   }
 
+  #sampleOfRecord(record: CacheRecord): KeySample {
+    const { name, version, expireAtMs, dataBytes, usedAtS, uses } = record;
+    return this.#sampleOf({ key: name, version, expireAtMs, dataBytes, usedAtS, uses });
+  }
+
   #sampleOf(key: SampledKey): KeySample {
-    const { use, nowS } = this.#ledger;
+    const { ledger: { use }, cache: { nowS } } = this.#keyspace.context;
     const known = use.recall(key.key, nowS);
     const usedAtS = Math.max(Math.abs(key.usedAtS ?? 0), known?.usedAtS ?? 0);
     const idleS = nowS - usedAtS;
@@ -148,7 +163,7 @@ export class KeySampler {
   }
 }
 
-/** A CachedKey or a StoredSample. */
+/** A key in the cache, or a StoredSample. */
 interface SampledKey {
   readonly key: Bytes;
   readonly version: number;

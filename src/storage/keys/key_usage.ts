@@ -1,13 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { KeySize } from "./key_pages.ts";
-import type { KeySampler } from "./key_sampler.ts";
+import { KeySampler } from "./key_sampler.ts";
 import type { KeyUse } from "./key_use.ts";
+import type { Keyspace } from "./keyspace.ts";
 import type { OpenState } from "./open_state.ts";
 
 /** What the databases take, and how this node uses their keys: for maxmemory and OBJECT. */
 export class KeyUsage {
   readonly #state: () => OpenState;
+  readonly #samplers = new WeakMap<Keyspace, KeySampler>();
 
   constructor(state: () => OpenState) {
     this.#state = state;
@@ -24,8 +26,8 @@ export class KeyUsage {
 
   /** Redis's logarithmic counter of a key's uses, for OBJECT FREQ. */
   frequency(db: number, key: Bytes): number {
-    const { keyspaces, ledger: { use, nowS } } = this.#state();
-    const record = keyspaces[db].findWithoutUse(key);
+    const { keyspaces, ledger: { use }, cache: { nowS } } = this.#state();
+    const record = keyspaces[db].recordOf(key);
     return record === undefined ? 0 : use.decayed(record.uses, nowS - Math.abs(record.usedAtS));
   }
 
@@ -43,21 +45,24 @@ export class KeyUsage {
 
   /** Draws keys that may be evicted. Valid until anything changes. */
   sampler(db: number): KeySampler {
-    return this.#state().keyspaces[db].sampler;
+    const keyspace = this.#state().keyspaces[db];
+    const sampler = this.#samplers.get(keyspace) ?? new KeySampler(keyspace);
+    this.#samplers.set(keyspace, sampler);
+    return sampler;
   }
 
   /** Other nodes' clients have read the keys with these hashes. */
   heard(hashes: Iterable<number>): void {
-    this.use.heard(hashes, this.#state().ledger.nowS);
+    this.use.heard(hashes, this.#state().cache.nowS);
   }
 
   /** Sets how a key was used, for RESTORE. */
   set(db: number, key: Bytes, { idleS, uses }: { idleS?: number; uses?: number }): void {
-    const { keyspaces, ledger } = this.#state();
-    const record = keyspaces[db].findWithoutUse(key);
+    const { keyspaces, cache } = this.#state();
+    const record = keyspaces[db].recordOf(key);
     if (record === undefined) return;
     // An idle time from before the clock's beginning is cut.
-    if (idleS !== undefined) record.usedAtS = Math.max(1, ledger.nowS - idleS);
+    if (idleS !== undefined) record.usedAtS = Math.max(1, cache.nowS - idleS);
     if (uses !== undefined) record.uses = uses;
   }
 }

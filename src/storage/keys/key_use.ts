@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
-import { hashOf } from "./hash_shard.ts";
+import { hashOf } from "../../base/name_hash.ts";
 
 /** Redis's LFU_INIT_VAL: new keys need some time to be used before they are evicted. */
 export const USES_OF_NEW_KEY = 5;

@@ -1,38 +1,55 @@
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
-import { CachedKey, type CollectionDetails, detailsOf } from "./cached_key.ts";
-import type { Collection } from "../collections/collection.ts";
-import { CreatedKeys } from "./created_keys.ts";
-import { elementBytesOf } from "./data_bytes.ts";
-import { ExpiryHeap } from "./expiry_heap.ts";
+import { type Bytes, writeBytes } from "../../base/bytes.ts";
+import { isAside, type TouchKind } from "../beside_keys/change_recorder.ts";
+import type { Cache } from "../cache/cache.ts";
+import { ABSENT, type CacheRecord, DETAILS_BYTES, STORED, TREE } from "../cache/record.ts";
+import { KEY_BYTES } from "../data_bytes.ts";
+import { assertStored } from "../errors.ts";
+import { NO_DETAILS, setDetails } from "../flush/details.ts";
+import type { StateTables, StoredDatabase, StoredExpiry } from "../flush/tables.ts";
+import { hashOf } from "../../base/name_hash.ts";
+import { clearPage, hasChildren, isWholePage, PAGE_HEADER_BYTES } from "../pages/page.ts";
+import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.ts";
+import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
+import { bytesFromSql } from "../sqlite/bytes.ts";
+import type { KeyType } from "../types.ts";
+import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
+import { ExpiryQueue } from "./expiry_queue.ts";
 import { ExpiryWindow } from "./expiry_window.ts";
 import { KeyPages } from "./key_pages.ts";
-import { KeyMap } from "./key_map.ts";
-import { KeyNames } from "./key_names.ts";
-import { KeySampler } from "./key_sampler.ts";
+import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Ledger } from "./ledger.ts";
-import { NO_EXPIRY } from "../redis_operations.ts";
-import { storedKeyNames, type StoredNames } from "./stored_names.ts";
-import { type KeyType } from "../types.ts";
-import type { StoredDetails } from "../flush/details.ts";
-import type { StateTables, StoredDatabase, StoredId } from "../flush/tables.ts";
+import { StoredNames } from "./stored_names.ts";
 
 /** Redis's LAZYFREE_THRESHOLD: collections with more elements are worth freeing later. */
 const LAZY_ELEMENTS_MIN = 64;
+/** A longer value stays the string that it came as: copying it in and out would take too long. */
+const INLINE_BYTES_MAX = 1024;
 
-/** Marks a key in a dirty list that was created and deleted between two flushes. */
-const NOTHING = new CachedKey("", "string", "", NO_EXPIRY, 0, undefined, 0, 0, 0);
+/** What the keyspaces of one state share. */
+export interface KeyspaceContext extends ValueContext {
+  readonly tables: StateTables;
+  readonly ledger: Ledger;
+  /** Called at each change of a key. */
+  changed(kind: TouchKind, keyspace: Keyspace, key: Bytes): void;
+}
+
+const prefetched = new Int32Array(PREFETCH_MAX);
 
 /**
- * The keys of one slot: records in memory, and rows in SQL.
+ * The keys of one slot: records in the cache, and rows in SQL.
  *
- * The map comes first. It has a record for each key that differs from SQL. A change stays in the
- * map until the transaction that writes it is committed, so a read never needs to know whether a
- * flush is running. A key without a record in the map is as in SQL.
+ * The cache comes first. It has a record for each key that differs from SQL. A change stays there
+ * until the transaction that writes it is committed, so a read never needs to know whether a flush
+ * is running. A key without a record is as in SQL.
  */
-export class Keyspace {
+export class Keyspace implements ValueHost, CachedKeys {
+  readonly context: KeyspaceContext;
   readonly slot: number;
-  readonly records: KeyMap;
+  /** Identifies the records of this keyspace. Another keyspace in the same slot has another one. */
+  readonly space: number;
+  /** The number of its database. */
+  db = 0;
   /** The numbers of keys, in memory and SQL together. */
   keys: number;
   expiring: number;
@@ -40,459 +57,357 @@ export class Keyspace {
   due: number;
   /** How often all keys of the database were replaced at once. */
   turns: number;
-  /** Whether SQL may have rows of this slot, or will when the current flush commits. */
-  hasRows: boolean;
-  /** Set by FLUSHDB: no database refers to this keyspace any more. */
-  isDead = false;
-  /** The records changed since the last freeze, each key once. */
-  dirty: CachedKey[] = [];
-  dirtyBytes = 0;
-  /** The number of elements changed since the last freeze. */
-  dirtyElements = 0;
-  heldBytes = 0;
   /** The size of all keys, as maxmemory counts it. */
   dataBytes: number;
-  readonly sampler: KeySampler;
-  readonly #tables: StateTables;
-  readonly #ledger: Ledger;
-  readonly #make: (type: KeyType) => Collection;
   /** The number of existing keys with a record. If it equals `keys`, no lookup needs SQL. */
   resident = 0;
-  readonly #created: CreatedKeys;
+  /** Whether SQL may have rows of this slot, or will when the current flush commits. */
+  hasRows: boolean;
+  readonly created: CreatedKeys;
   readonly pages: KeyPages;
-  readonly names: KeyNames;
-  /** The expiries of dirty records, and of records being flushed. `#window` has all others. */
-  #expiries = new ExpiryHeap<CachedKey>();
-  #frozenExpiries = new ExpiryHeap<CachedKey>();
+  readonly #cache: Cache;
+  readonly #seed: number;
+  /** The expiries of dirty keys, and of frozen ones. `#window` has all others. */
+  #expiries: ExpiryQueue;
+  #frozenExpiries: ExpiryQueue;
   readonly #window: ExpiryWindow;
-  /** The names of the keys that have no record. */
-  readonly #names: StoredNames<number>;
+  /** The keys that have no record. */
+  readonly #stored: StoredNames;
+  /** The last lookup, as of a number of moves in the cache: a command repeats it several times. */
+  #lastKey: Bytes | undefined;
+  #lastHash = 0;
+  #lastRecord: CacheRecord | undefined;
+  #lastMoves = 0;
 
-  /** `make` creates an empty collection. */
-  constructor(
-    tables: StateTables,
-    ledger: Ledger,
-    row: Readonly<StoredDatabase>,
-    make: (type: KeyType) => Collection,
-  ) {
-    this.#make = make;
-    this.#tables = tables;
-    this.#ledger = ledger;
-    this.records = new KeyMap(ledger.hashSeed, {
-      stored: (type, details, packed) => this.#stored(type, details, packed),
-      own: (record) => this.#own(record),
-      disown: (collection) => this.#disown(collection),
-    });
+  constructor(context: KeyspaceContext, row: Readonly<StoredDatabase>, space: number) {
+    const { cache, tables, ledger } = this.context = context;
+    this.#cache = cache;
     this.slot = row.slot;
+    this.space = space;
+    this.#seed = ledger.hashSeed ^ Math.imul(space, 0x9e3779b1);
     this.keys = row.keys;
     this.expiring = row.expiring;
     this.due = row.due;
     this.turns = row.turns;
     this.dataBytes = row.dataBytes;
-    this.sampler = new KeySampler(this, tables, ledger);
     this.hasRows = row.lastId > 0;
-    this.#created = new CreatedKeys(row.lastId);
-    this.pages = new KeyPages(tables, row.slot, this.records, this.#created);
-    this.names = new KeyNames(tables.byName, row.slot, this.records, this.#created);
-    this.#window = new ExpiryWindow(tables, row.slot, (key) => this.#isDirty(key));
+    this.created = new CreatedKeys(row.lastId, this.#findById);
+    this.pages = new KeyPages(tables, this);
+    this.#expiries = new ExpiryQueue(this.#findById);
+    this.#frozenExpiries = new ExpiryQueue(this.#findById);
+    this.#window = new ExpiryWindow(tables, row.slot, (key) => {
+      const record = this.peek(key);
+      return record !== undefined && !cache.isClean(record);
+    });
     this.#window.reset(row.due === 0);
-    this.#names = storedKeyNames(tables, this);
+    this.#stored = new StoredNames(tables, this, (name) => hashOf(name, this.#seed));
   }
+
+  readonly #findById = (hash: number, id: number): CacheRecord | undefined =>
+    this.#cache.findById(hash, this.space, id, 0);
 
   /** The keyspace's row in `database`. */
   get row(): StoredDatabase {
-    const { slot, keys, expiring, due, lastId, turns, dataBytes } = this;
-    return { slot, keys, expiring, due, lastId, turns, dataBytes };
+    const { slot, keys, expiring, due, turns, dataBytes } = this;
+    return { slot, keys, expiring, due, lastId: this.created.lastId, turns, dataBytes };
   }
 
-  /** The highest id given to a key. */
-  get lastId(): number {
-    return this.#created.lastId;
+  // --- lookups -------------------------------------------------------------------------------
+
+  peek(key: Bytes): CacheRecord | undefined {
+    const cache = this.#cache;
+    if (key !== this.#lastKey) {
+      this.#lastKey = key;
+      this.#lastHash = hashOf(key, this.#seed);
+    } else if (cache.moves === this.#lastMoves) return this.#lastRecord;
+    this.#lastMoves = cache.moves;
+    return this.#lastRecord = cache.findKey(this.#lastHash, this.space, key);
   }
 
-  /** Gives up all data, as the database was flushed. */
-  abandon(): void {
-    const ledger = this.#ledger;
-    ledger.heldBytes -= this.heldBytes;
-    ledger.dirtyBytes -= this.dirtyBytes;
-    ledger.dirtyCount -= this.dirty.length + this.dirtyElements;
-    this.isDead = true;
+  recordOf(key: Bytes): CacheRecord | undefined {
+    const record = this.peek(key) ?? this.#load(key);
+    return record === undefined || record.has(ABSENT) ? undefined : record;
   }
 
-  find(key: Bytes): CachedKey | undefined {
-    const { use, nowS } = this.#ledger;
-    this.#ledger.lookups++;
-    const record = this.records.get(key);
-    if (record !== undefined) {
-      if (use.isCounted) {
-        record.uses = use.counted(record.uses, nowS - Math.abs(record.usedAtS));
-      }
-      record.usedAtS = nowS;
-      return record.id === 0 ? undefined : record;
+  /** Like `recordOf`, and counts as a use of the key. */
+  use(key: Bytes): CacheRecord | undefined {
+    const { ledger } = this.context;
+    const { nowS } = this.#cache;
+    ledger.lookups++;
+    const record = this.recordOf(key);
+    if (record === undefined) return undefined;
+    if (ledger.use.isCounted) {
+      record.uses = ledger.use.counted(record.uses, nowS - Math.abs(record.usedAtS));
     }
-    return this.#inSql(key, () => this.#load(key));
+    record.usedAtS = nowS;
+    return record;
   }
 
-  /** Like `find`, but does not count as a use of the key. */
-  findWithoutUse(key: Bytes): CachedKey | undefined {
-    const record = this.records.get(key);
-    if (record !== undefined && record.id !== 0) return record;
-    const { use, nowS } = this.#ledger;
-    const known = use.isKept ? use.recall(key, nowS) : undefined;
-    const found = this.find(key);
-    if (found !== undefined && known !== undefined) Object.assign(found, known);
-    return found;
+  /** See Cache.prefetch. */
+  prefetch(keys: readonly Bytes[], count: number): void {
+    for (let i = 0; i < count; i++) prefetched[i] = hashOf(keys[i], this.#seed);
+    this.#cache.prefetch(prefetched, count);
+  }
+
+  /** Reads the key of the last `peek` from SQL, if it may be there. */
+  #load(key: Bytes): CacheRecord | undefined {
+    if (this.resident === this.keys || !this.#stored.mayHave(this.#lastHash)) return undefined;
+    const { tables, ledger } = this.context;
+    ledger.misses++;
+    const row = tables.find(this.slot, key);
+    if (row === undefined) {
+      this.#stored.missed();
+      return this.#add(key, 0);
+    }
+    const { value, details } = row;
+    const isTree = details !== undefined && details.owner !== 0;
+    const isInline = isTree || value.length <= INLINE_BYTES_MAX;
+    const record = this.#add(key, (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0));
+    record.flags = isTree ? STORED | TREE : STORED;
+    record.id = row.id;
+    record.type = row.type;
+    record.version = row.version;
+    record.expireAtMs = row.expireAtMs;
+    record.encoding = details?.encoding;
+    if (isTree) setDetails(record, details);
+    if (!isInline || typeof value === "string") this.#setText(record, bytesFromSql(value));
+    else {
+      record.segment.bytes.set(value, record.valueAt);
+      record.valueLength = value.length;
+    }
+    if (isTree && !isWholePage(record)) {
+      this.#cache.remove(record);
+      assertStored(false, "a page has all its entries");
+    }
+    const known = ledger.use.isKept ? ledger.use.recall(key, this.#cache.nowS) : undefined;
+    if (known !== undefined) Object.assign(record, known);
+    this.resident++;
+    return record;
+  }
+
+  /** Adds a record that says that the key of the last `peek` does not exist. */
+  #add(key: Bytes, valueBytes: number): CacheRecord {
+    const record = this.#cache.add(this.#lastHash, this.space, ABSENT, key, valueBytes);
+    record.id = 0;
+    record.usedAtS = this.#cache.nowS;
+    record.uses = USES_OF_NEW_KEY;
+    return this.#lastRecord = record;
+  }
+
+  /** Called before the record of an existing key is evicted. */
+  evicted(record: CacheRecord): void {
+    const { use } = this.context.ledger;
+    if (use.isKept) use.keep(record.name, Math.abs(record.usedAtS), record.uses);
+    this.resident--;
+    this.#stored.add(record.hash);
+  }
+
+  // --- changes -------------------------------------------------------------------------------
+
+  /** Stores a string that is not a tree. An existing key keeps its id. */
+  putString(key: Bytes, text: Bytes, expireAtMs: number, encoding: Bytes | undefined): void {
+    const inlineBytes = text.length > INLINE_BYTES_MAX ? 0 : text.length;
+    const record = this.#replace(key, 0, inlineBytes, expireAtMs);
+    record.type = "string";
+    record.encoding = encoding;
+    record.version = ++this.context.ledger.version;
+    this.#setText(record, text);
+    this.dataBytes += KEY_BYTES + key.length + text.length;
+    this.context.ledger.addedBytes += key.length + text.length;
+  }
+
+  #setText(record: CacheRecord, text: Bytes): void {
+    if (text.length > INLINE_BYTES_MAX) {
+      return this.#cache.attach(record, { value: text, bytes: text.length });
+    }
+    writeBytes(record.segment.bytes, text, record.valueAt);
+    record.valueLength = text.length;
+  }
+
+  /** Stores an empty tree. Its version is set by the first `treeChanged`. */
+  putTree(key: Bytes, type: KeyType, encoding: Bytes, expireAtMs: number): CacheRecord {
+    const record = this.#replace(key, TREE, DETAILS_BYTES + PAGE_HEADER_BYTES, expireAtMs);
+    record.type = type;
+    record.encoding = encoding;
+    record.version = 0;
+    setDetails(record, { ...NO_DETAILS, owner: ++this.context.ledger.version });
+    clearPage(record, 0);
+    this.dataBytes += KEY_BYTES + key.length;
+    this.context.work.memory.keepKey(this.db, key, 0);
+    return record;
   }
 
   /**
-   * Stores a key. An existing key keeps its id, and so its place in `pages`. Its old collection is
-   * released unless `details` have the same one.
+   * Returns the dirty record of a key without a value, with space for `valueBytes`. The caller adds
+   * its size to `dataBytes`.
    */
-  put(
-    key: Bytes,
-    type: KeyType,
-    text: Bytes,
-    expireAtMs: number,
-    version: number,
-    details?: StoredDetails,
-  ): void {
-    const old = this.records.get(key);
-    let id = old === undefined ? 0 : old.id;
-    let rowId = old === undefined ? 0 : old.rowId;
-    if (old !== undefined) {
-      if (id !== 0) this.#uncount(old);
-      if (old.details !== undefined && old.details !== details) this.#giveUp(old, details);
+  #replace(key: Bytes, flags: number, valueBytes: number, expireAtMs: number): CacheRecord {
+    const cache = this.#cache;
+    const record = this.peek(key) ?? this.#load(key) ?? this.#add(key, valueBytes);
+    let queuedAtMs = NO_EXPIRY;
+    const wasDirty = !cache.change(record);
+    if (record.has(ABSENT)) {
+      record.id = this.created.add(key, record.hash);
+      record.uses = USES_OF_NEW_KEY;
+      this.keys++;
+      this.resident++;
     } else {
-      const row = this.#inSql(key, () => this.#tables.findId(this.slot, key));
-      if (row !== undefined) {
-        id = rowId = row.id;
-        this.resident += 1;
-        this.#uncount(row);
-        this.#purgeValue(row);
-      }
+      if (wasDirty) queuedAtMs = record.dueAtMs;
+      this.#release(record, true);
     }
-    const name = old === undefined ? key : old.key;
-    if (id === 0) {
-      id = this.#created.add(name);
-      this.keys += 1;
-      this.resident += 1;
-    }
-    const { generation } = this.#ledger;
-    const record = new CachedKey(
-      name,
-      type,
-      text,
-      expireAtMs,
-      version,
-      details,
-      id,
-      rowId,
-      generation,
-    );
-    this.dataBytes += record.dataBytes;
-    if (expireAtMs !== NO_EXPIRY) this.expiring += 1;
-    if (record.dueAtMs !== NO_EXPIRY) this.due += 1;
-    this.#replace(old, record);
-    if (details !== undefined) this.#own(record);
+    record.valueLength = 0;
+    record.flags &= STORED;
+    const bytes = record.length + valueBytes;
+    if (bytes > record.capacity || record.capacity > 4 * bytes) cache.resize(record, bytes);
+    record.flags |= flags;
+    record.usedAtS = cache.nowS;
+    record.expireAtMs = expireAtMs;
+    if (expireAtMs === NO_EXPIRY) return record;
+    this.expiring++;
+    this.due++;
+    if (expireAtMs < queuedAtMs) this.#expiries.push(expireAtMs, record.id, record.hash);
+    return record;
   }
 
-  /** Notes a change of a key's collection. */
-  touch(record: CachedKey, version: number): void {
-    const details = record.details as CollectionDetails;
-    const { collection } = details;
-    const isDueSame = collection.nextExpiryMs === details.nextExpiryMs;
-    if (record.generation !== this.#ledger.generation || !isDueSame) {
-      const { key, type, text, expireAtMs } = record;
-      return this.put(key, type, text, expireAtMs, version, detailsOf(collection));
-    }
-    record.version = version;
-    details.size = collection.elementCount;
-    details.encoding = collection.encoding;
-    details.turns = collection.turns;
-    this.measure(collection);
+  /** Takes a dirty key out of the sums. With `purges`, the pages of its value are deleted. */
+  #release(record: CacheRecord, purges: boolean): void {
+    this.dataBytes -= record.dataBytes;
+    if (record.expireAtMs !== NO_EXPIRY) this.expiring--;
+    if (record.dueAtMs !== NO_EXPIRY) this.due--;
+    this.#cache.attach(record, undefined);
+    if (!purges || !record.has(TREE)) return;
+    const { ledger } = this.context;
+    if (record.size > LAZY_ELEMENTS_MIN) ledger.freedObjects++;
+    if (hasChildren(record)) ledger.purges.push(record.owner);
   }
 
-  /** Follows the size of a key's collection. */
-  measure({ record, dataBytes }: Collection): void {
-    const details = record?.details as CollectionDetails | undefined;
-    if (details === undefined) return;
-    this.dataBytes += dataBytes - details.dataBytes;
-    details.dataBytes = dataBytes;
-  }
-
-  /** Deletes a key. False when it does not exist. With `keep`, its collection stays in memory. */
-  remove(key: Bytes, keep = false): boolean {
-    const old = this.records.get(key);
-    if (old === undefined) return this.#removeStored(key);
-    if (old.id === 0) return false;
-    this.keys -= 1;
-    this.resident -= 1;
-    this.#uncount(old);
-    this.#created.remove(old.key, old.id, this.#ledger.keepsPlaces);
-    const { collection } = old;
-    if (collection !== undefined) {
-      if (keep) this.#disown(collection);
-      else this.#giveUp(old, undefined);
-    }
-    const { generation, isFlushing } = this.#ledger;
-    if (old.generation === generation && old.rowId === 0 && !isFlushing) this.#forget(old);
-    else this.#replace(old, absent(old.key, old.rowId, generation));
+  /** Deletes a key. Returns false when it does not exist. */
+  remove(key: Bytes, purges = true): boolean {
+    const record = this.recordOf(key);
+    if (record === undefined) return false;
+    this.#cache.change(record);
+    this.#release(record, purges);
+    this.keys--;
+    this.resident--;
+    if (this.context.stateVersion >= 2) this.created.reserve(key, record.id);
+    record.id = 0;
+    this.#cache.delete(record);
     return true;
   }
 
-  /** Called when an entry was applied. */
-  endEntry(): void {
-    this.#created.endEntry();
+  /** Gives a tree another name. `between` runs after the old key is deleted. */
+  renameTree(key: Bytes, toKey: Bytes, between: () => void): void {
+    const record = this.recordOf(key) as CacheRecord;
+    const { type, encoding, expireAtMs, nextExpiryMs, valueLength, detailsAt, attachment } = record;
+    const copy = new Uint8Array(
+      record.segment.bytes.subarray(detailsAt, record.at + record.length),
+    );
+    this.remove(key, false);
+    between();
+    const renamed = this.#replace(toKey, TREE, copy.length, expireAtMs);
+    renamed.segment.bytes.set(copy, renamed.detailsAt);
+    Object.assign(renamed, { type, encoding, valueLength, nextExpiryMs: NO_EXPIRY });
+    renamed.version = ++this.context.ledger.version;
+    this.setNextExpiry(renamed, nextExpiryMs);
+    this.#cache.attach(renamed, attachment);
+    this.dataBytes += renamed.dataBytes;
   }
+
+  /** Sets the expiry of an existing key, and gives it a new version. */
+  setExpiry(record: CacheRecord, expireAtMs: number): void {
+    this.#change(record);
+    const before = record.dueAtMs;
+    this.expiring += Number(expireAtMs !== NO_EXPIRY) - Number(record.expireAtMs !== NO_EXPIRY);
+    record.expireAtMs = expireAtMs;
+    record.version = ++this.context.ledger.version;
+    this.#dueChanged(record, before);
+  }
+
+  setNextExpiry(record: CacheRecord, nextExpiryMs: number): void {
+    const before = record.dueAtMs;
+    record.nextExpiryMs = nextExpiryMs;
+    this.#dueChanged(record, before);
+  }
+
+  #dueChanged(record: CacheRecord, before: number): void {
+    const { dueAtMs } = record;
+    this.due += Number(dueAtMs !== NO_EXPIRY) - Number(before !== NO_EXPIRY);
+    if (dueAtMs < before) this.#expiries.push(dueAtMs, record.id, record.hash);
+  }
+
+  /** Makes an existing key dirty. */
+  #change(record: CacheRecord): void {
+    if (!this.#cache.change(record) || record.dueAtMs === NO_EXPIRY) return;
+    this.#expiries.push(record.dueAtMs, record.id, record.hash);
+  }
+
+  editTree(key: Bytes, type: KeyType, encoding: Bytes): CacheRecord {
+    const record = this.recordOf(key);
+    if (record === undefined) return this.putTree(key, type, encoding, NO_EXPIRY);
+    this.#change(record);
+    return record;
+  }
+
+  treeChanged(
+    key: Bytes,
+    record: CacheRecord,
+    { elements, bytes, versions, kind }: TreeChange,
+  ): void {
+    const { ledger } = this.context;
+    record.size += elements;
+    record.elementBytes += bytes;
+    this.dataBytes += bytes;
+    if (bytes > 0 && elements > 0) ledger.addedBytes += bytes;
+    if (elements < 0 && record.size === 0 && record.type !== "stream") {
+      this.context.changed("del", this, key);
+      this.remove(key);
+      return;
+    }
+    const isNew = record.version === 0;
+    this.context.changed(isNew ? "set" : kind, this, key);
+    if (isNew || !isAside(kind)) record.version = ledger.version += versions;
+  }
+
+  // --- expiry --------------------------------------------------------------------------------
 
   /** The earliest expiry of a key or an element, or NO_EXPIRY. */
   nextExpiryMs(): number {
     if (this.due === 0) return NO_EXPIRY;
-    const a = this.#expiries.top;
-    const b = this.#frozenExpiries.top;
-    const c = this.#window.top;
     const next = Math.min(
-      a === undefined ? NO_EXPIRY : a.dueAtMs,
-      b === undefined ? NO_EXPIRY : b.dueAtMs,
-      c === undefined ? NO_EXPIRY : c.dueAtMs,
+      this.#expiries.top?.dueAtMs ?? NO_EXPIRY,
+      this.#frozenExpiries.top?.dueAtMs ?? NO_EXPIRY,
+      this.#window.top?.dueAtMs ?? NO_EXPIRY,
     );
     assert(next !== NO_EXPIRY, "a keyspace with keys that are due has an earliest one");
     return next;
   }
 
-  /** Up to `limit` keys that have expired by `timeMs`, or have such elements. Not sorted. */
-  expired(timeMs: number, limit: number): { key: Bytes; id: number; dueAtMs: number }[] {
+  /** The first `limit` keys that have expired by `timeMs` or have such elements, and maybe more. */
+  expired(timeMs: number, limit: number): StoredExpiry[] {
     if (this.due === 0) return [];
-    return [
-      ...this.#expiries.due(timeMs, limit),
-      ...this.#frozenExpiries.due(timeMs, limit),
-      ...this.#window.due(timeMs, limit),
-    ];
+    const due = new Map(this.#window.due(timeMs, limit).map((row) => [row.id, row]));
+    for (const queue of [this.#expiries, this.#frozenExpiries]) {
+      for (const { name, id, dueAtMs } of queue.due(timeMs, limit)) {
+        due.set(id, { key: name, id, dueAtMs });
+      }
+    }
+    return [...due.values()];
   }
 
-  /** Returns the dirty records for a flush. Later changes belong to a new generation. */
-  freeze(): CachedKey[] {
-    const frozen = this.dirty;
-    this.dirty = [];
-    this.dirtyBytes = 0;
-    this.dirtyElements = 0;
-    if (frozen.length > 0) this.hasRows = true;
-    this.#created.freeze();
+  // --- flushes -------------------------------------------------------------------------------
+
+  freeze(): void {
+    this.hasRows ||= this.created.lastId > 0;
+    this.created.freeze();
     // Some expiries are left after a failed flush.
-    for (let left = this.#frozenExpiries.pop(); left; left = this.#frozenExpiries.pop()) {
-      this.#expiries.push(left);
-    }
-    this.#frozenExpiries = this.#expiries;
-    this.#expiries = new ExpiryHeap<CachedKey>();
-    return frozen;
+    this.#expiries.takeOver(this.#frozenExpiries);
+    [this.#expiries, this.#frozenExpiries] = [this.#frozenExpiries, this.#expiries];
   }
 
-  /** Notes that a frozen record is durable in SQL. Call this once for each frozen record. */
-  settle(record: CachedKey): void {
-    if (record === NOTHING || this.isDead) return;
-    record.rowId = record.id;
-    if (record.superseded) {
-      const newer = this.records.get(record.key);
-      assert(newer !== undefined, "what supersedes a record being flushed is kept");
-      newer.rowId = record.id;
-    } else if (record.id === 0) {
-      this.drop(record);
-    }
+  /** The flush is committed. `due` of its keys expire or have elements that do. */
+  committed(due: number): void {
+    this.created.committed();
+    this.#frozenExpiries = new ExpiryQueue(this.#findById);
+    this.#window.reset(due === 0);
   }
-
-  /** Notes that the rows in SQL were replaced. `stored` of them expire or have elements that do. */
-  resetExpiries(stored: number): void {
-    this.#window.reset(stored === 0);
-  }
-
-  /** Ends a flush after all its records were settled. */
-  settled(): void {
-    this.#created.settled();
-    this.#frozenExpiries = new ExpiryHeap<CachedKey>();
-  }
-
-  /** Removes a clean record from memory. */
-  drop(record: CachedKey): void {
-    this.records.delete(record.key);
-    const { use } = this.#ledger;
-    if (use.isKept && record.id !== 0) {
-      use.keep(record.key, Math.abs(record.usedAtS), record.uses);
-    }
-    if (record.id !== 0) {
-      this.resident -= 1;
-      this.#names.add(record.key);
-    }
-    const { collection } = record;
-    if (collection !== undefined) this.#disown(collection);
-    this.hold(-record.bytes);
-  }
-
-  /** Looks for a key that has no record. */
-  #inSql<T>(key: Bytes, read: () => T | undefined): T | undefined {
-    return this.resident === this.keys ? undefined : this.#names.lookUp(key, read);
-  }
-
-  #load(key: Bytes): CachedKey | undefined {
-    this.#ledger.misses++;
-    const row = this.#tables.find(this.slot, key);
-    const record = row === undefined ? absent(key, 0, 0) : new CachedKey(
-      key,
-      row.type,
-      row.type === "string" ? row.text : "",
-      row.expireAtMs,
-      row.version,
-      row.details === undefined ? undefined : this.#stored(row.type, row.details, row.text),
-      row.id,
-      row.id,
-      0,
-    );
-    const { use, nowS } = this.#ledger;
-    record.usedAtS = nowS;
-    if (use.isCounted && row !== undefined) {
-      const known = use.recall(key, nowS);
-      if (known !== undefined) record.uses = use.counted(known.uses, nowS - known.usedAtS);
-    }
-    this.records.set(key, record);
-    this.hold(record.bytes);
-    if (row === undefined) return undefined;
-    this.resident += 1;
-    if (row.details !== undefined) this.#own(record);
-    return record;
-  }
-
-  #removeStored(key: Bytes): boolean {
-    const row = this.#inSql(key, () => this.#tables.findId(this.slot, key));
-    if (row === undefined) return false;
-    this.keys -= 1;
-    this.#created.remove(key, row.id, this.#ledger.keepsPlaces);
-    this.#uncount(row);
-    this.#purgeValue(row);
-    this.#replace(undefined, absent(key, row.id, this.#ledger.generation));
-    return true;
-  }
-
-  /** Replaces a record with a dirty one. */
-  #replace(old: CachedKey | undefined, record: CachedKey): void {
-    const ledger = this.#ledger;
-    record.usedAtS = ledger.nowS;
-    let dirtyBytes = record.bytes;
-    let heldBytes = dirtyBytes;
-    if (old !== undefined) {
-      if (old.id !== 0) record.uses = old.uses;
-      heldBytes -= old.bytes;
-      // A clean record is not in a heap any more.
-      if (old.heapIndex >= 0 && old.generation >= ledger.cleanBelow) this.#heapOf(old).remove(old);
-    }
-    if (old !== undefined && old.generation === ledger.generation) {
-      dirtyBytes -= old.bytes;
-      record.dirtyIndex = old.dirtyIndex;
-      this.dirty[old.dirtyIndex] = record;
-    } else {
-      if (old !== undefined && old.generation >= ledger.cleanBelow) old.superseded = true;
-      record.dirtyIndex = this.dirty.length;
-      this.dirty.push(record);
-      ledger.dirtyCount += 1;
-    }
-    this.#holdDirty(dirtyBytes);
-    this.hold(heldBytes);
-    if (record.id !== 0 && record.dueAtMs !== NO_EXPIRY) this.#expiries.push(record);
-    this.records.set(record.key, record);
-  }
-
-  /** Removes a record that no flush has seen, as if the key had never existed. */
-  #forget(record: CachedKey): void {
-    if (record.heapIndex >= 0) this.#expiries.remove(record);
-    this.dirty[record.dirtyIndex] = NOTHING;
-    this.records.delete(record.key);
-    this.#holdDirty(-record.bytes);
-    this.hold(-record.bytes);
-  }
-
-  #heapOf(record: CachedKey): ExpiryHeap<CachedKey> {
-    return record.generation === this.#ledger.generation ? this.#expiries : this.#frozenExpiries;
-  }
-
-  /** Adjusts the memory counted for the records, in bytes. */
-  hold(bytes: number): void {
-    this.heldBytes += bytes;
-    this.#ledger.heldBytes += bytes;
-  }
-
-  /** Counts changed elements of a collection: their rows, and the bytes to write. */
-  changeElements(rows: number, bytes: number): void {
-    this.dirtyElements += rows;
-    this.#ledger.dirtyCount += rows;
-    this.#holdDirty(bytes);
-  }
-
-  /** The details of a stored key. Its collection is not read yet. */
-  #stored(type: KeyType, details: StoredDetails, packed: Bytes): StoredDetails {
-    if (details.owner === 0) return details;
-    const { owner, encoding, size, nextExpiryMs } = details;
-    const collection = this.#make(type).unload(
-      owner,
-      encoding,
-      size,
-      nextExpiryMs,
-      packed,
-    );
-    collection.turns = details.turns ?? 0;
-    collection.dataBytes = elementBytesOf(details);
-    return { ...details, collection, dataBytes: collection.dataBytes } as CollectionDetails;
-  }
-
-  /** Assigns a key's collection, if any, to this keyspace. */
-  #own(record: CachedKey): void {
-    const { collection } = record;
-    if (collection === undefined) return;
-    collection.record = record;
-    if (collection.keyspace === this) return;
-    collection.keyspace = this;
-    this.hold(collection.bytes);
-  }
-
-  #disown(collection: Collection): void {
-    collection.keyspace = undefined;
-    collection.record = undefined;
-    this.hold(-collection.bytes);
-  }
-
-  /** Releases the collection of a deleted or overwritten key, unless the new details have it. */
-  #giveUp(old: CachedKey, details: StoredDetails | undefined): void {
-    const { collection } = old;
-    if (collection === undefined) return;
-    if (collection === (details as Partial<CollectionDetails> | undefined)?.collection) return;
-    this.#disown(collection);
-    collection.willChange();
-    if (collection.elementCount > LAZY_ELEMENTS_MIN) this.#ledger.freedObjects++;
-    if (collection.hasRows) {
-      this.#ledger.purges.push({ type: collection.type, owner: collection.owner });
-    }
-    collection.release();
-  }
-
-  /** Marks the value of a key that is not in memory for deletion. */
-  #purgeValue({ type, owner }: StoredId): void {
-    if (owner !== 0) this.#ledger.purges.push({ type, owner });
-  }
-
-  #uncount({ expireAtMs, dueAtMs, dataBytes }: StoredId | CachedKey): void {
-    this.dataBytes -= dataBytes;
-    if (expireAtMs !== NO_EXPIRY) this.expiring -= 1;
-    if (dueAtMs !== NO_EXPIRY) this.due -= 1;
-  }
-
-  #holdDirty(bytes: number): void {
-    this.dirtyBytes += bytes;
-    this.#ledger.dirtyBytes += bytes;
-  }
-
-  #isDirty(key: Bytes): boolean {
-    const record = this.records.get(key);
-    return record !== undefined && record.generation >= this.#ledger.cleanBelow;
-  }
-}
-
-function absent(key: Bytes, rowId: number, generation: number): CachedKey {
-  return new CachedKey(key, "string", "", NO_EXPIRY, 0, undefined, 0, rowId, generation);
 }

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Keyspace } from "./keyspace.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
+import type { KeyPages } from "./key_pages.ts";
+import type { Keyspace } from "./keyspace.ts";
 
 const KEYS_PER_PAGE = 256;
 
@@ -32,19 +33,11 @@ export function expiredOf(
 }
 
 /** The keys of one database, in stored order. */
-export function* namesIn(keyspace: Keyspace): Iterable<Bytes> {
+export function* namesIn(pages: KeyPages): Iterable<Bytes> {
   let cursor = 0;
   do {
-    const page = keyspace.pages.up(cursor, KEYS_PER_PAGE);
+    const page = pages.up(cursor, KEYS_PER_PAGE);
     yield* page.keys;
     cursor = page.cursor;
   } while (cursor !== 0);
-}
-
-/** Exchanges two databases. With `counts`, this counts as a turn of each. */
-export function swapDatabases(keyspaces: Keyspace[], dbA: number, dbB: number, counts: boolean) {
-  const [a, b] = [keyspaces[dbA], keyspaces[dbB]];
-  const more = counts && a !== b ? 1 : 0;
-  [a.turns, b.turns] = [b.turns + more, a.turns + more];
-  [keyspaces[dbA], keyspaces[dbB]] = [b, a];
 }

@@ -1,6 +1,3 @@
-import type { Bytes } from "../../base/bytes.ts";
-import { hashOf } from "./hash_shard.ts";
-
 /** The first layer has at least so many words of 32 bits, each later one four times as many. */
 const WORDS_MIN = 4096;
 const GROWTH = 4;
@@ -27,18 +24,9 @@ export class NameFilter {
     }
   }
 
-  has(name: Bytes): boolean {
-    return this.#hasHash(hashOf(name, 0));
-  }
-
-  add(name: Bytes): void {
-    const hash = hashOf(name, 0);
-    if (!this.#hasHash(hash)) this.#put(hash);
-  }
-
-  /** Adds a name that is certainly new. */
-  addNew(name: Bytes): void {
-    this.#put(hashOf(name, 0));
+  /** Adds the name with this hash. */
+  add(hash: number): void {
+    if (!this.has(hash)) this.#put(hash);
   }
 
   #put(hash: number): void {
@@ -53,7 +41,7 @@ export class NameFilter {
     this.size++;
   }
 
-  #hasHash(hash: number): boolean {
+  has(hash: number): boolean {
     const bits = bitsOf(hash);
     for (const layer of this.#layers) {
       if ((layer[(hash >>> 1) & (layer.length - 1)] & bits) === bits) return true;

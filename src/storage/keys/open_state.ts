@@ -1,144 +1,162 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { TouchKind } from "../beside_keys/change_recorder.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
+import type { ChangeRecorder, TouchKind } from "../beside_keys/change_recorder.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
-import { CollectionStore } from "../collections/store.ts";
+import { Cache } from "../cache/cache.ts";
+import type { SpillFile } from "../cache/spill_file.ts";
 import { StateFlusher } from "../flush/flusher.ts";
-import { RecordedDatabase } from "../flush/recorded_database.ts";
-import { FlushSchedule } from "../flush/schedule.ts";
+import { FlushSchedule, type FlushScheduleOptions } from "../flush/schedule.ts";
+import { SLOT_COUNT } from "../flush/schema.ts";
 import { EMPTY_DATABASE, freeSlot, StateTables, type StoredDatabase } from "../flush/tables.ts";
 import { UnwrittenData } from "../flush/unwritten_data.ts";
 import type { FlushWriter } from "../flush/writer.ts";
+import type { WorkMeter } from "../meters/work_meter.ts";
+import { PageStore } from "../pages/page_store.ts";
+import { TreeCursor } from "../pages/tree.ts";
 import type { AppliedState } from "../redis_operations.ts";
+import { RecordedDatabase } from "../sqlite/recorded_database.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
-import { ClockHand } from "./clock_hand.ts";
-import { Keyspace } from "./keyspace.ts";
+import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
 import { Ledger } from "./ledger.ts";
-import { nameMaps } from "./name_map.ts";
-import type { CachedRedisOperationsOptions } from "./options.ts";
-import type { WorkMeter } from "./work_meter.ts";
 
-export interface OpenStateOptions
-  extends Required<Omit<CachedRedisOperationsOptions, "checkpointer" | "changes">> {
+export interface OpenStateOptions extends FlushScheduleOptions {
+  readonly hashSeed: number;
   readonly flushWriter: FlushWriter | undefined;
-  /** The ledger of the previous state, whose counts are kept. */
-  readonly former: Ledger | undefined;
+  readonly spill: SpillFile | undefined;
+  /** The previous state, whose counts and clock are kept. */
+  readonly former: OpenState | undefined;
   readonly work: WorkMeter;
   readonly sideTables: readonly SideTable[];
-  changed(kind: TouchKind, db: number, key: Bytes): void;
+  readonly changes: ChangeRecorder | undefined;
 }
 
 /** An open state.db, with its data in memory and the changes to write to it. */
-export class OpenState {
+export class OpenState implements KeyspaceContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
+  readonly cache: Cache;
+  readonly pages: PageStore;
+  readonly cursor: TreeCursor;
+  readonly work: WorkMeter;
+  readonly removed = new Map<number, Set<Bytes>>();
   readonly unwritten: UnwrittenData;
   readonly flusher: StateFlusher;
-  readonly keyspaces: Keyspace[];
-  readonly collections: CollectionStore;
   readonly schedule: FlushSchedule;
-  readonly #hand = new ClockHand();
-  /** The database whose keys rest next. */
-  #restDb = 0;
-  readonly #sideTables: readonly SideTable[];
-  /** Slots with rows that were flushed since the last freeze. */
-  #pendingPurges: number[] = [];
+  /** By database number. */
+  readonly keyspaces: Keyspace[];
   applied: AppliedState;
-  version: number;
   /** Whether anything changed since the last `setApplied`. */
   isBetween = false;
   /** Whether anything changed or was applied since the last freeze. */
   isChanged = false;
-  /** Whether a collection was returned for changes. Then nothing is evicted until `setApplied`. */
-  isEditing = false;
+  readonly #options: OpenStateOptions;
+  /** The keyspaces by `space`, and how many there were. */
+  readonly #spaces = new Map<number, Keyspace>();
+  #spacesMade = 0;
+  /** Slots with rows that were flushed since the last freeze. */
+  #pendingPurges: number[] = [];
 
   constructor(sql: SqlDatabase, options: OpenStateOptions) {
-    const writer = options.flushWriter;
+    const { flushWriter: writer, former, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
     if (remote !== undefined) sql = remote.recorder;
     this.tables = new StateTables(sql);
-    this.ledger = new Ledger(options.hashSeed, options.former);
-    nameMaps.seed = options.hashSeed;
-    this.unwritten = new UnwrittenData(this.ledger, options.cacheBytes);
     const { applied, version } = this.tables.applied();
     this.applied = applied;
-    this.ledger.reached(applied.version);
-    this.version = version;
-    this.schedule = new FlushSchedule(options, applied.index);
-    this.#sideTables = options.sideTables;
-    for (const table of options.sideTables) table.load(sql, applied.index);
-    this.flusher = new StateFlusher(this.tables, this.ledger, applied, options, remote);
-    this.collections = new CollectionStore({
-      elements: this.tables.elements,
-      keyspaces: () => this.keyspaces,
-      work: options.work,
-      wholeElementsMax: options.wholeElementsMax,
-      cacheBytes: options.cacheBytes,
-      nextVersion: (count = 1) => this.version += count,
-      entry: () => this.ledger.keepsPlaces ? this.applied.index + 1 : 0,
-      isPacking: () => this.ledger.isPacking,
-      changed: (kind, db, key) => options.changed(kind, db, key),
+    this.work = options.work;
+    this.ledger = new Ledger(version, options.hashSeed, former?.ledger);
+    this.cache = new Cache({
+      limitBytes: cacheBytes,
+      spill,
+      isLive: (space) => this.#spaces.has(space),
+      onEvict: (record) => this.#spaces.get(record.space)?.evicted(record),
     });
-    this.keyspaces = this.tables.databases().map((row) => this.makeKeyspace(row));
+    if (former !== undefined) this.cache.nowS = former.cache.nowS;
+    this.pages = new PageStore(this.cache, this.tables.pages);
+    this.cursor = new TreeCursor(this.pages);
+    this.unwritten = new UnwrittenData(this.cache, cacheBytes);
+    this.schedule = new FlushSchedule(options, applied.index);
+    for (const table of sideTables) table.load(sql, applied.index);
+    this.flusher = new StateFlusher(this.tables, this.cache, applied, options, remote);
+    this.keyspaces = this.tables.databases().map((row, db) => this.#makeKeyspace(row, db));
   }
 
-  /** See ClockHand. */
-  evict(stepsMax: number, cacheBytes: number): void {
-    const wholeElementsMax = this.collections.copiedAbove;
-    this.#hand.evict(this.keyspaces, this.ledger, cacheBytes, wholeElementsMax, stepsMax);
+  get stateVersion(): number {
+    return this.applied.version;
   }
 
-  /** Has keys rest until `isOver`, see KeyMap. Returns true if there is more to do. */
-  rest(isOver: () => boolean): boolean {
-    while (!isOver()) {
-      if (this.keyspaces[this.#restDb].records.rest(this.ledger.cleanBelow)) continue;
-      this.#restDb = (this.#restDb + 1) % this.keyspaces.length;
-      if (this.#restDb > 0) continue;
-      this.tables.sql.exec("PRAGMA shrink_memory");
-      return false;
-    }
-    return true;
+  changed(kind: TouchKind, { db }: Keyspace, key: Bytes): void {
+    this.isBetween = this.isChanged = true;
+    this.work.step();
+    // Clients do not see the databases beyond the first 16.
+    if (db < DATABASE_COUNT) this.#options.changes?.touch(kind, db, key);
   }
 
-  makeKeyspace(row: StoredDatabase): Keyspace {
-    return new Keyspace(this.tables, this.ledger, row, (type) => this.collections.make(type));
+  /** Notes that an entry is applied. */
+  setApplied(state: Readonly<AppliedState>): void {
+    this.isBetween = false;
+    this.isChanged = true;
+    this.applied = { ...state };
+    for (const keyspace of this.keyspaces) keyspace.created.endEntry();
+    if (this.removed.size > 0) this.removed.clear();
+  }
+
+  #makeKeyspace(row: StoredDatabase, db: number): Keyspace {
+    const space = (this.#spacesMade++ % (2 ** 31 / SLOT_COUNT)) * SLOT_COUNT + row.slot;
+    const keyspace = new Keyspace(this, row, space);
+    keyspace.db = db;
+    this.#spaces.set(space, keyspace);
+    return keyspace;
   }
 
   /** Replaces a database by an empty one in another slot. The rows of the old one go later. */
   emptyDatabase(db: number): void {
     const old = this.keyspaces[db];
-    old.abandon();
+    this.#spaces.delete(old.space);
+    if (old.keys > 0) this.cache.sweep();
     if (old.hasRows) this.#pendingPurges.push(old.slot);
     const used = new Set([...this.flusher.garbageSlots, ...this.#pendingPurges]);
-    for (const [other, { slot }] of this.keyspaces.entries()) {
-      if (other !== db) used.add(slot);
-    }
-    const turns = old.turns + (this.ledger.keepsPlaces && old.keys > 0 ? 1 : 0);
-    this.keyspaces[db] = this.makeKeyspace({ ...EMPTY_DATABASE, slot: freeSlot(used), turns });
+    for (const { slot } of this.#spaces.values()) used.add(slot);
+    const turns = old.turns + (this.stateVersion >= 2 && old.keys > 0 ? 1 : 0);
+    this.keyspaces[db] = this.#makeKeyspace({ ...EMPTY_DATABASE, slot: freeSlot(used), turns }, db);
+  }
+
+  /** Exchanges two databases. Since version 2 this counts as a turn of each. */
+  swapDatabases(dbA: number, dbB: number): void {
+    const [a, b] = [this.keyspaces[dbA], this.keyspaces[dbB]];
+    const more = this.stateVersion >= 2 && a !== b ? 1 : 0;
+    [a.turns, b.turns] = [b.turns + more, a.turns + more];
+    [a.db, b.db] = [dbB, dbA];
+    [this.keyspaces[dbA], this.keyspaces[dbB]] = [b, a];
   }
 
   /** Whether a command has arrived in part. */
   get isUnfinished(): boolean {
-    return this.#sideTables.some((table) => table.isUnfinished === true);
+    return this.#options.sideTables.some((table) => table.isUnfinished === true);
   }
 
   /** Hands all changes up to the last applied entry to the flusher. */
   freeze(): void {
     assert(!this.isBetween, "a state is flushed as of an applied entry");
-    for (const table of this.#sideTables) table.freeze();
-    const olderBytes = this.flusher.start({
+    for (const table of this.#options.sideTables) table.freeze();
+    const keyspaces = [...this.keyspaces];
+    for (const keyspace of keyspaces) keyspace.freeze();
+    const databases = keyspaces.map((keyspace) => keyspace.row);
+    this.flusher.start({
       applied: this.applied,
-      version: this.version,
-      databases: this.keyspaces.map((keyspace) => keyspace.row),
-      parts: this.keyspaces.map((keyspace) => ({ keyspace, records: keyspace.freeze() })),
-      elements: this.collections.freeze(),
+      version: this.ledger.version,
+      databases,
+      spaces: new Set(this.#spaces.keys()),
       purges: this.#pendingPurges,
       ownerPurges: this.ledger.purges,
+      committed: () => keyspaces.forEach((keyspace, db) => keyspace.committed(databases[db].due)),
     });
     this.#pendingPurges = [];
+    this.ledger.purges = [];
+    this.ledger.addedBytes = 0;
     this.isChanged = false;
     this.schedule.started();
-    this.ledger.freeze(olderBytes);
     this.unwritten.frozen();
   }
 }

@@ -1,13 +1,28 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
-import type { AsideKind } from "../beside_keys/change_recorder.ts";
-import { NO_SLOT } from "../collections/element_changes.ts";
-import type { ElementRow } from "../collections/element_tables.ts";
-import { IdMap } from "../collections/id_map.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import { compareIds, ID_ZERO, idOf, type StreamId } from "./id.ts";
-import { consumerRow, groupRow, pendingKey, pendingRow } from "./rows.ts";
+import type { AsideKind } from "../beside_keys/change_recorder.ts";
+import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import type { PagedValue } from "../pages/paged_value.ts";
+import type { Walk } from "../pages/walk.ts";
+import { ID_ZERO, idOf, type StreamId } from "./id.ts";
+import {
+  CONSUMER_PENDING,
+  CONSUMERS,
+  DELIVERED,
+  DELIVERIES,
+  DELIVERY_BYTES,
+  deliveryName,
+  GROUPS,
+  idName,
+  idOfName,
+  packPending,
+  PENDING,
+  RELEASED,
+  unpackPending,
+} from "./layout.ts";
 import {
   NEVER_ACTIVE,
   type PendingEntry,
@@ -16,290 +31,234 @@ import {
   type StreamGroup,
 } from "./types.ts";
 
-/** The approximate memory of each without its name, in bytes. */
-export const GROUP_OVERHEAD_BYTES = 400;
-const CONSUMER_OVERHEAD_BYTES = 300;
-const PENDING_OVERHEAD_BYTES = 150;
+/** What maxmemory counts for a group, a consumer or a pending entry, beside its name. */
+export const GROUP_ITEM_BYTES = 2 * ELEMENT_BYTES;
 
-/** The tables with the rows of groups and consumers. */
-export type GroupTable = "stream_group" | "stream_consumer";
-
-/** Receives each changed row of a group, and a call after the last of them. */
-export interface GroupHost {
-  noteGroup(table: GroupTable, id: string, row: ElementRow, heldBytes: number): void;
-  /** Like `noteGroup`, for a pending entry. Takes and returns its slot: see ElementChanges. */
-  notePending(slot: number, row: ElementRow, heldBytes: number): number;
-  /** "wake": clients that wait for the group may be served. */
-  tellGroup(kind?: AsideKind): void;
-}
-
-/** A pending entry in memory, which knows where its changed row is. */
-class Pending implements PendingEntry {
-  readonly ms: Uint64;
-  readonly seq: Uint64;
-  readonly consumer: Bytes | undefined;
-  readonly deliveredAtMs: number;
-  readonly deliveries: Uint64;
-  /** Private, as it differs between nodes: copies of the entry must not have it. */
-  #slot = NO_SLOT;
-
-  constructor({ ms, seq, consumer, deliveredAtMs, deliveries }: PendingEntry) {
-    this.ms = ms;
-    this.seq = seq;
-    this.consumer = consumer;
-    this.deliveredAtMs = deliveredAtMs;
-    this.deliveries = deliveries;
-  }
-
-  get slot(): number {
-    return this.#slot;
-  }
-
-  set slot(slot: number) {
-    this.#slot = slot;
-  }
-}
-
-/** A released entry under its place among these, or another under its delivery, as an id. */
-interface Placed extends StreamId {
-  readonly entry: PendingEntry;
-}
-
-function placeOf({ deliveredAtMs }: PendingEntry): StreamId {
-  return { ms: deliveredAtMs - RELEASED_FIRST, seq: 0 };
-}
-
-/** Before all deliveries: XCLAIM takes any time. */
-const FIRST_DELIVERY: StreamId = { ms: -Infinity, seq: 0 };
-
-/** The time comes first, then the id. */
-function deliveryOf({ ms, seq, deliveredAtMs }: PendingEntry): StreamId {
-  return { ms: deliveredAtMs, seq: (BigInt(ms) << 64n) | BigInt(seq) };
-}
-
-class Consumer implements StreamConsumer {
+/** A consumer group. Like its stream, it is a handle without data of its own. */
+export class PagedGroup implements StreamGroup {
   readonly name: Bytes;
-  seenAtMs: number;
-  activeAtMs: number;
-  readonly pending = new IdMap<Pending>();
+  readonly #stream: PagedValue;
+  readonly #number: number;
 
-  constructor(name: Bytes, seenAtMs: number, activeAtMs: number) {
+  constructor(stream: PagedValue, name: Bytes, number: number) {
+    this.#stream = stream;
     this.name = name;
-    this.seenAtMs = seenAtMs;
-    this.activeAtMs = activeAtMs;
+    this.#number = number;
   }
 
-  get pendingCount(): number {
-    return this.pending.size;
-  }
-}
-
-/** A consumer group in memory. */
-export class CachedGroup implements StreamGroup {
-  readonly name: Bytes;
-  lastId: StreamId;
-  entriesRead: Int64;
-  readonly #host: GroupHost;
-  readonly #pending = new IdMap<Pending>();
-  readonly #released = new IdMap<Placed>();
-  /** The entries with a consumer by delivery; undefined until somebody asks for them. */
-  #byDelivery: IdMap<Placed> | undefined;
-  readonly #consumers = new Map<Bytes, Consumer>();
-
-  constructor(host: GroupHost, name: Bytes, lastId: StreamId, entriesRead: Int64) {
-    this.#host = host;
-    this.name = name;
-    this.lastId = lastId;
-    this.entriesRead = entriesRead;
+  get lastId(): StreamId {
+    const [ms, seq] = this.#position;
+    return { ms, seq };
   }
 
-  setPosition(lastId: StreamId, entriesRead: Int64): void {
-    this.lastId = lastId;
-    this.entriesRead = entriesRead;
-    this.noteAll(0);
-    this.#host.tellGroup();
+  get entriesRead(): Int64 {
+    return this.#position[2];
   }
 
-  /** Notes a change of the group's own row. */
-  noteAll(heldBytes: number): void {
-    const row = groupRow(this.name, this.lastId, this.entriesRead);
-    this.#host.noteGroup("stream_group", this.name, row, heldBytes);
+  get #position(): Uint64[] {
+    return unpackNumbers(this.#stream.valueAt(GROUPS, 0, this.name) as Bytes, 3).numbers;
   }
+
+  setPosition({ ms, seq }: StreamId, entriesRead: Int64): void {
+    const value = packNumbers(ms, seq, entriesRead);
+    const isNew = this.#stream.put(GROUPS, 0, this.name, this.#number, value);
+    this.#changed(isNew ? GROUP_ITEM_BYTES + this.name.length : 0);
+  }
+
+  /** Changes of groups keep the version of the key, as they do not break a WATCH. */
+  #changed(bytes: number, kind: AsideKind = "aside"): void {
+    this.#stream.changed(0, bytes, 1, kind);
+  }
+
+  // --- consumers -----------------------------------------------------------------------------
 
   consumers(): readonly StreamConsumer[] {
-    return [...this.#consumers.values()].sort((a, b) => a.name < b.name ? -1 : 1);
+    const consumers: StreamConsumer[] = [];
+    for (const { name, tag, value } of this.#entries(CONSUMERS, this.#number)) {
+      consumers.push(this.#consumerOf(name, tag, value));
+    }
+    return consumers;
   }
 
   consumer(name: Bytes): StreamConsumer | undefined {
-    return this.#consumers.get(name);
+    const number = this.#numberOf(name);
+    if (number === undefined) return undefined;
+    const { leaf, index } = this.#stream.cursor;
+    return this.#consumerOf(name, number, leaf.value(index));
+  }
+
+  #consumerOf(name: Bytes, number: number, value: Bytes): StreamConsumer {
+    const [seenAtMs, activeAtMs] = unpackNumbers(value, 2).numbers as number[];
+    return { name, seenAtMs, activeAtMs, pendingCount: this.#count(CONSUMER_PENDING, number) };
+  }
+
+  /** Moves the cursor to a consumer, and returns its number. */
+  #numberOf(consumer: Bytes): number | undefined {
+    const { cursor } = this.#stream;
+    return this.#stream.seek(CONSUMERS, this.#number, consumer)
+      ? cursor.leaf.tag(cursor.index)
+      : undefined;
   }
 
   see(name: Bytes, seenAtMs: number, activeAtMs?: number): boolean {
-    let consumer = this.#consumers.get(name);
-    const isNew = consumer === undefined;
-    const activeMs = activeAtMs ?? consumer?.activeAtMs ?? NEVER_ACTIVE;
-    if (consumer === undefined) consumer = this.fillConsumer(name, seenAtMs, activeMs);
-    else if (consumer.seenAtMs === seenAtMs && consumer.activeAtMs === activeMs) return false;
-    consumer.seenAtMs = seenAtMs;
-    consumer.activeAtMs = activeMs;
-    const row = consumerRow(this.name, consumer);
-    this.#noteConsumer(name, row, isNew ? consumerBytes(name) : 0);
-    this.#host.tellGroup();
-    return isNew;
+    const stream = this.#stream;
+    const number = this.#numberOf(name);
+    const before = number === undefined ? undefined : stream.cursor.leaf.value(stream.cursor.index);
+    activeAtMs ??= before === undefined
+      ? NEVER_ACTIVE
+      : unpackNumbers(before, 2).numbers[1] as number;
+    const value = packNumbers(seenAtMs, activeAtMs);
+    if (value === before) return false;
+    stream.put(CONSUMERS, this.#number, name, number ?? ++stream.edit().lastPlace, value);
+    this.#changed(number === undefined ? GROUP_ITEM_BYTES + name.length : 0);
+    return number === undefined;
   }
 
   removeConsumer(name: Bytes): number {
-    const consumer = this.#consumers.get(name);
-    if (consumer === undefined) return 0;
-    for (const entry of consumer.pending.values()) {
-      this.#pending.remove(entry);
-      this.#noteGone(entry);
+    if (this.#numberOf(name) === undefined) return 0;
+    let count = 0;
+    for (const entry of this.pendingFrom(ID_ZERO, name)) {
+      this.#remove(entry);
+      this.#stream.work.step();
+      count++;
     }
-    this.#consumers.delete(name);
-    this.#noteConsumer(name, [this.name, name], -consumerBytes(name));
-    for (const entry of consumer.pending.values()) this.#byDelivery?.remove(deliveryOf(entry));
-    this.#host.tellGroup();
-    return consumer.pending.size;
+    this.#stream.delete(CONSUMERS, this.#number, name);
+    this.#changed(-(count + 1) * GROUP_ITEM_BYTES - name.length);
+    return count;
   }
 
+  /** Removes the group with its consumers and pending entries. */
+  destroy(): void {
+    let bytes = (this.pendingCount + 1) * GROUP_ITEM_BYTES + this.name.length;
+    for (const { name, tag } of this.#entries(CONSUMERS, this.#number)) {
+      this.#deleteAll(CONSUMER_PENDING, tag);
+      bytes += GROUP_ITEM_BYTES + name.length;
+    }
+    for (const section of [CONSUMERS, PENDING, DELIVERIES]) this.#deleteAll(section, this.#number);
+    this.#stream.delete(GROUPS, 0, this.name);
+    this.#changed(-bytes, "wake");
+  }
+
+  // --- pending entries -----------------------------------------------------------------------
+
   get pendingCount(): number {
-    return this.#pending.size;
+    return this.#count(PENDING, this.#number);
   }
 
   get firstPending(): StreamId | undefined {
-    return this.#pending.first;
+    return this.#nextId(this.#stream.walkFrom(PENDING, this.#number));
   }
 
   get lastPending(): StreamId | undefined {
-    return this.#pending.last;
+    return this.#nextId(this.#stream.walkBefore(PENDING, this.#number + 1));
+  }
+
+  #nextId(walk: Walk): StreamId | undefined {
+    return walk.next() && walk.key === this.#number ? idOfName(walk.name) : undefined;
   }
 
   pending(id: StreamId): PendingEntry | undefined {
-    return this.#pending.get(id);
+    const value = this.#stream.valueAt(PENDING, this.#number, idName(id));
+    return value === undefined ? undefined : unpackPending(id, value);
   }
 
-  pendingFrom(id: StreamId, consumer?: Bytes): Iterable<PendingEntry> {
-    if (consumer === undefined) return this.#pending.from(id);
-    return this.#consumers.get(consumer)?.pending.from(id) ?? [];
+  *pendingFrom(id: StreamId, consumer?: Bytes): Iterable<PendingEntry> {
+    if (consumer === undefined) {
+      for (const { name, value } of this.#entries(PENDING, this.#number, idName(id))) {
+        yield unpackPending(idOfName(name), value);
+      }
+      return;
+    }
+    const number = this.#numberOf(consumer);
+    if (number === undefined) return;
+    for (const { name } of this.#entries(CONSUMER_PENDING, number, idName(id))) {
+      yield this.pending(idOfName(name)) as PendingEntry;
+    }
   }
 
   setPending(entry: PendingEntry): void {
-    this.#put(entry);
-    this.#host.tellGroup();
-  }
-
-  release(id: StreamId, deliveries: Uint64): void {
-    const last = this.#released.last?.entry.deliveredAtMs;
-    const deliveredAtMs = last === undefined ? RELEASED_FIRST : last + 1;
-    this.#put({ ...idOf(id), consumer: undefined, deliveredAtMs, deliveries });
-    this.#host.tellGroup("wake");
-  }
-
-  *released(): Iterable<PendingEntry> {
-    for (const { entry } of this.#released.from(ID_ZERO)) yield entry;
-  }
-
-  get releasedCount(): number {
-    return this.#released.size;
-  }
-
-  *byDelivery(): Iterable<PendingEntry> {
-    if (this.#byDelivery === undefined) {
-      const all: Placed[] = [];
-      for (const entry of this.#pending.from(ID_ZERO)) {
-        if (entry.consumer !== undefined) all.push({ ...deliveryOf(entry), entry });
-      }
-      this.#byDelivery = new IdMap();
-      for (const placed of all.sort(compareIds)) this.#byDelivery.set(placed);
-    }
-    for (const { entry } of this.#byDelivery.from(FIRST_DELIVERY)) yield entry;
-  }
-
-  #put(entry: PendingEntry): void {
-    const pending = new Pending(entry);
-    const before = this.#enter(pending);
-    const heldBytes = before === undefined ? PENDING_OVERHEAD_BYTES : 0;
-    const row = pendingRow(this.name, pending);
-    pending.slot = this.#host.notePending(before?.slot ?? NO_SLOT, row, heldBytes);
+    this.#changed(this.#put(entry));
   }
 
   acknowledge(id: StreamId): boolean {
-    const entry = this.#pending.remove(id);
+    const entry = this.pending(id);
     if (entry === undefined) return false;
-    this.#disown(entry);
-    this.#noteGone(entry);
-    this.#host.tellGroup();
+    this.#remove(entry);
+    this.#changed(-GROUP_ITEM_BYTES);
     return true;
   }
 
-  /** Notes that all rows of the group except its own are deleted. */
-  noteRemoval(): void {
-    for (const name of this.#consumers.keys()) {
-      this.#noteConsumer(name, [this.name, name], -consumerBytes(name));
+  release(id: StreamId, deliveries: Uint64): void {
+    const walk = this.#stream.walkBefore(DELIVERIES, this.#number + 1);
+    const hasOthers = walk.next() && walk.key === this.#number && walk.name[0] === RELEASED;
+    const deliveredAtMs = hasOthers ? this.#delivered(walk.name).deliveredAtMs + 1 : RELEASED_FIRST;
+    this.#changed(
+      this.#put({ ...idOf(id), consumer: undefined, deliveredAtMs, deliveries }),
+      "wake",
+    );
+  }
+
+  released(): Iterable<PendingEntry> {
+    return this.#deliveries(RELEASED);
+  }
+
+  get releasedCount(): number {
+    return this.#count(DELIVERIES, this.#number, RELEASED);
+  }
+
+  byDelivery(): Iterable<PendingEntry> {
+    return this.#deliveries(DELIVERED);
+  }
+
+  *#deliveries(kind: Bytes): Iterable<PendingEntry> {
+    for (const { name } of this.#entries(DELIVERIES, this.#number, kind)) {
+      if (name[0] !== kind) return;
+      yield this.#delivered(name);
     }
-    for (const entry of this.#pending.values()) this.#noteGone(entry);
   }
 
-  /** Creates a consumer without reporting the change. */
-  fillConsumer(name: Bytes, seenAtMs: number, activeAtMs: number): Consumer {
-    const consumer = new Consumer(name, seenAtMs, activeAtMs);
-    this.#consumers.set(name, consumer);
-    return consumer;
+  #delivered(deliveryName: Bytes): PendingEntry {
+    return this.pending(idOfName(deliveryName.slice(DELIVERY_BYTES))) as PendingEntry;
   }
 
-  /** Like `setPending`, but does not report the change. */
-  fillPending(entry: PendingEntry): void {
-    this.#enter(new Pending(entry));
-  }
-
-  /** Returns the entry that this one replaces. */
-  #enter(entry: Pending): Pending | undefined {
-    const before = this.#pending.get(entry);
-    if (before !== undefined) this.#disown(before);
-    if (entry.consumer === undefined) {
-      this.#released.set({ ...placeOf(entry), entry });
-    } else {
-      const consumer = this.#consumers.get(entry.consumer);
-      assert(consumer !== undefined, "an entry is pending for a consumer that is there");
-      consumer.pending.set(entry);
-      this.#byDelivery?.set({ ...deliveryOf(entry), entry });
+  /** Returns the added size. */
+  #put(entry: PendingEntry): number {
+    const stream = this.#stream;
+    const before = this.pending(entry);
+    if (before !== undefined) this.#remove(before);
+    const name = idName(entry);
+    stream.put(PENDING, this.#number, name, 0, packPending(entry));
+    stream.put(DELIVERIES, this.#number, deliveryName(entry), 0, "");
+    if (entry.consumer !== undefined) {
+      const number = this.#numberOf(entry.consumer);
+      assert(number !== undefined, "an entry is pending for a consumer that exists");
+      stream.put(CONSUMER_PENDING, number, name, 0, "");
     }
-    this.#pending.set(entry);
-    return before;
+    return before === undefined ? GROUP_ITEM_BYTES : 0;
   }
 
-  /** Takes an entry from its consumer, or from the released ones. */
-  #disown(entry: PendingEntry): void {
-    if (entry.consumer === undefined) {
-      this.#released.remove(placeOf(entry));
-      return;
+  #remove(entry: PendingEntry): void {
+    const stream = this.#stream;
+    const name = idName(entry);
+    stream.delete(PENDING, this.#number, name);
+    stream.delete(DELIVERIES, this.#number, deliveryName(entry));
+    if (entry.consumer === undefined) return;
+    stream.delete(CONSUMER_PENDING, this.#numberOf(entry.consumer) as number, name);
+  }
+
+  // --- the entries of a section that have one key --------------------------------------------
+
+  *#entries(section: number, key: number, from: Bytes = ""): Iterable<Walk> {
+    for (const walk = this.#stream.walkFrom(section, key, from); walk.next() && walk.key === key;) {
+      yield walk;
     }
-    this.#consumers.get(entry.consumer)?.pending.remove(entry);
-    this.#byDelivery?.remove(deliveryOf(entry));
   }
 
-  /** The approximate memory of the group, in bytes. */
-  get heldBytes(): number {
-    let bytes = GROUP_OVERHEAD_BYTES + this.name.length;
-    for (const name of this.#consumers.keys()) bytes += consumerBytes(name);
-    return bytes + this.#pending.size * PENDING_OVERHEAD_BYTES;
+  #count(section: number, key: number, from: Bytes = ""): number {
+    return this.#stream.rankOf(section, key + 1) - this.#stream.rankOf(section, key, from);
   }
 
-  /** All pending entries, in ascending order. */
-  allPending(): Iterable<PendingEntry> {
-    return this.#pending.from(ID_ZERO);
+  #deleteAll(section: number, key: number): void {
+    this.#stream.deleteRanks(this.#stream.rankOf(section, key), this.#count(section, key));
   }
-
-  #noteConsumer(name: Bytes, row: ElementRow, heldBytes: number): void {
-    const id = `${this.name.length}:${this.name}${name}`;
-    this.#host.noteGroup("stream_consumer", id, row, heldBytes);
-  }
-
-  #noteGone(entry: Pending): void {
-    this.#host.notePending(entry.slot, pendingKey(this.name, entry), -PENDING_OVERHEAD_BYTES);
-  }
-}
-
-function consumerBytes(name: Bytes): number {
-  return CONSUMER_OVERHEAD_BYTES + name.length;
 }

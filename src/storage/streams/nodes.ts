@@ -1,12 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { toInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import { IdMap } from "../collections/id_map.ts";
-import {
-  LISTPACK_EMPTY_BYTES,
-  listpackBytes,
-  listpackIntegerBytes,
-} from "../collections/listpack_size.ts";
+import { LISTPACK_EMPTY_BYTES, listpackBytes, listpackIntegerBytes } from "../listpack_size.ts";
 import { idOf, type StreamId } from "./id.ts";
 
 /** The number of entries or bytes at which Redis begins another node. 0 means no limit. */
@@ -31,63 +26,21 @@ export interface StreamNode extends StreamId {
 }
 
 /**
- * The nodes in which Redis would store a stream. Trimming with `~` removes only whole nodes, so
- * they are part of the state.
+ * The node of a new last entry: `last` or a new one. Trimming with `~` removes only whole nodes, so
+ * the nodes that Redis would have are part of the state.
  */
-export class StreamNodes {
-  readonly #nodes = new IdMap<StreamNode>();
-  /** The cached number of nodes in the radix tree. Undefined after nodes were added or removed. */
-  #radixNodes: number | undefined;
-
-  get size(): number {
-    return this.#nodes.size;
-  }
-
-  get first(): StreamNode | undefined {
-    return this.#nodes.first;
-  }
-
-  get last(): StreamNode | undefined {
-    return this.#nodes.last;
-  }
-
-  values(): Iterable<StreamNode> {
-    return this.#nodes.values();
-  }
-
-  /** The node that contains the entry with this id, or would contain it. */
-  of(id: StreamId): StreamNode | undefined {
-    return this.#nodes.floor(id);
-  }
-
-  set(node: StreamNode): void {
-    const before = this.#nodes.size;
-    this.#nodes.set(node);
-    if (this.#nodes.size !== before) this.#radixNodes = undefined;
-  }
-
-  remove(node: StreamNode): void {
-    this.#nodes.remove(node);
-    this.#radixNodes = undefined;
-  }
-
-  /** Counts a new last entry. `words` alternates fields and values. Returns the updated node. */
-  append(id: StreamId, words: readonly Bytes[], limits: NodeLimits): StreamNode {
-    const last = this.#nodes.last;
-    const isFull = last === undefined || isNodeFull(last, words, limits);
-    const node = isFull ? emptyNode(id, words) : last;
-    const bytes = node.bytes + entryBytes(node, id, words);
-    const { ms, seq, fields, live, deleted } = node;
-    const grown = { ms, seq, fields, live: live + 1, deleted, bytes, lastId: idOf(id) };
-    this.set(grown);
-    return grown;
-  }
-
-  /** The number of nodes in Redis's radix tree, which merges nodes without branches. */
-  get radixNodes(): number {
-    this.#radixNodes ??= countRadixNodes(Array.from(this.#nodes.values(), radixKey));
-    return this.#radixNodes;
-  }
+export function withEntry(
+  last: StreamNode | undefined,
+  entry: StreamId & { readonly words: readonly Bytes[] },
+  limits: NodeLimits,
+): StreamNode {
+  const { words } = entry;
+  const node = last === undefined || isNodeFull(last, words, limits)
+    ? emptyNode(entry, words)
+    : last;
+  const bytes = node.bytes + entryBytes(node, entry, words);
+  const { ms, seq, fields, live, deleted } = node;
+  return { ms, seq, fields, live: live + 1, deleted, bytes, lastId: idOf(entry) };
 }
 
 /** The size of a node's listpack, in bytes. */
@@ -149,8 +102,9 @@ function hexOf(value: Uint64): string {
   return value.toString(16).padStart(16, "0");
 }
 
-/** The nodes of a radix tree with these keys: ascending hex strings of equal length. */
-function countRadixNodes(keys: readonly string[]): number {
+/** The number of nodes in Redis's radix tree for these ascending ids. */
+export function countRadixNodes(ids: Iterable<StreamId>): number {
+  const keys = Array.from(ids, radixKey);
   if (keys.length === 0) return 1;
   return countBranch(keys, 0, keys.length, 0);
 }

@@ -1,8 +1,9 @@
+import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { ElementRow } from "../collections/element_tables.ts";
-import type { SqlRow } from "../sqlite/types.ts";
+import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import type { PagedValue } from "../pages/paged_value.ts";
 import type { StreamId } from "./id.ts";
-import * as rows from "./rows.ts";
+import { PRODUCED, PRODUCED_IN_TURN, PRODUCER_LIMITS, PRODUCERS } from "./layout.ts";
 
 /** What a stream remembers of the ids that producers gave XADD with IDMP. */
 export interface ProducedLimits {
@@ -49,169 +50,175 @@ export interface ProducedIds extends ProducedLimits, ProducedCounts {
   tracked(wallMs: number): { readonly producers: number; readonly ids: number };
 }
 
-/** Receives each changed row, and a call after the last of them. */
-export interface ProducedHost {
-  noteProduced(id: string, row: ElementRow, heldBytes: number): void;
-  tellGroup(): void;
-}
-
-interface Producer {
-  /** By place. */
-  readonly ids: ProducedId[];
-  readonly byIid: Map<Bytes, ProducedId>;
-}
-
-/** The approximate memory of an id without its strings, in bytes. */
-const ID_OVERHEAD_BYTES = 300;
 /** The most ids of other producers that adding one forgets. */
 const FORGOTTEN_MAX = 1000;
 
-export class CachedProducedIds implements ProducedIds {
-  durationS = PRODUCED_LIMITS.durationS;
-  sizeMax = PRODUCED_LIMITS.sizeMax;
-  added = 0;
-  duplicates = 0;
-  isUsed = false;
-  readonly #host: ProducedHost;
-  /** The one with the newest id comes last. */
-  readonly #producers = new Map<Bytes, Producer>();
-  /** The greatest place of an id; -1 when there is none. */
-  #newest = -1;
+/** The ids of a stream's producers. Like the stream, it is a handle without data of its own. */
+export class PagedProducedIds implements ProducedIds {
+  readonly #stream: PagedValue;
 
-  constructor(host: ProducedHost) {
-    this.#host = host;
+  constructor(stream: PagedValue) {
+    this.#stream = stream;
+  }
+
+  get isUsed(): boolean {
+    return this.#stream.seek(PRODUCER_LIMITS, 0, "");
+  }
+
+  get durationS(): number {
+    return this.#totals.durationS;
+  }
+
+  get sizeMax(): number {
+    return this.#totals.sizeMax;
+  }
+
+  get added(): number {
+    return this.#totals.added;
+  }
+
+  get duplicates(): number {
+    return this.#totals.duplicates;
+  }
+
+  get #totals(): ProducedLimits & ProducedCounts {
+    const value = this.#stream.valueAt(PRODUCER_LIMITS, 0, "");
+    if (value === undefined) return { ...PRODUCED_LIMITS, added: 0, duplicates: 0 };
+    const [durationS, sizeMax, added, duplicates] = unpackNumbers(value, 4).numbers as number[];
+    return { durationS, sizeMax, added, duplicates };
+  }
+
+  /** Stores limits or counts, and reports the change. */
+  #update(change: Partial<ProducedLimits & ProducedCounts>): void {
+    const { durationS, sizeMax, added, duplicates } = { ...this.#totals, ...change };
+    this.#stream.put(PRODUCER_LIMITS, 0, "", 0, packNumbers(durationS, sizeMax, added, duplicates));
+    this.#stream.changed(0, 0, 1, "aside");
   }
 
   find(producer: Bytes, iid: Bytes, wallMs: number): StreamId | undefined {
-    const found = this.#producers.get(producer)?.byIid.get(iid);
+    const found = this.#find(producer, iid);
     return found === undefined || this.#isPast(found, wallMs) ? undefined : found;
   }
 
   add(producer: Bytes, iid: Bytes, { ms, seq }: StreamId, wallMs: number): void {
-    const old = this.#producers.get(producer)?.byIid.get(iid);
+    const old = this.#find(producer, iid);
     if (old !== undefined) this.#forget(old);
     this.#forgetPast(wallMs);
-    const known = this.#producers.get(producer)?.ids ?? [];
-    while (known.length > 0 && (known.length >= this.sizeMax || this.#isPast(known[0], wallMs))) {
-      this.#forget(known[0]);
+    const { sizeMax, added } = this.#totals;
+    let count = this.#count(producer);
+    for (const id of this.#idsOf(producer)) {
+      if (count-- < sizeMax && !this.#isPast(id, wallMs)) break;
+      this.#forget(id);
     }
-    const added = { producer, iid, ms, seq, place: this.#newest + 1 };
-    this.#enter(added);
-    this.#note(added, rows.producedRow(added), heldBytes(added));
-    this.added++;
-    this.#noteCounts();
-    this.#host.tellGroup();
+    const newest = this.#stream.walkBefore(PRODUCERS);
+    this.#enter({ producer, iid, ms, seq, place: newest.next() ? newest.key + 1 : 0 });
+    this.#update({ added: added + 1 });
   }
 
   countDuplicate(): void {
-    this.duplicates++;
-    this.#noteCounts();
-    this.#host.tellGroup();
+    this.#update({ duplicates: this.duplicates + 1 });
   }
 
   setLimits({ durationS, sizeMax }: ProducedLimits): void {
     if (durationS !== this.durationS || sizeMax !== this.sizeMax) {
-      for (const { ids } of this.#producers.values()) for (const id of [...ids]) this.#forget(id);
+      const first = this.#stream.rankOf(PRODUCED);
+      this.#stream.deleteRanks(first, this.#stream.rankOf(PRODUCERS + 1) - first);
     }
-    this.durationS = durationS;
-    this.sizeMax = sizeMax;
-    this.#noteLimits();
-    this.#host.tellGroup();
+    this.#update({ durationS, sizeMax });
   }
 
   tracked(wallMs: number): { readonly producers: number; readonly ids: number } {
-    let [producers, count] = [0, 0];
-    for (const { ids } of this.#producers.values()) {
-      const known = ids.filter((id) => !this.#isPast(id, wallMs)).length;
-      count += known;
-      if (known > 0) producers++;
-    }
-    return { producers, ids: count };
+    const known = this.#all().filter((id) => !this.#isPast(id, wallMs));
+    return { producers: new Set(known.map(({ producer }) => producer)).size, ids: known.length };
   }
 
   /** Undefined if IDMP was never used. */
   contents(): ProducedContents | undefined {
-    if (!this.isUsed) return undefined;
-    const ids = [...this.#producers.values()].flatMap(({ ids }) => ids);
-    const { durationS, sizeMax, added, duplicates } = this;
-    return { durationS, sizeMax, added, duplicates, ids: ids.sort((a, b) => a.place - b.place) };
+    return this.isUsed
+      ? { ...this.#totals, ids: this.#all().sort((a, b) => a.place - b.place) }
+      : undefined;
   }
 
-  assign({ ids, ...rest }: ProducedContents): void {
-    Object.assign(this, rest);
-    this.#noteLimits();
-    this.#noteCounts();
-    for (const id of ids) {
-      this.#enter(id);
-      this.#note(id, rows.producedRow(id), heldBytes(id));
-    }
-    this.#host.tellGroup();
-  }
-
-  /** Takes what the rows say, without reporting a change. Returns the additional memory in bytes. */
-  fill(stored: readonly SqlRow[]): number {
-    const contents = rows.producedOf(stored);
-    if (contents === undefined) return 0;
-    const { ids, ...rest } = contents;
-    this.isUsed = true;
-    Object.assign(this, rest);
+  assign({ ids, ...totals }: ProducedContents): void {
     for (const id of ids) this.#enter(id);
-    return ids.reduce((sum, id) => sum + heldBytes(id), 0);
+    this.#update(totals);
   }
 
   #isPast(id: StreamId, wallMs: number): boolean {
     return Number(id.ms) + this.durationS * 1000 <= wallMs;
   }
 
-  /** Forgets producers whose newest id is known no more. */
+  /** Forgets producers whose newest id is too old. */
   #forgetPast(wallMs: number): void {
     let left = FORGOTTEN_MAX;
-    for (const { ids } of this.#producers.values()) {
-      if (left <= 0 || !this.#isPast(ids[ids.length - 1], wallMs)) return;
-      left -= ids.length;
-      for (const id of [...ids]) this.#forget(id);
-    }
-  }
-
-  #enter(id: ProducedId): void {
-    const producer: Producer = this.#producers.get(id.producer) ?? { ids: [], byIid: new Map() };
-    producer.ids.push(id);
-    producer.byIid.set(id.iid, id);
-    this.#producers.delete(id.producer);
-    this.#producers.set(id.producer, producer);
-    this.#newest = Math.max(this.#newest, id.place);
-  }
-
-  #forget(id: ProducedId): void {
-    const producer = this.#producers.get(id.producer) as Producer;
-    producer.ids.splice(producer.ids.indexOf(id), 1);
-    producer.byIid.delete(id.iid);
-    if (producer.ids.length === 0) this.#producers.delete(id.producer);
-    // The same as after a restart.
-    if (id.place === this.#newest) {
-      this.#newest = -1;
-      for (const { ids } of this.#producers.values()) {
-        this.#newest = Math.max(this.#newest, ids[ids.length - 1].place);
+    for (const walk = this.#stream.walkFrom(PRODUCERS); left > 0 && walk.next();) {
+      if (!this.#isPast(this.#newestOf(walk.name) as ProducedId, wallMs)) return;
+      for (const id of this.#idsOf(walk.name)) {
+        this.#forget(id);
+        left--;
       }
     }
-    this.#note(id, [id.producer, id.iid], -heldBytes(id));
   }
 
-  #note(id: ProducedId, row: ElementRow, held: number): void {
-    this.#host.noteProduced(`${id.producer.length}:${id.producer}${id.iid}`, row, held);
+  #find(producer: Bytes, iid: Bytes): ProducedId | undefined {
+    if (!this.#stream.seek(PRODUCED, 0, prefixOf(producer) + iid)) return undefined;
+    const { leaf, index } = this.#stream.cursor;
+    const [ms, seq] = unpackNumbers(leaf.value(index), 2).numbers;
+    return { producer, iid, ms, seq, place: leaf.tag(index) };
   }
 
-  #noteLimits(): void {
-    this.isUsed = true;
-    this.#host.noteProduced("limits", rows.producedLimitsRow(this), 0);
+  /** The ids of a producer, the oldest first. */
+  *#idsOf(producer: Bytes): Iterable<ProducedId> {
+    const prefix = prefixOf(producer);
+    const walk = this.#stream.walkFrom(PRODUCED_IN_TURN, 0, prefix);
+    while (walk.next() && walk.name.startsWith(prefix)) yield this.#find(producer, walk.value)!;
   }
 
-  #noteCounts(): void {
-    this.isUsed = true;
-    this.#host.noteProduced("counts", rows.producedCountsRow(this), 0);
+  #newestOf(producer: Bytes): ProducedId | undefined {
+    const prefix = prefixOf(producer);
+    const walk = this.#stream.walkBefore(PRODUCED_IN_TURN, 0, prefix + AFTER_NUMBERS);
+    return walk.next() && walk.name.startsWith(prefix)
+      ? this.#find(producer, walk.value)
+      : undefined;
+  }
+
+  #count(producer: Bytes): number {
+    const rankOf = (end: Bytes) =>
+      this.#stream.rankOf(PRODUCED_IN_TURN, 0, prefixOf(producer) + end);
+    return rankOf(AFTER_NUMBERS) - rankOf("");
+  }
+
+  #all(): ProducedId[] {
+    const ids: ProducedId[] = [];
+    for (const walk = this.#stream.walkFrom(PRODUCERS); walk.next();) {
+      pushAll(ids, this.#idsOf(walk.name));
+    }
+    return ids;
+  }
+
+  #enter({ producer, iid, ms, seq, place }: ProducedId): void {
+    const stream = this.#stream;
+    const before = this.#newestOf(producer);
+    if (before !== undefined) stream.delete(PRODUCERS, before.place, producer);
+    stream.put(PRODUCED, 0, prefixOf(producer) + iid, place, packNumbers(ms, seq));
+    stream.put(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers(place), 0, iid);
+    stream.put(PRODUCERS, place, producer, 0, "");
+  }
+
+  #forget({ producer, iid, place }: ProducedId): void {
+    const stream = this.#stream;
+    stream.delete(PRODUCED, 0, prefixOf(producer) + iid);
+    stream.delete(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers(place));
+    if (!stream.delete(PRODUCERS, place, producer)) return;
+    const newest = this.#newestOf(producer);
+    if (newest !== undefined) stream.put(PRODUCERS, newest.place, producer, 0, "");
   }
 }
 
-function heldBytes({ producer, iid }: ProducedId): number {
-  return ID_OVERHEAD_BYTES + producer.length + iid.length;
+/** Sorts after all packed numbers that are not negative. */
+const AFTER_NUMBERS = "\xff";
+
+/** The start of the names of a producer's entries. It is not the start of another producer's. */
+function prefixOf(producer: Bytes): Bytes {
+  return `${producer.length}:${producer}`;
 }

@@ -158,7 +158,7 @@ export interface StreamOperations extends StreamCounters {
   /** The whole content of the stream. */
   contents(): StreamContents;
   /** Like `contents`, but with no entries: `range` gives them without holding all at once. */
-  outline?(): StreamContents;
+  outline(): StreamContents;
   /** Fills an empty stream. */
   assign(contents: StreamContents): void;
 }

@@ -4,7 +4,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SqlRedisOperations } from "../../../src/storage/sql_redis_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { Asker } from "./asker.ts";
 

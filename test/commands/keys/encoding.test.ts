@@ -7,7 +7,7 @@ import {
   DEFAULT_ENCODING_LIMITS,
   encodingLimits,
 } from "../../../src/storage/collections/encoding_limits.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { LocalRunner } from "../local_runner.ts";
@@ -15,7 +15,7 @@ import { LocalRunner } from "../local_runner.ts";
 const directory = mkdtempSync(join(tmpdir(), "balsa-encoding-"));
 const driver = await loadSqlite();
 const sql = driver.open(join(directory, "state.db"), { synchronous: "normal" });
-const ops = new CachedRedisOperations(sql, { now: () => 0, cacheBytes: 1e9 });
+const ops = new SqlRedisOperations(sql, { now: () => 0, cacheBytes: 1e9 });
 const runner = new LocalRunner(1, ops);
 
 afterEach(() => {

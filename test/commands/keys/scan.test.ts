@@ -9,7 +9,7 @@ import { DataContext } from "../../../src/commands/data_context.ts";
 import { cursorOf, positionOf } from "../../../src/commands/keys/scan_cursor.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
 
@@ -43,7 +43,7 @@ interface Iteration {
 class Node {
   readonly #path: string;
   readonly #prng: Prng;
-  #ops!: CachedRedisOperations;
+  #ops!: SqlRedisOperations;
   #context!: DataContext;
 
   constructor(path: string, prng: Prng) {
@@ -55,7 +55,7 @@ class Node {
   #open(): void {
     const sql = driver.open(this.#path, { synchronous: "normal" });
     let nowMs = 0;
-    this.#ops = new CachedRedisOperations(sql, {
+    this.#ops = new SqlRedisOperations(sql, {
       cacheBytes: this.#prng.below(2) === 0 ? 1e8 : 20_000,
       wholeElementsMax: this.#prng.below(2) === 0 ? 4096 : 20,
       now: () => ++nowMs,

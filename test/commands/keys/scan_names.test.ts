@@ -1,17 +1,17 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
 import { LocalRunner } from "../local_runner.ts";
 
 let sql: SqlDatabase;
-let ops: CachedRedisOperations;
+let ops: SqlRedisOperations;
 let runner: LocalRunner;
 beforeAll(async () => {
   const driver = await loadSqlite();
   sql = driver.open("", { synchronous: "normal", memory: true });
-  ops = new CachedRedisOperations(sql, {
+  ops = new SqlRedisOperations(sql, {
     cacheBytes: 1e8,
     wholeElementsMax: 4096,
     now: () => 0,

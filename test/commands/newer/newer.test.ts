@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { resolve } from "../../../src/commands/table.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
-import { SqlRedisOperations } from "../../../src/storage/sql_redis_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { LocalRunner } from "../local_runner.ts";
 import { argvOf, parseRows, ROW_FILES } from "./rows.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { DumpedValue } from "../../../src/commands/rdb/value.ts";
 import { readValue } from "../../../src/commands/rdb/read.ts";
 import { writeValue } from "../../../src/commands/rdb/write.ts";
-import { WorkMeter } from "../../../src/storage/keys/work_meter.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 const items = Array.from({ length: 20_000 }, (_, at) => `element:${at}`);
 const fieldsUntil = (expireAtMs: number) => items.map((name) => ({ name, value: "v", expireAtMs }));

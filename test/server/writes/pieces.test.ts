@@ -8,7 +8,7 @@ import { NOT_DONE, OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import { LargeCommands } from "../../../src/server/writes/large_commands.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
 import { PIECE_NAME, Pieces } from "../../../src/server/writes/pieces.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { PiecesTable } from "../../../src/storage/beside_keys/pieces.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { crashImage } from "../../storage/crash_image.ts";
@@ -156,7 +156,7 @@ test("pieces are a part of the state: a crash between them loses none", async ()
     const table = new PiecesTable();
     const sql = driver.open(file, { synchronous: "normal" });
     const options = { cacheBytes: 1e6, now: () => ++nowMs, sideTables: [table] };
-    return { table, ops: new CachedRedisOperations(sql, options) };
+    return { table, ops: new SqlRedisOperations(sql, options) };
   };
   const { table, ops } = open(path);
   let index = 0;

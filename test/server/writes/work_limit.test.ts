@@ -7,7 +7,7 @@ import { EXEC_NAME } from "../../../src/server/writes/transaction_entry.ts";
 import type { Segment } from "../../../src/server/writes/batch.ts";
 import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
 import type { WorkLimits } from "../../../src/storage/keys/options.ts";
-import { WorkMeter } from "../../../src/storage/keys/work_meter.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import { drawFocus, freeWords, WAITING_WORDS } from "../../simulator/workload/free_databases.ts";
 import { ApplyingNode, removeAll } from "./applying_node.ts";
 

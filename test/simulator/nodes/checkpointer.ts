@@ -1,6 +1,6 @@
 import { sleep } from "../../../src/base/clock.ts";
 import type { Checkpointer } from "../../../src/storage/flush/checkpointer.ts";
-import type { Recording } from "../../../src/storage/flush/recording.ts";
+import type { Recording } from "../../../src/storage/sqlite/recording.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
 import type { FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { type SqlDatabase, SqliteError } from "../../../src/storage/sqlite/types.ts";

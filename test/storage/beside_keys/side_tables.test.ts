@@ -6,7 +6,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { type BesideKeys, makeBesideKeys } from "../../../src/server/beside_keys.ts";
 import { NamedTable } from "../../../src/storage/beside_keys/named_table.ts";
 import { InlineCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { fingerprint, IdempotencyTable } from "../../../src/storage/beside_keys/idempotency.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
@@ -24,14 +24,14 @@ const newPath = () => join(directory, `state${files++}.db`);
 class State {
   readonly path: string;
   readonly beside: BesideKeys;
-  readonly ops: CachedRedisOperations;
+  readonly ops: SqlRedisOperations;
 
   constructor(path = newPath(), changesBytes = Infinity, wrap = (sql: SqlDatabase) => sql) {
     this.path = path;
     this.beside = makeBesideKeys(changesBytes);
     const { idempotency, changes } = this.beside;
     let nowMs = 0;
-    this.ops = new CachedRedisOperations(
+    this.ops = new SqlRedisOperations(
       wrap(driver.open(path, { synchronous: "normal" })),
       {
         cacheBytes: 1e6,
@@ -43,7 +43,7 @@ class State {
   }
 
   /** Applies an entry in which one command makes `change`. */
-  entry(command: string, change: (ops: CachedRedisOperations) => void): void {
+  entry(command: string, change: (ops: SqlRedisOperations) => void): void {
     change(this.ops);
     this.beside.changes.recorder.endCommand(command);
     const index = this.ops.applied.index + 1;
@@ -267,7 +267,7 @@ test("a long named value is read again, written on another thread or by an earli
   const users = new NamedTable<string[]>("acl_user", "rules");
   const sql = open();
   const checkpointer = new FakeFlushCheckpointer(sql, open(), () => true);
-  const ops = new CachedRedisOperations(sql, {
+  const ops = new SqlRedisOperations(sql, {
     cacheBytes: 1e6,
     now: () => 0,
     sideTables: [users],

@@ -8,10 +8,10 @@ import {
   rangeRow,
 } from "../../../src/storage/collections/element_tables.ts";
 import { DamagedStateError } from "../../../src/storage/errors.ts";
-import { RecordedDatabase } from "../../../src/storage/flush/recorded_database.ts";
+import { RecordedDatabase } from "../../../src/storage/sqlite/recorded_database.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
 import { StateTables } from "../../../src/storage/flush/tables.ts";
-import { GAP } from "../../../src/storage/lists/list_chunk.ts";
+import { GAP } from "../../../src/storage/collections/list.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { idRow } from "../../../src/storage/streams/rows.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { sortedByPlace } from "../../../src/storage/collections/all_rows.ts";
-import { WorkMeter } from "../../../src/storage/keys/work_meter.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 for (const gap of [1, 3, 50]) {
   test(`rows with up to ${gap - 1} free places between them are sorted by place`, () => {

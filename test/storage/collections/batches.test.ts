@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Collections } from "../../../src/storage/collections/types.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 const driver = await loadSqlite();
 
 /** A separate database with the set "k". */
 class Side {
-  readonly ops = new CachedRedisOperations(
+  readonly ops = new SqlRedisOperations(
     driver.open(":memory:", { memory: true, synchronous: "normal" }),
     { cacheBytes: 1e8, now: () => 0 },
   );

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { BlockCounts } from "../../../src/storage/collections/block_counts.ts";
+import { BlockCounts } from "../../../src/storage/file_system.ts";
 
 test("each rank is found in its block, while blocks come, change and go", () => {
   const prng = new Prng(3);

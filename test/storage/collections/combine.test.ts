@@ -2,12 +2,9 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { namesByPlace } from "../../../src/storage/collections/all_rows.ts";
-import {
-  type Combination,
-  combine,
-  type CombinedInput,
-} from "../../../src/storage/collections/combine.ts";
-import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { type Combination, combine } from "../../../src/storage/collections/combine.ts";
+import type { CombinedInput } from "../../../src/storage/collections/types.ts";
+import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { dumpCollection, pageOfCollection } from "../fuzz/collections.ts";
 import { makeOpen } from "../fuzz/sparse_ops.ts";
 
@@ -27,7 +24,7 @@ function expected(sets: readonly Bytes[][], combination: Combination): Bytes[] {
 }
 
 /** Everything that clients see of a key. */
-function seen(ops: CachedRedisOperations, key: Bytes): unknown {
+function seen(ops: SqlRedisOperations, key: Bytes): unknown {
   const record = ops.find(0, key);
   if (record === undefined) return "absent";
   const { version, size, encoding } = record;

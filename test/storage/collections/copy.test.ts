@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { BLOCKS_VERSION } from "../../../src/storage/blocks/block_table.ts";
 import type { Collection } from "../../../src/storage/collections/collection.ts";
-import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import {
   dumpCollection,
@@ -19,7 +19,7 @@ const open = makeOpen();
 const TYPES = ["hash", "set", "zset", "list", "stream"] as const;
 const KEYS = ["a", "b", "c"];
 
-function seen(ops: CachedRedisOperations, key: string): unknown {
+function seen(ops: SqlRedisOperations, key: string): unknown {
   const record = ops.find(0, key);
   if (record === undefined) return "absent";
   const { version, size, encoding } = record;

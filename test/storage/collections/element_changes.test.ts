@@ -3,7 +3,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { ElementChanges } from "../../../src/storage/collections/element_changes.ts";
 import type { ElementRow } from "../../../src/storage/collections/element_tables.ts";
 import { SparseElements } from "../../../src/storage/collections/sparse_elements.ts";
-import { WorkMeter } from "../../../src/storage/keys/work_meter.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 /**
  * Returns the contents of a table after these rows are written in order. A row without a value is

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PACKED_LIMITS } from "../../../src/storage/collections/packing.ts";
 import type { CollectionType } from "../../../src/storage/collections/types.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
@@ -14,14 +14,14 @@ const directory = mkdtempSync(join(tmpdir(), "balsa-packed-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 let files = 0;
 
-function open(): { readonly sql: SqlDatabase; readonly ops: CachedRedisOperations } {
+function open(): { readonly sql: SqlDatabase; readonly ops: SqlRedisOperations } {
   const sql = driver.open(join(directory, `${files++}.db`), { synchronous: "normal" });
   let nowMs = 0;
-  return { sql, ops: new CachedRedisOperations(sql, { cacheBytes: 1e9, now: () => ++nowMs }) };
+  return { sql, ops: new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => ++nowMs }) };
 }
 
 /** Small collections of each type. `\xe9` is not ASCII, so it is stored as a BLOB. */
-function fill(ops: CachedRedisOperations): void {
+function fill(ops: SqlRedisOperations): void {
   const hash = ops.edit(0, "ada", "hash");
   hash.set("born", "1815", NO_EXPIRY);
   hash.set("caf\xe9", "\0", NO_EXPIRY);
@@ -141,14 +141,14 @@ test("an expiry of a field, a rename and an expiry of the key keep a packed hash
   expect(ops.collection(0, "g", "hash")?.size).toBe(1);
 });
 
-function addTo(ops: CachedRedisOperations, type: CollectionType, name: string): void {
+function addTo(ops: SqlRedisOperations, type: CollectionType, name: string): void {
   if (type === "hash") ops.edit(0, "key", "hash").set(name, "value", NO_EXPIRY);
   else if (type === "set") ops.edit(0, "key", "set").add(name);
   else if (type === "list") ops.edit(0, "key", "list").push("tail", name);
   else ops.edit(0, "key", "zset").set(name, name.length);
 }
 
-function namesIn(ops: CachedRedisOperations, type: CollectionType): string[] {
+function namesIn(ops: SqlRedisOperations, type: CollectionType): string[] {
   if (type === "hash") {
     return [...ops.collection(0, "key", "hash")!.entries()].map(([name]) => name);
   }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import type { Collection } from "../../../src/storage/collections/collection.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { addUint64 } from "../../../src/base/uint64.ts";
@@ -23,7 +23,7 @@ const FILLED = 300;
 const WHOLE_MAX = 48;
 const LONG = 300_000;
 
-function fill(ops: CachedRedisOperations, type: "list" | "stream"): void {
+function fill(ops: SqlRedisOperations, type: "list" | "stream"): void {
   if (type === "list") {
     const list = ops.edit(0, "list", "list");
     for (let n = 0; n < FILLED; n++) list.push("tail", `f${n % 30}`);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
@@ -7,7 +7,7 @@ const { open } = await loadSqlite();
 
 test("an element that changes again brings the next flush no nearer", () => {
   const sql = open(":memory:", { synchronous: "normal", memory: true });
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 1e8, now: () => 0 });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => 0 });
   const set = (bytes: number) => ops.edit(0, "k", "hash").set("f", "x".repeat(bytes), NO_EXPIRY);
   set(1000);
   const once = ops.memory.dirtyBytes;

@@ -7,7 +7,7 @@ import {
   InlineCheckpointer,
   WorkerCheckpointer,
 } from "../../../src/storage/flush/checkpointer.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
@@ -27,7 +27,7 @@ for (const [name, make] of kinds) {
     const path = join(directory, `${name}.db`);
     const sql = driver.open(path, { synchronous: "normal" });
     const checkpointer = make(sql);
-    const ops = new CachedRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
+    const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
     for (let round = 1; round <= 10; round++) {
       for (let i = 0; i < 40; i++) {
         ops.set(0, `k${i}`, `${round % 10}`.repeat(FLUSH_BYTES / 40), NO_EXPIRY);
@@ -52,7 +52,7 @@ for (const [name, make] of kinds) {
 test("WorkerCheckpointer: an idle worker ends, and another one writes the next flush", async () => {
   const sql = driver.open(join(directory, "idle.db"), { synchronous: "normal" });
   const checkpointer = new WorkerCheckpointer(sql, driver.name, 10, 20);
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
   const pause = () => new Promise((resolve) => setTimeout(resolve, 1));
   for (let round = 1; round <= 3; round++) {
     for (let i = 0; i < 100; i++) ops.set(0, `k${i}`, `${round} of ${i}`, NO_EXPIRY);

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ElementTables, rangeRow } from "../../../src/storage/collections/element_tables.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import { RecordedDatabase } from "../../../src/storage/flush/recorded_database.ts";
+import { RecordedDatabase } from "../../../src/storage/sqlite/recorded_database.ts";
 import { prepareSchema } from "../../../src/storage/flush/schema.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";

@@ -1,6 +1,6 @@
 import { type Checkpointer, InlineCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import type { Recording } from "../../../src/storage/flush/recording.ts";
+import type { Recording } from "../../../src/storage/sqlite/recording.ts";
 import type { FlushBatch, FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { FakeFlushCheckpointer } from "./fake_writer.ts";
@@ -17,7 +17,7 @@ function open(name: string) {
   const connect = () => driver.open(join(directory, name), { synchronous: "normal" });
   const [sql, other] = [connect(), connect()];
   const checkpointer = new FakeFlushCheckpointer(sql, other, () => false);
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 1e9, checkpointer, now: () => 0 });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, checkpointer, now: () => 0 });
   const set = (keys: readonly string[], value: string) => {
     for (const key of keys) ops.set(0, key, value, NO_EXPIRY);
     ops.setApplied({ ...ops.applied, index: ops.applied.index + 1, version: 3 });

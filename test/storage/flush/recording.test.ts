@@ -3,7 +3,7 @@ import {
   RecordingReader,
   RecordingWriter,
   UnconvertedBytes,
-} from "../../../src/storage/flush/recording.ts";
+} from "../../../src/storage/sqlite/recording.ts";
 import { bytesToSql } from "../../../src/storage/sqlite/bytes.ts";
 
 test("a recording has the values that the connection itself would bind", () => {

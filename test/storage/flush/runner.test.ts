@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FlushBatch } from "../../../src/storage/flush/writer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import { RecordingWriter, UnconvertedBytes } from "../../../src/storage/flush/recording.ts";
+import { RecordingWriter, UnconvertedBytes } from "../../../src/storage/sqlite/recording.ts";
 import { fromUint8Array } from "../../../src/base/bytes.ts";
 import { type SqlDatabase, SqliteError, type SqlValue } from "../../../src/storage/sqlite/types.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";

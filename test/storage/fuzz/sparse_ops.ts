@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Prng } from "../../../src/base/prng.ts";
 import { BLOCKS_VERSION } from "../../../src/storage/blocks/block_table.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { FakeFlushCheckpointer } from "../flush/fake_writer.ts";
 
@@ -16,7 +16,7 @@ export function inBothForms(seeds: readonly number[], earlier: number): [number,
 }
 
 /** Opens a new database. Its flushes run at random times, and its clock advances with each read. */
-type Open = (prng: Prng, cacheBytes: number, wholeElementsMax: number) => CachedRedisOperations;
+type Open = (prng: Prng, cacheBytes: number, wholeElementsMax: number) => SqlRedisOperations;
 
 /**
  * Returns a function that opens databases for the tests of a file. They are removed after the
@@ -33,6 +33,6 @@ export function makeOpen(): Open {
     const checkpointer = new FakeFlushCheckpointer(sql, other, () => prng.below(2) === 0);
     let nowMs = 0;
     const now = () => ++nowMs;
-    return new CachedRedisOperations(sql, { cacheBytes, wholeElementsMax, checkpointer, now });
+    return new SqlRedisOperations(sql, { cacheBytes, wholeElementsMax, checkpointer, now });
   };
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { parseJson } from "../../../src/storage/json/parse.ts";
 import type { JsonValue } from "../../../src/storage/json/value.ts";
 import { writeJson } from "../../../src/storage/json/write.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
@@ -15,7 +15,7 @@ const driver = await loadSqlite();
 
 class Store {
   readonly path: string;
-  ops: CachedRedisOperations;
+  ops: SqlRedisOperations;
   #index = 0;
 
   constructor(name: string) {
@@ -23,9 +23,9 @@ class Store {
     this.ops = this.#open();
   }
 
-  #open(): CachedRedisOperations {
+  #open(): SqlRedisOperations {
     const sql = driver.open(this.path, { synchronous: "normal" });
-    return new CachedRedisOperations(sql, { now: () => 0, cacheBytes: 1e9 });
+    return new SqlRedisOperations(sql, { now: () => 0, cacheBytes: 1e9 });
   }
 
   /** Changes the document as one log entry, and writes it. Returns the bytes written. */

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PiecesTable } from "../../../src/storage/beside_keys/pieces.ts";
 import type { SideTable } from "../../../src/storage/beside_keys/side_table.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { DiskReserve } from "../../../src/storage/reserve.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
@@ -22,9 +22,9 @@ const newPath = () => join(directory, `state${files++}.db`);
 
 for (const [cacheBytes, wholeElementsMax] of [[0, 4096], [4096, 4096], [1e9, 4096], [0, 0]]) {
   const sizes = `${cacheBytes} bytes, ${wholeElementsMax} elements`;
-  redisOperationsSuite(`CachedRedisOperations, ${sizes}`, () => {
+  redisOperationsSuite(`SqlRedisOperations, ${sizes}`, () => {
     const sql = driver.open(newPath(), { synchronous: "normal" });
-    const ops = new CachedRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
+    const ops = new SqlRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
     const settle = () => {
       ops.setApplied(ops.applied);
       ops.flushAll();
@@ -33,10 +33,10 @@ for (const [cacheBytes, wholeElementsMax] of [[0, 4096], [4096, 4096], [1e9, 409
   });
 }
 
-redisOperationsSuite("CachedRedisOperations, a flush always under way", () => {
+redisOperationsSuite("SqlRedisOperations, a flush always under way", () => {
   let nowMs = 0;
   const sql = driver.open(newPath(), { synchronous: "normal" });
-  const ops = new CachedRedisOperations(sql, { cacheBytes: 0, now: () => ++nowMs });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 0, now: () => ++nowMs });
   const settle = () => {
     ops.setApplied(ops.applied);
     for (let i = 0; i < 3; i++) ops.flushStep(1);
@@ -53,7 +53,7 @@ function make(
 ) {
   const clock = { nowMs: 0, stepMs: 0 };
   const sql = wrap(driver.open(newPath(), { synchronous: "normal" }));
-  const ops = new CachedRedisOperations(sql, {
+  const ops = new SqlRedisOperations(sql, {
     cacheBytes,
     now: () => clock.nowMs += clock.stepMs,
     sideTables,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Prng } from "../../../src/base/prng.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 
@@ -14,7 +14,7 @@ let files = 0;
 
 function open(path: string, cacheBytes: number, wholeElementsMax = 4096) {
   const sql = driver.open(path, { synchronous: "normal" });
-  const ops = new CachedRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
+  const ops = new SqlRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
   const applied = () => ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
   return { ops, sql, applied };
 }
@@ -22,7 +22,7 @@ function open(path: string, cacheBytes: number, wholeElementsMax = 4096) {
 const newPath = () => join(directory, `state${files++}.db`);
 
 /** Counts a database anew: 64 bytes a key, 32 an element, and all strings. */
-function countedBytes(ops: CachedRedisOperations, db: number): number {
+function countedBytes(ops: SqlRedisOperations, db: number): number {
   let bytes = 0;
   for (const key of ops.keys(db)) {
     const { type, value } = ops.find(db, key)!;
@@ -42,7 +42,7 @@ function countedBytes(ops: CachedRedisOperations, db: number): number {
 }
 
 /** Makes a random change. */
-function change(ops: CachedRedisOperations, prng: Prng): void {
+function change(ops: SqlRedisOperations, prng: Prng): void {
   const db = prng.below(2);
   const text = () => "x".repeat(prng.below(50)) + prng.below(20);
   const kind = prng.below(7);

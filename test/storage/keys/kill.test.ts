@@ -7,7 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath, URL } from "node:url";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { applyKillEntry } from "./kill_entries.ts";
 import { ModelRedisOperations } from "../model/redis_operations.ts";
@@ -45,7 +45,7 @@ test(
     for (let round = 0; round < ROUNDS; round++) {
       const reported = await runAndKill(path, 4 + 3 * round);
       const sql = driver.open(path, { synchronous: "normal" });
-      const ops = new CachedRedisOperations(sql, { cacheBytes: 1e6, now: () => 0 });
+      const ops = new SqlRedisOperations(sql, { cacheBytes: 1e6, now: () => 0 });
       expect(ops.applied.index).toBeGreaterThanOrEqual(reported);
       expect(ops.durable.index).toBe(ops.applied.index);
       while (model.applied.index < ops.applied.index) {

@@ -1,13 +1,13 @@
 // Sets keys and flushes in steps until it is killed; see kill.test.ts.
 import process from "node:process";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { WorkerCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { applyKillEntry } from "./kill_entries.ts";
 
 const driver = await loadSqlite();
 const sql = driver.open(process.argv[2], { synchronous: "normal", cacheBytes: 256 * 1024 });
-const ops = new CachedRedisOperations(sql, {
+const ops = new SqlRedisOperations(sql, {
   cacheBytes: 256 * 1024,
   now: () => performance.now(),
   flushKeys: 300,

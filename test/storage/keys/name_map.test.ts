@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { NameMap } from "../../../src/storage/keys/name_map.ts";
+import { NameMap } from "../../../src/base/name_map.ts";
 
 test("NameMap has what a Map has, small and large", () => {
   const prng = new Prng(1);

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
@@ -13,7 +13,7 @@ const driver = await loadSqlite();
 for (const version of [2, 3]) {
   test(`rest: keys are as before, data of version ${version}`, () => {
     const sql = driver.open(join(directory, `${version}.db`), { synchronous: "normal" });
-    const ops = new CachedRedisOperations(sql, { cacheBytes: 1e9, now: () => 0 });
+    const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => 0 });
     const applied = () => ops.setApplied({ ...ops.applied, index: ops.applied.index + 1, version });
     applied();
     ops.setClock(10_000);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { WorkMeter } from "../../../src/storage/keys/work_meter.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 test("sorts many items as one sort does, and tells of it on the way", () => {
   const prng = new Prng(1);

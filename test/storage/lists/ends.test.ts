@@ -1,17 +1,17 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { ListEnd } from "../../../src/storage/collections/types.ts";
-import type { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { inBothForms, makeOpen } from "../fuzz/sparse_ops.ts";
 
 const open = makeOpen();
 const WHOLE_MAX = 48;
 
-function endEntry(ops: CachedRedisOperations, version = 3): void {
+function endEntry(ops: SqlRedisOperations, version = 3): void {
   ops.setApplied({ ...ops.applied, version, index: ops.applied.index + 1 });
 }
 
-function valuesOf(ops: CachedRedisOperations, key: string): string[] {
+function valuesOf(ops: SqlRedisOperations, key: string): string[] {
   return ops.collection(0, key, "list")?.all() ?? [];
 }
 

@@ -1,7 +1,7 @@
 import type { Page } from "../../../src/storage/types.ts";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { ElementPage, SortedSetOperations } from "../../../src/storage/collections/types.ts";
-import type { ScoredMember } from "../../../src/storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../../src/storage/collections/compare_scored.ts";
 import type { AllRows } from "../../../src/storage/collections/all_rows.ts";
 import { NameStream } from "../../../src/storage/collections/name_stream.ts";
 import { ModelCollection } from "./collection.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { compareScored } from "../../../src/storage/sorted_sets/compare_scored.ts";
+import { compareScored } from "../../../src/storage/collections/compare_scored.ts";
 import { ScoreOrder } from "../../../src/storage/sorted_sets/score_order.ts";
 
 interface Item {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Collection } from "../../../src/storage/collections/collection.ts";
 import type { SortedSetOperations } from "../../../src/storage/collections/types.ts";
-import type { ScoredMember } from "../../../src/storage/sorted_sets/compare_scored.ts";
+import type { ScoredMember } from "../../../src/storage/collections/compare_scored.ts";
 import { makeOpen } from "../fuzz/sparse_ops.ts";
 
 // Compares ranks and ranges of a large sorted set whose members are only in SQL with the same one

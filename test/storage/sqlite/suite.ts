@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { textColumn, textOf } from "../../../src/storage/sqlite/load.ts";
 import { readPragma } from "../../../src/storage/sqlite/open.ts";
 import { type SqliteDriver, SqliteError } from "../../../src/storage/sqlite/types.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { LocalRunner } from "../../commands/local_runner.ts";
 
@@ -299,11 +299,11 @@ function busy(driver: SqliteDriver, directory: string): void {
 /** Runs the statements of state.db: a driver may refuse what the others take. */
 function keys(driver: SqliteDriver, directory: string): void {
   const openState = () =>
-    new CachedRedisOperations(
+    new SqlRedisOperations(
       driver.open(join(directory, "state.db"), { synchronous: "normal" }),
       { now: () => 0, cacheBytes: 1e6 },
     );
-  const run = (ops: CachedRedisOperations, ...lines: string[]) => {
+  const run = (ops: SqlRedisOperations, ...lines: string[]) => {
     const runner = new LocalRunner(0, ops);
     return lines.map((line) => runner.exec(line.split(" "), 2));
   };

@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { joinedIn, pushJoined } from "../../../src/base/joined_bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { StateView } from "../../../src/storage/snapshots/state_view.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { PART_BYTES } from "../../../src/storage/collections/element_tables.ts";
-import { LONG_STRING_BYTES_MIN } from "../../../src/storage/strings/long_string.ts";
+import { PART_BYTES } from "../../../src/storage/collections/long_string.ts";
+import { LONG_STRING_BYTES_MIN } from "../../../src/storage/collections/long_string.ts";
 import { LocalRunner } from "../../commands/local_runner.ts";
 import { ModelRedisOperations } from "../model/redis_operations.ts";
 
@@ -20,7 +20,7 @@ const driver = await loadSqlite();
 /** A state.db whose data have version 2, unless another one is given. */
 class Store {
   readonly path: string;
-  ops: CachedRedisOperations;
+  ops: SqlRedisOperations;
   #index = 0;
 
   readonly #cacheBytes: number;
@@ -32,9 +32,9 @@ class Store {
     this.apply();
   }
 
-  #open(): CachedRedisOperations {
+  #open(): SqlRedisOperations {
     const sql = driver.open(this.path, { synchronous: "normal" });
-    return new CachedRedisOperations(sql, { now: () => 0, cacheBytes: this.#cacheBytes });
+    return new SqlRedisOperations(sql, { now: () => 0, cacheBytes: this.#cacheBytes });
   }
 
   apply(version = 2): void {

@@ -1,6 +1,6 @@
 // Preloaded into a server: commands on certain keys throw, to simulate a bug.
 import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
-import { CachedRedisOperations } from "../../../src/storage/keys/cached_operations.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 
 const { touch } = ChangeRecorder.prototype;
 ChangeRecorder.prototype.touch = function (kind, db, key) {
@@ -8,8 +8,8 @@ ChangeRecorder.prototype.touch = function (kind, db, key) {
   touch.call(this, kind, db, key);
 };
 
-const { find } = CachedRedisOperations.prototype;
-CachedRedisOperations.prototype.find = function (db, key) {
+const { find } = SqlRedisOperations.prototype;
+SqlRedisOperations.prototype.find = function (db, key) {
   if (key === "unreadable") throw new RangeError(`planted in ${process.pid}`);
   return find.call(this, db, key);
 };

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { JsonPlace } from "../../../storage/json/change.ts";
-import type { WorkMeter } from "../../../storage/keys/work_meter.ts";
+import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { holds } from "./condition.ts";
 import { type JsonPath, PathError, type Segment, type Selector } from "./path.ts";

@@ -1,0 +1,87 @@
+import { assert } from "../../base/assert.ts";
+
+const SHARD_BITS = 6;
+const SLOTS_MIN = 8;
+
+/**
+ * A hash table with open addressing from odd hashes to addresses, in typed arrays. A hash may occur
+ * several times. It has 64 shards, so that no resize blocks the event loop for long.
+ */
+export class AddressTable {
+  /** Pairs of a hash and an address. A free slot has the hash 0. */
+  readonly #shards = Array.from({ length: 1 << SHARD_BITS }, () => new Int32Array(2 * SLOTS_MIN));
+  readonly #sizes = new Int32Array(1 << SHARD_BITS);
+
+  /** The pairs among which a hash is. Probing begins at `firstIndex` and goes on by `nextIndex`. */
+  shardOf(hash: number): Int32Array {
+    return this.#shards[hash >>> (32 - SHARD_BITS)];
+  }
+
+  add(hash: number, address: number): void {
+    const shard = hash >>> (32 - SHARD_BITS);
+    const { length } = this.#shards[shard];
+    if (++this.#sizes[shard] * 8 > length * 3) this.#resize(shard, length * 2);
+    insert(this.#shards[shard], hash, address);
+  }
+
+  replace(hash: number, address: number, by: number): void {
+    const pairs = this.shardOf(hash);
+    pairs[indexOf(pairs, hash, address) + 1] = by;
+  }
+
+  remove(hash: number, address: number): void {
+    const shard = hash >>> (32 - SHARD_BITS);
+    const pairs = this.#shards[shard];
+    const mask = pairs.length - 1;
+    let free = indexOf(pairs, hash, address);
+    // Moves later pairs up, unless that would put one before its first slot.
+    for (let at = nextIndex(pairs, free); pairs[at] !== 0; at = nextIndex(pairs, at)) {
+      if (((at - firstIndex(pairs, pairs[at])) & mask) < ((at - free) & mask)) continue;
+      pairs[free] = pairs[at];
+      pairs[free + 1] = pairs[at + 1];
+      free = at;
+    }
+    pairs[free] = 0;
+    const isSparse = --this.#sizes[shard] * 16 < pairs.length && pairs.length > 2 * SLOTS_MIN;
+    if (isSparse) this.#resize(shard, pairs.length / 2);
+  }
+
+  /** The address in a random slot. Undefined if that slot is free. */
+  draw(random: () => number): number | undefined {
+    const pairs = this.#shards[Math.floor(random() * this.#shards.length)];
+    const at = Math.floor(random() * pairs.length) & ~1;
+    return pairs[at] === 0 ? undefined : pairs[at + 1];
+  }
+
+  #resize(shard: number, length: number): void {
+    const old = this.#shards[shard];
+    const pairs = this.#shards[shard] = new Int32Array(length);
+    for (let at = 0; at < old.length; at += 2) {
+      if (old[at] !== 0) insert(pairs, old[at], old[at + 1]);
+    }
+  }
+}
+
+export function firstIndex(pairs: Int32Array, hash: number): number {
+  return hash & (pairs.length - 2);
+}
+
+export function nextIndex(pairs: Int32Array, at: number): number {
+  return (at + 2) & (pairs.length - 2);
+}
+
+function insert(pairs: Int32Array, hash: number, address: number): void {
+  let at = firstIndex(pairs, hash);
+  while (pairs[at] !== 0) at = nextIndex(pairs, at);
+  pairs[at] = hash;
+  pairs[at + 1] = address;
+}
+
+function indexOf(pairs: Int32Array, hash: number, address: number): number {
+  let at = firstIndex(pairs, hash);
+  while (pairs[at] !== hash || pairs[at + 1] !== address) {
+    assert(pairs[at] !== 0, "a record is in the index");
+    at = nextIndex(pairs, at);
+  }
+  return at;
+}

@@ -1,0 +1,65 @@
+import { writeBytes } from "../../base/bytes.ts";
+import { ATTACHED, CacheRecord, HEADER_BYTES, SPILLED, TREE } from "./record.ts";
+import { aligned, Segment } from "./segment.ts";
+import type { SpillFile } from "./spill_file.ts";
+
+/** The usual size of a batch. */
+const BATCH_BYTES = 256 * 1024;
+
+/** Copies of changed records on their way to state.db. All their values are in the records. */
+export class RecordBatches {
+  readonly #spill: SpillFile | undefined;
+  readonly #full: ArrayBuffer[] = [];
+  #open: Segment | undefined;
+
+  constructor(spill: SpillFile | undefined) {
+    this.#spill = spill;
+  }
+
+  get hasFull(): boolean {
+    return this.#full.length > 0;
+  }
+
+  add(record: CacheRecord): void {
+    const text = record.has(ATTACHED) && !record.has(TREE) ? record.text : undefined;
+    const valueLength = text?.length ?? record.valueLength;
+    const capacity = aligned(record.valueAt - record.at + valueLength);
+    if (this.#open !== undefined && this.#open.used + capacity > this.#open.bytes.length) {
+      this.close();
+    }
+    const segment = this.#open ??= new Segment(new ArrayBuffer(Math.max(BATCH_BYTES, capacity)));
+    const copy = new CacheRecord(segment, segment.used);
+    record.segment.bytes.copy(segment.bytes, copy.at, record.at, record.at + record.length);
+    copy.capacity = capacity;
+    copy.valueLength = valueLength;
+    copy.flags &= ~(ATTACHED | SPILLED);
+    if (text !== undefined) writeBytes(segment.bytes, text, copy.valueAt);
+    else if (record.has(SPILLED)) this.#spill!.read(record, segment.bytes, copy.valueAt);
+    segment.used += capacity;
+  }
+
+  /** Ends the open batch, so that `take` returns it. */
+  close(): void {
+    if (this.#open !== undefined) this.#full.push(this.#open.bytes.buffer as ArrayBuffer);
+    this.#open = undefined;
+  }
+
+  /** Removes and returns the oldest full batch. */
+  take(): ArrayBuffer | undefined {
+    return this.#full.shift();
+  }
+}
+
+/** The records of a batch. */
+export function recordsOf(batch: ArrayBuffer): CacheRecord[] {
+  const segment = new Segment(batch);
+  const records: CacheRecord[] = [];
+  for (let at = 0; at + HEADER_BYTES <= batch.byteLength;) {
+    const record = new CacheRecord(segment, at);
+    // The unused rest of the buffer is zero.
+    if (record.capacity === 0) break;
+    records.push(record);
+    at += record.capacity;
+  }
+  return records;
+}

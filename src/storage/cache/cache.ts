@@ -1,0 +1,400 @@
+import { type Bytes, writeBytes } from "../../base/bytes.ts";
+import { AddressTable, firstIndex, nextIndex } from "./address_table.ts";
+import { RecordBatches } from "./batch.ts";
+import {
+  ABSENT,
+  ATTACHED,
+  CacheRecord,
+  FREE,
+  HEADER_BYTES,
+  PAGE,
+  SPILLED,
+  STORED,
+  TREE,
+} from "./record.ts";
+import type { Attachment, Segment } from "./segment.ts";
+import { addressOf, Slabs } from "./slabs.ts";
+import type { SpillFile } from "./spill_file.ts";
+
+/** The most records that the hand passes in one call of `trim`. */
+const TRIM_STEPS = 64;
+/** Free records are reclaimed when they take this many bytes, and half as many as the others. */
+const FREE_BYTES_MIN = 1024 * 1024;
+/** Rebuilding an attachment of this size takes milliseconds, so it stays while it is in use … */
+const LARGE_BYTES = 1024 * 1024;
+/** … that is, until this many seconds after its last use. */
+const LARGE_IDLE_S = 4;
+
+/**
+ * The clock of uses begins with this many seconds, about 48 days, as RESTORE may bring keys that
+ * were not used for longer than the process runs.
+ */
+export const START_S = 2 ** 22;
+
+export interface CacheOptions {
+  /** The memory for records. Changes that are not flushed yet may exceed it. */
+  readonly limitBytes: number;
+  readonly spill?: SpillFile;
+  /** Whether a keyspace still belongs to a database. */
+  readonly isLive: (space: number) => boolean;
+  /** Called before a key that exists is evicted. */
+  readonly onEvict: (record: CacheRecord) => void;
+}
+
+/** The flush in progress. */
+interface Freeze {
+  readonly batches: RecordBatches;
+  /** Whether a frozen record is to be written. */
+  readonly isNeeded: (record: CacheRecord) => boolean;
+  /** The segments that may have frozen records, and the position of the next one to copy. */
+  readonly segments: Segment[];
+  at: number;
+}
+
+/**
+ * Keys and pages in flat memory. A record is clean, dirty, or frozen: changed before the running
+ * flush began. Its generation tells which. Only clean records are evicted.
+ */
+export class Cache {
+  /** Increases whenever a record is moved or removed, which invalidates other pointers to it. */
+  moves = 0;
+  /** A monotonic clock in seconds, for the times of uses. */
+  nowS = START_S;
+  /** The generation of new changes. Records that the running flush has copied have one less. */
+  generation = 2;
+  /** The memory of all records and attachments, in bytes. */
+  heldBytes = 0;
+  /** The size and number of the dirty records, and the size of the frozen ones. */
+  dirtyBytes = 0;
+  dirtyCount = 0;
+  frozenBytes = 0;
+  /** The part of pages in `dirtyBytes`, and in `frozenBytes`. */
+  dirtyPageBytes = 0;
+  #frozenPageBytes = 0;
+  #attachedBytes = 0;
+  /** Records of earlier generations are clean. */
+  #cleanBelow = 2;
+  #freeze: Freeze | undefined;
+  /** Whether pages were spilled since the last flush began. */
+  #hasSpilled = false;
+  /** The number of segments that the hand must pass to remove the records of flushed databases. */
+  #segmentsToPass = 0;
+  readonly #options: CacheOptions;
+  readonly #slabs = new Slabs();
+  readonly #table = new AddressTable();
+
+  constructor(options: CacheOptions) {
+    this.#options = options;
+    options.spill?.clear();
+  }
+
+  /** Whether a flush has begun and is not committed yet. It may have failed. */
+  get isFlushing(): boolean {
+    return this.generation > this.#cleanBelow;
+  }
+
+  get spilledBytes(): number {
+    return this.#options.spill?.bytes ?? 0;
+  }
+
+  /** Whether state.db has the record as it is. */
+  isClean(record: CacheRecord): boolean {
+    return record.generation < this.#cleanBelow;
+  }
+
+  // --- lookups -------------------------------------------------------------------------------
+
+  findKey(hash: number, space: number, name: Bytes): CacheRecord | undefined {
+    const pairs = this.#table.shardOf(hash);
+    for (let at = firstIndex(pairs, hash); pairs[at] !== 0; at = nextIndex(pairs, at)) {
+      if (pairs[at] !== hash) continue;
+      const record = this.#slabs.recordAt(pairs[at + 1]);
+      if (record.space === space && !record.has(PAGE) && record.hasName(name)) return record;
+    }
+    return undefined;
+  }
+
+  /** The page (`kind` PAGE) or the existing key (0) with this id. */
+  findById(hash: number, space: number, id: number, kind: number): CacheRecord | undefined {
+    const pairs = this.#table.shardOf(hash);
+    for (let at = firstIndex(pairs, hash); pairs[at] !== 0; at = nextIndex(pairs, at)) {
+      if (pairs[at] !== hash) continue;
+      const record = this.#slabs.recordAt(pairs[at + 1]);
+      if (record.id !== id || record.space !== space) continue;
+      if ((record.flags & (PAGE | ABSENT)) === kind) return record;
+    }
+    return undefined;
+  }
+
+  /**
+   * Loads the memory that lookups of the first `count` hashes will need, so that the processor
+   * waits for many loads at once. It overwrites the hashes, so that no compiler removes the loads.
+   */
+  prefetch(hashes: Int32Array, count: number): void {
+    for (let i = 0; i < count; i++) {
+      const hash = hashes[i];
+      const pairs = this.#table.shardOf(hash);
+      let at = firstIndex(pairs, hash);
+      while (pairs[at] !== hash && pairs[at] !== 0) at = nextIndex(pairs, at);
+      hashes[i] = pairs[at] === 0 ? -1 : pairs[at + 1];
+    }
+    for (let i = 0; i < count; i++) {
+      if (hashes[i] === -1) continue;
+      const { segment, at } = this.#slabs.recordAt(hashes[i]);
+      hashes[i] = segment.bytes[at] + segment.bytes[at + HEADER_BYTES];
+    }
+  }
+
+  /** A random record. Undefined at times, even if there are records. */
+  draw(random: () => number): CacheRecord | undefined {
+    const address = this.#table.draw(random);
+    return address === undefined ? undefined : this.#slabs.recordAt(address);
+  }
+
+  // --- changes -------------------------------------------------------------------------------
+
+  /** Adds a clean record without a value, with space for `valueBytes`. */
+  add(hash: number, space: number, flags: number, name: Bytes, valueBytes: number): CacheRecord {
+    const record = this.#slabs.allocate(HEADER_BYTES + name.length + valueBytes);
+    record.hash = hash;
+    record.generation = 0;
+    record.space = space;
+    record.flags = flags;
+    record.nameLength = name.length;
+    record.valueLength = 0;
+    writeBytes(record.segment.bytes, name, record.at + HEADER_BYTES);
+    this.#table.add(hash, addressOf(record));
+    this.heldBytes += record.capacity;
+    return record;
+  }
+
+  /** Call this before a record changes. Returns whether it was not dirty before. */
+  change(record: CacheRecord): boolean {
+    if (record.generation === this.generation) return false;
+    this.#copyIfFrozen(record);
+    this.#count(record, -1);
+    record.generation = record.segment.generation = this.generation;
+    if (record.has(PAGE)) record.spillAt = -1;
+    this.#count(record, 1);
+    return true;
+  }
+
+  /** Gives a record another capacity, and updates this pointer. Bytes that do not fit are lost. */
+  resize(record: CacheRecord, bytes: number): void {
+    this.#count(record, -1);
+    const to = this.#slabs.allocate(bytes);
+    const { capacity } = to;
+    const { segment, at, attachment } = record;
+    segment.bytes.copy(to.segment.bytes, to.at, at, at + Math.min(record.length, capacity));
+    to.capacity = capacity;
+    to.segment.generation = Math.max(to.segment.generation, to.generation);
+    if (attachment !== undefined) {
+      segment.attachments?.delete(at);
+      (to.segment.attachments ??= new Map()).set(to.at, attachment);
+    }
+    this.#table.replace(to.hash, addressOf(record), addressOf(to));
+    this.#slabs.free(record);
+    this.moves++;
+    record.segment = to.segment;
+    record.at = to.at;
+    this.#count(record, 1);
+  }
+
+  /** Sets or (undefined) removes the attachment of a record. */
+  attach(record: CacheRecord, attachment: Attachment | undefined): void {
+    if (attachment === undefined && !record.has(ATTACHED)) return;
+    this.#count(record, -1);
+    if (attachment === undefined) {
+      record.segment.attachments?.delete(record.at);
+      record.flags &= ~ATTACHED;
+    } else {
+      (record.segment.attachments ??= new Map()).set(record.at, attachment);
+      record.flags |= ATTACHED;
+    }
+    this.#count(record, 1);
+  }
+
+  /** Deletes the key or page of a dirty record. It stays as ABSENT if state.db may have its row. */
+  delete(record: CacheRecord): void {
+    if (!record.has(STORED)) return this.remove(record);
+    this.attach(record, undefined);
+    record.flags = record.flags & ~TREE | ABSENT;
+    record.valueLength = 0;
+    if (record.capacity > 4 * record.length) this.resize(record, record.length);
+  }
+
+  /** Removes a record from memory. */
+  remove(record: CacheRecord): void {
+    this.#count(record, -1);
+    if (record.has(ATTACHED)) record.segment.attachments?.delete(record.at);
+    this.#table.remove(record.hash, addressOf(record));
+    this.#slabs.free(record);
+    this.moves++;
+  }
+
+  /** Reads the value of a spilled page that is not clean. */
+  unspill(page: CacheRecord): void {
+    this.#copyIfFrozen(page);
+    this.resize(page, HEADER_BYTES + page.valueLength);
+    this.#options.spill!.read(page, page.segment.bytes, page.valueAt);
+    page.flags &= ~SPILLED;
+  }
+
+  /** Adds (1) or subtracts (-1) a record in the sums. */
+  #count(record: CacheRecord, sign: number): void {
+    const { flags, generation } = record;
+    let bytes = sign * record.capacity;
+    this.heldBytes += bytes;
+    if ((flags & ATTACHED) !== 0) {
+      const attachedBytes = sign * record.attachment!.bytes;
+      this.heldBytes += attachedBytes;
+      this.#attachedBytes += attachedBytes;
+      // The attachment of a tree is derived from its pages, and is never written.
+      if ((flags & TREE) === 0) bytes += attachedBytes;
+    }
+    if (generation === this.generation) {
+      this.dirtyBytes += bytes;
+      this.dirtyCount += sign;
+      if ((flags & PAGE) !== 0) this.dirtyPageBytes += bytes;
+    } else if (generation >= this.#cleanBelow) {
+      this.frozenBytes += bytes;
+      if ((flags & PAGE) !== 0) this.#frozenPageBytes += bytes;
+    }
+  }
+
+  // --- eviction ------------------------------------------------------------------------------
+
+  /** Whether the hand is to complete a round, even if no command calls `trim`. */
+  get isSweeping(): boolean {
+    return this.#segmentsToPass > 0;
+  }
+
+  get #needsTrim(): boolean {
+    const usedBytes = this.#slabs.usedBytes + this.#attachedBytes;
+    if (usedBytes > this.#options.limitBytes || this.#slabs.isCrowded) {
+      // Passing records that must all stay would free nothing.
+      const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes;
+      if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
+    }
+    const freeBytes = usedBytes - this.heldBytes;
+    return this.#segmentsToPass > 0 ||
+      (freeBytes > FREE_BYTES_MIN && freeBytes * 2 > this.heldBytes);
+  }
+
+  get #mustSpill(): boolean {
+    const { limitBytes, spill } = this.#options;
+    return this.dirtyPageBytes + this.#frozenPageBytes > limitBytes && spill?.isWritable === true;
+  }
+
+  /**
+   * Advances the clock hand if memory is short or much of it is free. The hand evicts clean records
+   * that were not used since it last passed, and moves all others to the end of the queue. It
+   * invalidates all pointers.
+   */
+  trim(stepsMax = TRIM_STEPS): void {
+    for (let steps = 0; steps < stepsMax && this.#needsTrim; steps++) this.#pass(false);
+  }
+
+  /** Evicts all clean records. */
+  evictAll(): void {
+    this.#segmentsToPass = this.#slabs.queue.length;
+    while (this.#segmentsToPass > 0) this.#pass(true);
+  }
+
+  /** Has the hand make a whole round, as much has become evictable. */
+  sweep(): void {
+    this.#segmentsToPass = this.#slabs.queue.length;
+  }
+
+  #pass(evictsAll: boolean): void {
+    const record = this.#slabs.oldest as CacheRecord;
+    const { capacity } = record;
+    if (!record.has(FREE)) this.#evictOrMove(record, evictsAll);
+    if (this.#slabs.passed(capacity) && this.#segmentsToPass > 0) this.#segmentsToPass--;
+  }
+
+  #evictOrMove(record: CacheRecord, evictsAll: boolean): void {
+    const { limitBytes, isLive, onEvict, spill } = this.#options;
+    const isClean = this.isClean(record);
+    this.#copyIfFrozen(record);
+    if (!isLive(record.space)) return this.remove(record);
+    // Evicting begins below the limit, so that the hand finds enough that is free.
+    const isShort = this.heldBytes > limitBytes * 0.875 || this.#slabs.isCrowded;
+    const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !this.#isKept(record));
+    if (isClean && (isUnused || record.has(SPILLED))) {
+      if (!record.has(PAGE | ABSENT)) onEvict(record);
+      return this.remove(record);
+    }
+    if (isUnused && record.has(TREE)) this.attach(record, undefined);
+    if (isShort) record.usedAtS = -Math.abs(record.usedAtS);
+    const isSpillable = !isClean && (record.flags & (PAGE | ABSENT | SPILLED)) === PAGE;
+    if (isSpillable && this.#mustSpill && spill!.write(record)) {
+      record.flags |= SPILLED;
+      this.#hasSpilled = true;
+    }
+    this.resize(record, isClean || record.has(SPILLED) ? record.length : record.capacity);
+  }
+
+  #isKept(record: CacheRecord): boolean {
+    if (!record.has(TREE) || (record.attachment?.bytes ?? 0) < LARGE_BYTES) return false;
+    return this.nowS - Math.abs(record.usedAtS) < LARGE_IDLE_S;
+  }
+
+  // --- flushes -------------------------------------------------------------------------------
+
+  /** Freezes the dirty records, along with those of a flush that failed. */
+  freeze(isNeeded: (record: CacheRecord) => boolean): void {
+    const segments = this.#slabs.queue.filter(({ generation }) => generation >= this.#cleanBelow);
+    const batches = new RecordBatches(this.#options.spill);
+    this.#freeze = { batches, isNeeded, segments: segments.reverse(), at: 0 };
+    this.generation += 2;
+    this.frozenBytes += this.dirtyBytes;
+    this.#frozenPageBytes += this.dirtyPageBytes;
+    this.dirtyBytes = this.dirtyCount = this.dirtyPageBytes = 0;
+    this.#hasSpilled = false;
+  }
+
+  /** The next batch of frozen records, as they were at `freeze`. Undefined after the last one. */
+  takeFrozen(): ArrayBuffer | undefined {
+    const freeze = this.#freeze as Freeze;
+    const { batches, segments } = freeze;
+    while (!batches.hasFull && segments.length > 0) {
+      const segment = segments[segments.length - 1];
+      if (freeze.at >= segment.used) {
+        segments.pop();
+        freeze.at = 0;
+        continue;
+      }
+      const record = new CacheRecord(segment, freeze.at);
+      freeze.at += record.capacity;
+      if (!record.has(FREE)) this.#copyIfFrozen(record);
+    }
+    if (segments.length === 0) batches.close();
+    return batches.take();
+  }
+
+  /** The flush is committed: the frozen records are clean. */
+  committed(): void {
+    this.#freeze = undefined;
+    this.#cleanBelow = this.generation;
+    this.frozenBytes = this.#frozenPageBytes = 0;
+    if (!this.#hasSpilled) this.#options.spill?.clear();
+    if (this.heldBytes > 1.25 * this.#options.limitBytes) this.sweep();
+  }
+
+  /** The flush has failed: the next one writes its records as they are then. */
+  failed(): void {
+    this.#freeze = undefined;
+  }
+
+  /** Copies a frozen record for the flush, once. It may change or move afterwards. */
+  #copyIfFrozen(record: CacheRecord): void {
+    const freeze = this.#freeze;
+    if (freeze === undefined) return;
+    const { generation } = record;
+    if (generation < this.#cleanBelow || generation >= this.generation - 1) return;
+    if (freeze.isNeeded(record)) freeze.batches.add(record);
+    record.generation = this.generation - 1;
+    record.flags |= STORED;
+  }
+}

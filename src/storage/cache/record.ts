@@ -1,0 +1,291 @@
+import { type Bytes, sliceBytes } from "../../base/bytes.ts";
+import { KEY_BYTES } from "../data_bytes.ts";
+import type { KeyType } from "../types.ts";
+import type { Attachment, Segment } from "./segment.ts";
+
+/*
+ * A record is a key or a page in the cache:
+ *
+ *   header (56 bytes) | name | details (48 bytes, only if the value is a tree) | value
+ */
+export const HEADER_BYTES = 56;
+export const DETAILS_BYTES = 48;
+
+/** The record is a page. Otherwise it is a key. */
+export const PAGE = 1;
+/** The record was moved or removed: only its capacity is valid. */
+export const FREE = 2;
+/** The key or page does not exist. */
+export const ABSENT = 4;
+/** state.db has, or may have, a row for it. */
+export const STORED = 8;
+/** The value of the key is the root of a tree. */
+export const TREE = 16;
+/** The record has an attachment. Unless it is a TREE, that is the value of the key. */
+export const ATTACHED = 32;
+/** The value of the page is in the spill file. */
+export const SPILLED = 64;
+
+const TYPES: readonly KeyType[] = ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"];
+const ENCODINGS: readonly (Bytes | undefined)[] = [
+  undefined,
+  "raw",
+  "embstr",
+  "listpack",
+  "hashtable",
+  "intset",
+  "skiplist",
+  "quicklist",
+  "stream",
+];
+
+/** Longer names are compared by the runtime. */
+const LOOPED_NAME_MAX = 64;
+
+/**
+ * A pointer to a record. It is valid until the cache moves or removes the record: see
+ * `Cache.moves`.
+ */
+export class CacheRecord {
+  segment: Segment;
+  /** The offset in the segment. */
+  at: number;
+
+  constructor(segment: Segment, at: number) {
+    this.segment = segment;
+    this.at = at;
+  }
+
+  /** The hash by which the index finds the record. */
+  get hash(): number {
+    return this.segment.words[this.at >> 2];
+  }
+  set hash(value: number) {
+    this.segment.words[this.at >> 2] = value;
+  }
+
+  /** The bytes that the record takes in its segment. */
+  get capacity(): number {
+    return this.segment.words[(this.at >> 2) + 1];
+  }
+  set capacity(value: number) {
+    this.segment.words[(this.at >> 2) + 1] = value;
+  }
+
+  /** The generation of its last change. 0 if it was read from state.db. */
+  get generation(): number {
+    return this.segment.words[(this.at >> 2) + 2];
+  }
+  set generation(value: number) {
+    this.segment.words[(this.at >> 2) + 2] = value;
+  }
+
+  /** Identifies the keyspace. Its remainder by SLOT_COUNT is the slot in state.db. */
+  get space(): number {
+    return this.segment.words[(this.at >> 2) + 3];
+  }
+  set space(value: number) {
+    this.segment.words[(this.at >> 2) + 3] = value;
+  }
+
+  /** The time of the last use. Negative if the clock hand has passed since. */
+  get usedAtS(): number {
+    return this.segment.words[(this.at >> 2) + 4];
+  }
+  set usedAtS(value: number) {
+    this.segment.words[(this.at >> 2) + 4] = value;
+  }
+
+  /** A sum of the constants above. */
+  get flags(): number {
+    return this.segment.bytes[this.at + 20];
+  }
+  set flags(value: number) {
+    this.segment.bytes[this.at + 20] = value;
+  }
+
+  /** Redis's logarithmic counter of the uses of a key. */
+  get uses(): number {
+    return this.segment.bytes[this.at + 21];
+  }
+  set uses(value: number) {
+    this.segment.bytes[this.at + 21] = value;
+  }
+
+  /** The number of a key among those created in its slot, or the id of a page. */
+  get id(): number {
+    return this.segment.doubles[(this.at >> 3) + 3];
+  }
+  set id(value: number) {
+    this.segment.doubles[(this.at >> 3) + 3] = value;
+  }
+
+  /** The version of a key. */
+  get version(): number {
+    return this.segment.doubles[(this.at >> 3) + 4];
+  }
+  set version(value: number) {
+    this.segment.doubles[(this.at >> 3) + 4] = value;
+  }
+
+  /** The owner of a page. It shares the bytes of `version`. */
+  get pageOwner(): number {
+    return this.segment.doubles[(this.at >> 3) + 4];
+  }
+  set pageOwner(value: number) {
+    this.segment.doubles[(this.at >> 3) + 4] = value;
+  }
+
+  /** The expiry of a key. */
+  get expireAtMs(): number {
+    return this.segment.doubles[(this.at >> 3) + 5];
+  }
+  set expireAtMs(value: number) {
+    this.segment.doubles[(this.at >> 3) + 5] = value;
+  }
+
+  /** The position of a page in the spill file, or -1. It shares the bytes of `expireAtMs`. */
+  get spillAt(): number {
+    return this.segment.doubles[(this.at >> 3) + 5];
+  }
+  set spillAt(value: number) {
+    this.segment.doubles[(this.at >> 3) + 5] = value;
+  }
+
+  /** 0 for a page. */
+  get nameLength(): number {
+    return this.segment.words[(this.at >> 2) + 12];
+  }
+  set nameLength(value: number) {
+    this.segment.words[(this.at >> 2) + 12] = value;
+  }
+
+  /** 0 if the value is attached. */
+  get valueLength(): number {
+    return this.segment.words[(this.at >> 2) + 13];
+  }
+  set valueLength(value: number) {
+    this.segment.words[(this.at >> 2) + 13] = value;
+  }
+
+  get type(): KeyType {
+    return TYPES[this.segment.bytes[this.at + 22]];
+  }
+  set type(type: KeyType) {
+    this.segment.bytes[this.at + 22] = type === "string" ? 0 : TYPES.indexOf(type);
+  }
+
+  /** The answer of OBJECT ENCODING. Undefined for a string whose value determines it. */
+  get encoding(): Bytes | undefined {
+    return ENCODINGS[this.segment.bytes[this.at + 23]];
+  }
+  set encoding(encoding: Bytes | undefined) {
+    this.segment.bytes[this.at + 23] = encoding === undefined ? 0 : ENCODINGS.indexOf(encoding);
+  }
+
+  /** Identifies the pages of a tree. RENAME keeps it. */
+  get owner(): number {
+    return this.segment.view.getFloat64(this.detailsAt, true);
+  }
+  set owner(value: number) {
+    this.segment.view.setFloat64(this.detailsAt, value, true);
+  }
+
+  /** The number of elements. */
+  get size(): number {
+    return this.segment.view.getFloat64(this.detailsAt + 8, true);
+  }
+  set size(value: number) {
+    this.segment.view.setFloat64(this.detailsAt + 8, value, true);
+  }
+
+  /** The earliest expiry of an element, or NO_EXPIRY. */
+  get nextExpiryMs(): number {
+    return this.segment.view.getFloat64(this.detailsAt + 16, true);
+  }
+  set nextExpiryMs(value: number) {
+    this.segment.view.setFloat64(this.detailsAt + 16, value, true);
+  }
+
+  /** How often SCAN had to restart because an element changed its place. */
+  get turns(): number {
+    return this.segment.view.getFloat64(this.detailsAt + 24, true);
+  }
+  set turns(value: number) {
+    this.segment.view.setFloat64(this.detailsAt + 24, value, true);
+  }
+
+  /** The size of the elements, as maxmemory counts it. */
+  get elementBytes(): number {
+    return this.segment.view.getFloat64(this.detailsAt + 32, true);
+  }
+  set elementBytes(value: number) {
+    this.segment.view.setFloat64(this.detailsAt + 32, value, true);
+  }
+
+  /** The last insertion number that was assigned. */
+  get lastPlace(): number {
+    return this.segment.view.getFloat64(this.detailsAt + 40, true);
+  }
+  set lastPlace(value: number) {
+    this.segment.view.setFloat64(this.detailsAt + 40, value, true);
+  }
+
+  get detailsAt(): number {
+    return this.at + HEADER_BYTES + this.nameLength;
+  }
+
+  get valueAt(): number {
+    return this.detailsAt + (this.has(TREE) ? DETAILS_BYTES : 0);
+  }
+
+  /** The bytes of the record that are in use. */
+  get length(): number {
+    return this.valueAt - this.at + (this.has(SPILLED) ? 0 : this.valueLength);
+  }
+
+  has(flags: number): boolean {
+    return (this.flags & flags) !== 0;
+  }
+
+  get name(): Bytes {
+    return sliceBytes(this.segment.bytes, this.at + HEADER_BYTES, this.detailsAt);
+  }
+
+  hasName(name: Bytes): boolean {
+    const { length } = name;
+    if (this.nameLength !== length) return false;
+    if (length > LOOPED_NAME_MAX) return this.name === name;
+    const { bytes } = this.segment;
+    const start = this.at + HEADER_BYTES;
+    for (let i = 0; i < length; i++) if (bytes[start + i] !== name.charCodeAt(i)) return false;
+    return true;
+  }
+
+  get attachment(): Attachment | undefined {
+    return this.has(ATTACHED) ? this.segment.attachments?.get(this.at) : undefined;
+  }
+
+  /** The value of a string that is not a tree. */
+  get text(): Bytes {
+    if (this.has(ATTACHED)) return this.attachment?.value as Bytes;
+    const start = this.detailsAt;
+    return sliceBytes(this.segment.bytes, start, start + this.valueLength);
+  }
+
+  /** The earliest expiry of the key and its elements. */
+  get dueAtMs(): number {
+    return this.has(TREE) ? Math.min(this.expireAtMs, this.nextExpiryMs) : this.expireAtMs;
+  }
+
+  /** The size of the value, as maxmemory counts it. */
+  get valueBytes(): number {
+    if (this.has(TREE)) return this.elementBytes;
+    return this.has(ATTACHED) ? this.text.length : this.valueLength;
+  }
+
+  /** The size of the key with its value, as maxmemory counts it. */
+  get dataBytes(): number {
+    return KEY_BYTES + this.nameLength + this.valueBytes;
+  }
+}

@@ -1,0 +1,37 @@
+import { Buffer } from "node:buffer";
+
+/** A JavaScript value that belongs to a record, and its approximate memory in bytes. */
+export interface Attachment {
+  readonly value: unknown;
+  readonly bytes: number;
+}
+
+/** A buffer of consecutive records: a slab of the cache, or a batch of a flush. */
+export class Segment {
+  readonly bytes: Buffer;
+  readonly view: DataView;
+  readonly words: Int32Array;
+  readonly doubles: Float64Array;
+  /** The segment's part of the addresses of its records. */
+  readonly number: number;
+  /** The end of the last record. */
+  used = 0;
+  /** The latest generation in which one of its records changed. */
+  generation = 0;
+  /** The attachments of its records, by offset. */
+  attachments: Map<number, Attachment> | undefined;
+
+  /** The size of `buffer` must be a multiple of 8. */
+  constructor(buffer: ArrayBuffer, number = 0) {
+    this.bytes = Buffer.from(buffer);
+    this.view = new DataView(buffer);
+    this.words = new Int32Array(buffer);
+    this.doubles = new Float64Array(buffer);
+    this.number = number;
+  }
+}
+
+/** Rounds a size up to the alignment of records. */
+export function aligned(bytes: number): number {
+  return (bytes + 7) & ~7;
+}

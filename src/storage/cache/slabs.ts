@@ -1,0 +1,98 @@
+import { assert } from "../../base/assert.ts";
+import { freeMemory } from "../../base/bytes.ts";
+import { CacheRecord, FREE } from "./record.ts";
+import { aligned, Segment } from "./segment.ts";
+
+/** An address is the number of a segment, followed by so many bits of the offset in units of 8. */
+const OFFSET_BITS = 14;
+const SEGMENT_BYTES = 8 << OFFSET_BITS;
+const SEGMENTS_MAX = 2 ** (32 - OFFSET_BITS);
+/** A larger record has a segment of its own. */
+const SHARED_BYTES_MAX = SEGMENT_BYTES / 4;
+/** The buffers that are kept for reuse. */
+const SPARES_MAX = 8;
+
+export function addressOf({ segment, at }: CacheRecord): number {
+  return segment.number << OFFSET_BITS | at >> 3;
+}
+
+/**
+ * The memory of the cache: a queue of segments. Records are allocated at its end, and the clock
+ * hand frees it from its start.
+ */
+export class Slabs {
+  /** The size of all records that the hand has not passed, free ones included. */
+  usedBytes = 0;
+  /** The oldest segment comes first. */
+  readonly queue: Segment[] = [];
+  readonly #byNumber: (Segment | undefined)[] = [];
+  readonly #freeNumbers: number[] = [];
+  readonly #spares: ArrayBuffer[] = [];
+  /** The segment that takes new records. */
+  #open: Segment | undefined;
+  /** The offset of the hand in the oldest segment. */
+  #hand = 0;
+
+  /** Whether few numbers are left for segments. */
+  get isCrowded(): boolean {
+    return this.queue.length > SEGMENTS_MAX * 0.75;
+  }
+
+  recordAt(address: number): CacheRecord {
+    const segment = this.#byNumber[address >>> OFFSET_BITS] as Segment;
+    return new CacheRecord(segment, (address & ((1 << OFFSET_BITS) - 1)) << 3);
+  }
+
+  /** Returns a record of at least this size. Only its capacity is set. */
+  allocate(bytes: number): CacheRecord {
+    const capacity = aligned(bytes);
+    let segment = this.#open;
+    if (capacity > SHARED_BYTES_MAX) {
+      segment = this.#add(new ArrayBuffer(capacity));
+    } else if (segment === undefined || segment.used + capacity > SEGMENT_BYTES) {
+      segment = this.#open = this.#add(this.#spares.pop() ?? new ArrayBuffer(SEGMENT_BYTES));
+    }
+    const record = new CacheRecord(segment, segment.used);
+    record.capacity = capacity;
+    segment.used += capacity;
+    this.usedBytes += capacity;
+    return record;
+  }
+
+  /** Marks a record as free. Its memory is reused when the hand has passed its whole segment. */
+  free(record: CacheRecord): void {
+    record.flags = FREE;
+  }
+
+  /** The oldest record, which may be free. The caller must move or remove it, then call `passed`. */
+  get oldest(): CacheRecord | undefined {
+    const segment = this.queue[0];
+    if (segment === undefined) return undefined;
+    if (segment === this.#open) this.#open = undefined;
+    return new CacheRecord(segment, this.#hand);
+  }
+
+  /** Advances the hand past the oldest record. Returns whether that released its segment. */
+  passed(capacity: number): boolean {
+    const segment = this.queue[0];
+    this.#hand += capacity;
+    this.usedBytes -= capacity;
+    if (this.#hand < segment.used) return false;
+    this.queue.shift();
+    this.#hand = segment.used = 0;
+    this.#byNumber[segment.number] = undefined;
+    this.#freeNumbers.push(segment.number);
+    const isSpare = segment.bytes.length === SEGMENT_BYTES && this.#spares.length < SPARES_MAX;
+    if (isSpare) this.#spares.push(segment.bytes.buffer as ArrayBuffer);
+    else freeMemory(segment.bytes);
+    return true;
+  }
+
+  #add(buffer: ArrayBuffer): Segment {
+    const number = this.#freeNumbers.pop() ?? this.#byNumber.length;
+    assert(number < SEGMENTS_MAX, "the cache has an address for each record");
+    const segment = this.#byNumber[number] = new Segment(buffer, number);
+    this.queue.push(segment);
+    return segment;
+  }
+}

@@ -1,0 +1,99 @@
+import { countOnes } from "../../base/bit_counts.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { PagedValue } from "../pages/paged_value.ts";
+import type { LongString } from "./types.ts";
+
+/** Strings of this size or more are stored in parts. */
+export const LONG_STRING_BYTES_MIN = 1024 * 1024;
+/** The size of a part. It fills a page. */
+export const PART_BYTES = 4000;
+/** The only section of a long string. The key of a part is its number. */
+export const STRING_PARTS = 0;
+
+const ZEROS = "\0".repeat(PART_BYTES);
+
+/** A long string. A part of zeros is not stored, and a stored one may be shorter than the others. */
+export class PagedString extends PagedValue implements LongString {
+  readonly type = "string";
+  protected readonly firstEncoding = "raw";
+
+  get length(): number {
+    return this.record?.elementBytes ?? 0;
+  }
+
+  read(start: number, end: number): Bytes {
+    const last = Math.min(end, this.length);
+    if (start >= last) return "";
+    // Reading makes half as many copies as writing does.
+    this.work.memory.need((last - start) / 2);
+    const parts: Bytes[] = [];
+    let done = start;
+    const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));
+    while (done < last && walk.next() && walk.key * PART_BYTES < last) {
+      const at = walk.key * PART_BYTES;
+      if (at > done) parts.push("\0".repeat(at - done));
+      done = Math.max(done, at);
+      const part = walk.value.slice(done - at, last - at);
+      parts.push(part);
+      done += part.length;
+      this.work.step();
+    }
+    parts.push("\0".repeat(last - done));
+    return parts.join("");
+  }
+
+  countOnes(first: number, end: number): number {
+    let ones = 0;
+    for (const walk = this.walkFrom(STRING_PARTS, first); walk.next() && walk.key < end;) {
+      ones += countOnes(walk.value);
+      this.work.step();
+    }
+    return ones;
+  }
+
+  /** Replaces the whole string. */
+  assign(value: Bytes): void {
+    this.edit();
+    const first = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
+    this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
+    for (let at = 0; at < value.length; at += PART_BYTES) {
+      this.#setPart(at / PART_BYTES, value.slice(at, at + PART_BYTES));
+    }
+    this.changed(0, value.length - this.length);
+  }
+
+  write(offset: number, patch: Bytes, start: Bytes = ""): void {
+    this.#patch(0, start);
+    this.#patch(offset, patch);
+    this.changed(0, Math.max(0, offset + patch.length - this.length));
+  }
+
+  #patch(offset: number, patch: Bytes): void {
+    const { owner } = this.edit();
+    for (let done = 0; done < patch.length;) {
+      const number = Math.floor((offset + done) / PART_BYTES);
+      const from = offset + done - number * PART_BYTES;
+      const piece = patch.slice(done, done + PART_BYTES - from);
+      const before = this.valueAt(STRING_PARTS, number, "") ?? "";
+      this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
+      const head = before.slice(0, from).padEnd(from, "\0");
+      this.#setPart(number, head + piece + before.slice(from + piece.length));
+      done += piece.length;
+    }
+  }
+
+  #setPart(number: number, part: Bytes): void {
+    if (ZEROS.startsWith(part)) this.delete(STRING_PARTS, number, "");
+    else this.put(STRING_PARTS, number, "", 0, part);
+    this.work.step();
+  }
+
+  protected override get copyVersions(): number {
+    return 1;
+  }
+
+  /** The bytes of the stored parts. */
+  override get countedBytes(): number {
+    return this.rankOf(STRING_PARTS + 1) * PART_BYTES;
+  }
+}

@@ -1,0 +1,122 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { assertStored } from "../errors.ts";
+import { ITEM_BYTES } from "../meters/memory_meter.ts";
+import { unpackNumbers } from "../pages/numbers.ts";
+import type { ScoredMember } from "./compare_scored.ts";
+import { encodingLimits } from "./encoding_limits.ts";
+import { BY_NAME, keyOfName, NamedCollection, type NamedElement } from "./named_collection.ts";
+import type { CombinedElement, SortedSetOperations } from "./types.ts";
+
+/** The members by score, which is the key. In the section BY_NAME the score is the value. */
+export const BY_SCORE = 1;
+
+/** A range of at least this many members counts as work. */
+const LONG_RANGE = 1000;
+
+/** A sorted set. The rank of a member in its tree is its rank by score plus the size. */
+export class PagedSortedSet extends NamedCollection implements SortedSetOperations {
+  readonly type = "zset";
+  protected readonly firstEncoding = "listpack";
+
+  score(name: Bytes): number | undefined {
+    return this.seekName(name) ? this.cursor.leaf.number(this.cursor.index) : undefined;
+  }
+
+  set(name: Bytes, score: number, place?: number): boolean {
+    // -0 becomes 0, as in Redis's listpack encoding.
+    if (score === 0) score = 0;
+    const before = this.score(name);
+    if (before === score) return false;
+    if (before === undefined) {
+      if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
+      this.putNew(name, score, place);
+      if (isLarge(this.size + 1, name)) this.outgrow("skiplist");
+    } else {
+      this.edit();
+      this.cursor.put(this.cursor.leaf.tag(this.cursor.index), score);
+      this.delete(BY_SCORE, before, name);
+    }
+    this.put(BY_SCORE, score, name, 0, "");
+    if (before === undefined) this.elementChanged(1, name.length);
+    else this.elementChanged(0, 0);
+    return before === undefined;
+  }
+
+  assign(result: readonly CombinedElement[]): void {
+    this.assignWith(result, ({ name, score }, place) => this.set(name, score, place));
+  }
+
+  remove(name: Bytes): boolean {
+    const score = this.score(name);
+    if (score === undefined) return false;
+    this.removeName(name);
+    this.delete(BY_SCORE, score, name);
+    this.elementChanged(-1, -name.length);
+    return true;
+  }
+
+  rank(name: Bytes): number | undefined {
+    const score = this.score(name);
+    return score === undefined ? undefined : this.rankOf(BY_SCORE, score, name) - this.size;
+  }
+
+  countBelow(score: number, inclusive: boolean): number {
+    if (inclusive && score === Infinity) return this.size;
+    return this.rankOf(BY_SCORE, inclusive ? nextDouble(score) : score) - this.size;
+  }
+
+  countBefore(name: Bytes, inclusive: boolean): number {
+    const { size } = this;
+    const bound = inclusive ? name + "\0" : name;
+    let low = 0;
+    // A search by ranks gives all nodes the same result, even if the scores differ.
+    for (let high = size; low < high;) {
+      const middle = (low + high) >>> 1;
+      this.seekRank(size + middle);
+      if (this.cursor.leaf.name(this.cursor.index) < bound) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  *range(start: number, stop: number, reverse = false): Iterable<ScoredMember> {
+    const { size, work } = this;
+    const last = Math.min(stop, size - 1);
+    // A write collects what it reads. A read counts what it takes for its reply.
+    const isHeld = work.memory.isWriting && last !== start;
+    const walk = this.walk(BY_SCORE, size + (reverse ? last : start), reverse);
+    for (let left = last - start + 1; left > 0; left--) {
+      assertStored(walk.next(), "a sorted set has as many members as it counts");
+      if (last - start >= LONG_RANGE) work.spend();
+      if (isHeld) work.memory.hold(ITEM_BYTES + walk.name.length);
+      yield { name: walk.name, score: walk.key };
+    }
+  }
+
+  *elements(): Iterable<CombinedElement> {
+    for (const { name, place, value } of this.named()) yield { name, place, score: scoreIn(value) };
+  }
+
+  protected addCopy({ name, value }: NamedElement): void {
+    this.set(name, scoreIn(value));
+  }
+}
+
+function scoreIn(value: Bytes): number {
+  return unpackNumbers(value, 1).numbers[0] as number;
+}
+
+function isLarge(size: number, name: Bytes): boolean {
+  return size > encodingLimits.zsetEntries || name.length > encodingLimits.zsetValueBytes;
+}
+
+const DOUBLE = new Float64Array(1);
+const BITS = new BigInt64Array(DOUBLE.buffer);
+
+/** The least number above one that is less than Infinity. */
+function nextDouble(number: number): number {
+  if (number === 0) return Number.MIN_VALUE;
+  DOUBLE[0] = number;
+  BITS[0] += number > 0 ? 1n : -1n;
+  return DOUBLE[0];
+}

@@ -1,0 +1,6 @@
+/**
+ * What maxmemory counts for a key beside its name and value, and for an element beside its strings.
+ * redis-server takes as much memory on average.
+ */
+export const KEY_BYTES = 64;
+export const ELEMENT_BYTES = 32;

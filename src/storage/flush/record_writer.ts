@@ -1,0 +1,107 @@
+import { assert } from "../../base/assert.ts";
+import { freeMemory } from "../../base/bytes.ts";
+import { recordsOf } from "../cache/batch.ts";
+import { ABSENT, type CacheRecord, PAGE, STORED, TREE } from "../cache/record.ts";
+import { bytesToSql, isText, TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
+import { timeToSql } from "../sqlite/time.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import { detailsToSql } from "./details.ts";
+import { SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
+
+/** Batches are sorted together until they have this size. */
+const SORTED_BYTES_MAX = 4 * 1024 * 1024;
+
+/**
+ * Writes batches of records to the tables `keys` and `page`, within the caller's transaction. Rows
+ * are written in the order of their ids, which is several times as fast as a random order.
+ */
+export class RecordWriter {
+  readonly #insert: SqlStatement;
+  readonly #update: SqlStatement;
+  /** Like `#update`, for a string without expiry: the most frequent case, with few parameters. */
+  readonly #updatePlain: SqlStatement;
+  readonly #delete: SqlStatement;
+  readonly #putPage: SqlStatement;
+  readonly #deletePage: SqlStatement;
+  readonly #progress: () => void;
+  #batches: ArrayBuffer[] = [];
+  #bytes = 0;
+
+  /** `progress` is called after each row. */
+  constructor(sql: SqlDatabase, progress: () => void = () => {}) {
+    this.#progress = progress;
+    // A key that was deleted and created again replaces its old row by name.
+    this.#insert = sql.prepare("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
+    this.#update = sql.prepare(
+      "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
+        "owner = ?, details = ? WHERE id = ?",
+    );
+    this.#updatePlain = sql.prepare(
+      "UPDATE keys SET type = 'string', version = ?, expire_at_ms = NULL, value = ?, " +
+        "due_at_ms = NULL, owner = NULL, details = NULL WHERE id = ?",
+    );
+    this.#delete = sql.prepare("DELETE FROM keys WHERE slot = ? AND key = ?");
+    this.#putPage = sql.prepare(
+      "INSERT INTO page VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET data = excluded.data",
+    );
+    this.#deletePage = sql.prepare("DELETE FROM page WHERE id = ?");
+  }
+
+  /** Takes a batch, and writes it now or at `finish`. Its memory is released then. */
+  add(batch: ArrayBuffer): void {
+    this.#batches.push(batch);
+    this.#bytes += batch.byteLength;
+    if (this.#bytes >= SORTED_BYTES_MAX) this.finish();
+  }
+
+  /** Writes all batches. */
+  finish(): void {
+    const batches = this.#batches;
+    this.clear();
+    const records = batches.flatMap(recordsOf).sort((a, b) => a.id - b.id);
+    for (const record of records) {
+      if (record.has(PAGE)) this.#writePage(record);
+      else this.#writeKey(record);
+      this.#progress();
+    }
+    for (const batch of batches) freeMemory(new Uint8Array(batch));
+  }
+
+  /** Forgets the batches that are not written yet. */
+  clear(): void {
+    this.#batches = [];
+    this.#bytes = 0;
+  }
+
+  #writePage(page: CacheRecord): void {
+    if (page.has(ABSENT)) this.#deletePage.run(page.id);
+    else this.#putPage.run(page.id, page.pageOwner, blobOf(page));
+  }
+
+  #writeKey(record: CacheRecord): void {
+    const slot = record.space % SLOT_COUNT;
+    if (record.has(ABSENT)) return void this.#delete.run(slot, bytesToSql(record.name));
+    assert(record.id > 0 && record.id < SLOT_STRIDE, "ids of a slot stay within its range");
+    const id = slot * SLOT_STRIDE + record.id;
+    const { type, version, expireAtMs } = record;
+    const isTree = record.has(TREE);
+    const text = isTree || record.valueLength > TEXT_LENGTH_MAX ? undefined : record.text;
+    const value = text !== undefined && isText(text) ? text : blobOf(record);
+    const expiry = timeToSql(expireAtMs);
+    const due = timeToSql(record.dueAtMs);
+    const owner = isTree ? record.owner : null;
+    const details = detailsToSql(record);
+    if (record.has(STORED)) {
+      const updated = details === null && expiry === null
+        ? this.#updatePlain.run(version, value, id)
+        : this.#update.run(type, version, expiry, value, due, owner, details, id);
+      if (updated === 1) return;
+    }
+    const key = bytesToSql(record.name);
+    this.#insert.run(id, slot, key, type, version, expiry, value, due, owner, details);
+  }
+}
+
+function blobOf({ segment, valueAt, valueLength }: CacheRecord): Uint8Array {
+  return new Uint8Array(segment.bytes.buffer, valueAt, valueLength);
+}

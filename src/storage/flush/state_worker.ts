@@ -1,0 +1,57 @@
+import { type MessagePort, parentPort, workerData } from "node:worker_threads";
+import { assert } from "../../base/assert.ts";
+import { giveWay, SLIGHTLY_NICE } from "../../runtime/priority.ts";
+import { loadSqlite } from "../sqlite/load.ts";
+import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
+import { WorkerOutcome } from "../workers/outcome.ts";
+import type { CheckpointResult, StateWorkerData } from "./checkpointer.ts";
+import { FlushRunner } from "./runner.ts";
+import type { FlushBatch } from "./writer.ts";
+
+// The thread of WorkerCheckpointer. "checkpoint" runs a checkpoint and "close" closes the file. A
+// FlushBatch is a part of a flush, and an array before it has its long strings.
+assert(parentPort !== null, "the state worker is started as a worker");
+// There is no top-level await, as Bun's bytecode does not support it.
+void run(parentPort, workerData as StateWorkerData);
+
+/**
+ * With this large cache, pages are written at the commit. That makes it longer, but it does not
+ * block the main thread.
+ */
+const PAGE_CACHE_BYTES = 8 * 1024 * 1024;
+
+async function run(port: MessagePort, { path, driver, memory }: StateWorkerData): Promise<void> {
+  // With several nodes on few cores, their flushes would hold up the loops.
+  giveWay(false, SLIGHTLY_NICE);
+  const received: unknown[] = [];
+  const early = (message: unknown) => received.push(message);
+  port.on("message", early);
+  // NORMAL: a checkpoint syncs the -wal file before it, and the database after it.
+  const sql = (await loadSqlite(driver)).open(path, {
+    synchronous: "normal",
+    cacheBytes: PAGE_CACHE_BYTES,
+  });
+  sql.exec("PRAGMA wal_autocheckpoint = 0");
+  const flush = new FlushRunner(sql, new WorkerOutcome(memory));
+  port.off("message", early);
+  const take = (message: unknown) => {
+    if (message === "checkpoint") return port.postMessage(checkpoint(sql));
+    if (Array.isArray(message)) return flush.takeStrings(message);
+    if (message !== "close") return flush.take(message as FlushBatch);
+    flush.rollback();
+    sql.close();
+    port.postMessage({ isClosed: true } satisfies CheckpointResult);
+  };
+  port.on("message", take);
+  for (const message of received) take(message);
+}
+
+function checkpoint(sql: SqlDatabase): CheckpointResult {
+  try {
+    sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    return {};
+  } catch (error) {
+    const code = error instanceof SqliteError ? error.code : "SQLITE_ERROR";
+    return { code, message: String(error) };
+  }
+}

@@ -1,0 +1,109 @@
+import type { CacheRecord } from "../cache/record.ts";
+import { NO_EXPIRY } from "../redis_operations.ts";
+
+/** An entry has four children. */
+const CHILD_BITS = 2;
+
+/** Finds the existing key with this hash and id. */
+type FindKey = (hash: number, id: number) => CacheRecord | undefined;
+
+/**
+ * The changed keys that expire, the earliest first and then by id: a heap in flat memory. Entries
+ * are not updated when their key changes, but checked when they reach the top. So a key needs a new
+ * entry only if it becomes due earlier.
+ */
+export class ExpiryQueue {
+  /** For each entry the time, the id and the hash of its key. */
+  #entries = new Float64Array(0);
+  #size = 0;
+  readonly #find: FindKey;
+
+  constructor(find: FindKey) {
+    this.#find = find;
+  }
+
+  push(dueAtMs: number, id: number, hash: number): void {
+    if (3 * this.#size === this.#entries.length) {
+      const grown = new Float64Array(Math.max(3 * 16, 2 * this.#entries.length));
+      grown.set(this.#entries);
+      this.#entries = grown;
+    }
+    this.#rise(this.#size++, dueAtMs, id, hash);
+  }
+
+  /** Moves all entries of another queue to this one. */
+  takeOver(other: ExpiryQueue): void {
+    const entries = other.#entries;
+    for (let at = 0; at < 3 * other.#size; at += 3) {
+      this.push(entries[at], entries[at + 1], entries[at + 2]);
+    }
+    other.#size = 0;
+  }
+
+  /** The earliest key. Undefined when there is none. */
+  get top(): CacheRecord | undefined {
+    while (this.#size > 0) {
+      const [dueAtMs, id, hash] = [this.#entries[0], this.#entries[1], this.#entries[2]];
+      const record = this.#find(hash, id);
+      const nowDueAtMs = record?.dueAtMs ?? NO_EXPIRY;
+      if (nowDueAtMs === dueAtMs) return record;
+      this.#pop();
+      if (nowDueAtMs > dueAtMs && nowDueAtMs !== NO_EXPIRY) this.push(nowDueAtMs, id, hash);
+    }
+    return undefined;
+  }
+
+  /** Up to `limit` keys that expire at or before `timeMs`, in order. */
+  due(timeMs: number, limit: number): CacheRecord[] {
+    const due: CacheRecord[] = [];
+    for (let top; due.length < limit && (top = this.top) !== undefined && top.dueAtMs <= timeMs;) {
+      this.#pop();
+      if (top.id !== due.at(-1)?.id) due.push(top);
+    }
+    for (const { dueAtMs, id, hash } of due) this.push(dueAtMs, id, hash);
+    return due;
+  }
+
+  #pop(): void {
+    const entries = this.#entries;
+    const size = --this.#size;
+    const [dueAtMs, id, hash] = [entries[3 * size], entries[3 * size + 1], entries[3 * size + 2]];
+    let at = 0;
+    for (let first = 1; first < size; first = (at << CHILD_BITS) + 1) {
+      const end = Math.min(size, first + (1 << CHILD_BITS));
+      for (let child = first + 1; child < end; child++) {
+        if (this.#isBefore(child, entries[3 * first], entries[3 * first + 1])) first = child;
+      }
+      if (!this.#isBefore(first, dueAtMs, id)) break;
+      this.#move(first, at);
+      at = first;
+    }
+    this.#put(at, dueAtMs, id, hash);
+  }
+
+  #rise(at: number, dueAtMs: number, id: number, hash: number): void {
+    while (at > 0) {
+      const parent = (at - 1) >> CHILD_BITS;
+      if (this.#isBefore(parent, dueAtMs, id)) break;
+      this.#move(parent, at);
+      at = parent;
+    }
+    this.#put(at, dueAtMs, id, hash);
+  }
+
+  #isBefore(at: number, dueAtMs: number, id: number): boolean {
+    const own = this.#entries[3 * at];
+    return own < dueAtMs || (own === dueAtMs && this.#entries[3 * at + 1] < id);
+  }
+
+  #move(from: number, to: number): void {
+    const entries = this.#entries;
+    this.#put(to, entries[3 * from], entries[3 * from + 1], entries[3 * from + 2]);
+  }
+
+  #put(at: number, dueAtMs: number, id: number, hash: number): void {
+    this.#entries[3 * at] = dueAtMs;
+    this.#entries[3 * at + 1] = id;
+    this.#entries[3 * at + 2] = hash;
+  }
+}

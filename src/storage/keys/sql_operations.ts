@@ -1,0 +1,506 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
+import { START_S } from "../cache/cache.ts";
+import { type CacheRecord, TREE } from "../cache/record.ts";
+import { LONG_STRING_BYTES_MIN, PagedString } from "../collections/long_string.ts";
+import type { Collections, CollectionType } from "../collections/types.ts";
+import {
+  CHECKPOINT_WAIT_MS,
+  type Checkpointer,
+  InlineCheckpointer,
+} from "../flush/checkpointer.ts";
+import type { StateFlusher } from "../flush/flusher.ts";
+import { FlushRetry } from "../flush/retry.ts";
+import type { FlushSchedule } from "../flush/schedule.ts";
+import type { UnwrittenData } from "../flush/unwritten_data.ts";
+import { ITEM_BYTES } from "../meters/memory_meter.ts";
+import { WorkMeter } from "../meters/work_meter.ts";
+import {
+  type AppliedState,
+  type KeyName,
+  type KeyRecord,
+  NO_EXPIRY,
+  readTogether,
+  type RedisOperations,
+  type ScannedKey,
+  type ScanPage,
+  type StringEncoding,
+} from "../redis_operations.ts";
+import type { SqlDatabase } from "../sqlite/types.ts";
+import type { FoldersRequest, NamePage, NamesRequest, Page, PageRequest } from "../types.ts";
+import { KeyNames } from "./key_names.ts";
+import { KeyUsage } from "./key_usage.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { expiredOf, namesIn, nextExpiryMsOf } from "./keyspaces.ts";
+import { OpenState } from "./open_state.ts";
+import { FLUSH_LIMITS, type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
+import { randomKeyOf } from "./random_key.ts";
+import { FoundKey, valueOf } from "./values.ts";
+
+/** The records that the clock hand passes in a step of the background work. */
+const TRIM_STEPS_IDLE = 4096;
+
+/**
+ * The RedisOperations of the server: reads are answered from memory, and state.db is written later.
+ *
+ * The log is already durable, so changes may wait in memory. The event loop calls `flushStep`
+ * between its turns. It writes the changes in large transactions, together with the applied index.
+ * After a crash, the log is applied again from that index. See README.md.
+ */
+export class SqlRedisOperations implements RedisOperations {
+  /** All objects that depend on state.db. Replaced as a whole when a state.db is opened. */
+  #state: OpenState;
+  #checkpointer: Checkpointer;
+  readonly #options: SqlRedisOperationsOptions;
+  readonly usage = new KeyUsage(() => this.#state);
+  /** Reports long commands while they run. */
+  readonly work: WorkMeter;
+  /** The error that stopped the last write to state.db. */
+  readonly retry = new FlushRetry();
+  #isReplacing = false;
+  #isClosed = false;
+
+  /** Takes an open connection to state.db. No other connection may write. */
+  constructor(sql: SqlDatabase, options: SqlRedisOperationsOptions) {
+    this.#options = options;
+    const { stepsPerCheck, commandUnitsMax } = { ...WORK_LIMITS, ...options };
+    this.work = new WorkMeter(stepsPerCheck, commandUnitsMax);
+    this.#checkpointer = options.checkpointer ?? new InlineCheckpointer(sql);
+    this.#state = this.#open(sql);
+  }
+
+  /** Starts from state.db, with no data in memory. */
+  #open(sql: SqlDatabase, former?: OpenState): OpenState {
+    this.retry.passed();
+    const { spill, changes, hashSeed = 0, sideTables = [], ...limits } = this.#options;
+    const { flushWriter } = this.#checkpointer;
+    return new OpenState(sql, {
+      ...FLUSH_LIMITS,
+      ...limits,
+      spill,
+      changes,
+      hashSeed,
+      sideTables,
+      flushWriter,
+      former,
+      work: this.work,
+    });
+  }
+
+  /** The changes that wait to be written. The caller should slow down clients with many writes. */
+  get unwritten(): UnwrittenData {
+    return this.#state.unwritten;
+  }
+
+  get flusher(): StateFlusher {
+    return this.#state.flusher;
+  }
+
+  get schedule(): FlushSchedule {
+    return this.#state.schedule;
+  }
+
+  // --- one key -------------------------------------------------------------------------------
+
+  /** A database. Each call that may add records to the cache begins with this. */
+  #keyspace(db: number): Keyspace {
+    this.#state.cache.trim();
+    return this.#state.keyspaces[db];
+  }
+
+  find(db: number, key: Bytes): KeyRecord | undefined {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.use(key);
+    return record && new FoundKey(keyspace, key, record);
+  }
+
+  findWithoutUse(db: number, key: Bytes): KeyRecord | undefined {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.recordOf(key);
+    return record && new FoundKey(keyspace, key, record);
+  }
+
+  /** If the key was evicted from the cache, this may count from when it was read again. */
+  idleSeconds(db: number, key: Bytes): number {
+    const record = this.#keyspace(db).recordOf(key);
+    return record === undefined ? 0 : this.#state.cache.nowS - Math.abs(record.usedAtS);
+  }
+
+  getBinary(db: number, key: Bytes): Bytes | undefined {
+    const record = this.find(db, key);
+    return record?.type === "string" ? record.value : undefined;
+  }
+
+  set(db: number, key: Bytes, value: Bytes, expireAtMs: number, encoding?: StringEncoding): void {
+    this.work.memory.keepKey(db, key, value.length);
+    const keyspace = this.#keyspace(db);
+    if (!this.#isLong(value.length)) {
+      this.#state.changed("set", keyspace, key);
+      return keyspace.putString(key, value, expireAtMs, encoding);
+    }
+    const before = keyspace.recordOf(key);
+    const wasLong = before?.type === "string" && before.has(TREE);
+    const isExpiryNew = wasLong && before.expireAtMs !== expireAtMs;
+    if (!wasLong) keyspace.putTree(key, "string", "raw", expireAtMs);
+    new PagedString(keyspace, key).assign(value);
+    if (isExpiryNew) keyspace.setExpiry(keyspace.recordOf(key) as CacheRecord, expireAtMs);
+  }
+
+  /** Version 1 of the state machine has no long strings. */
+  #isLong(length: number): boolean {
+    return length >= LONG_STRING_BYTES_MIN && this.applied.version >= 2;
+  }
+
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.recordOf(key);
+    const long = new PagedString(keyspace, key);
+    if (record?.has(TREE)) {
+      this.work.copyBytes(Math.max(0, offset - long.length) + patch.length);
+      long.write(offset, patch);
+      return long.length;
+    }
+    const [text, expireAtMs] = [record?.text ?? "", record?.expireAtMs ?? NO_EXPIRY];
+    const end = offset + patch.length;
+    const length = Math.max(text.length, end);
+    this.work.copyBytes(length);
+    if (this.#isLong(length)) {
+      keyspace.putTree(key, "string", "raw", expireAtMs);
+      long.write(offset, patch, text);
+    } else {
+      this.work.memory.need(end);
+      const head = offset === text.length ? text : text.slice(0, offset).padEnd(offset, "\0");
+      this.set(db, key, head + patch + text.slice(end), expireAtMs, "raw");
+    }
+    return length;
+  }
+
+  prefetch(db: number, keys: readonly Bytes[], count: number): void {
+    this.#state.keyspaces[db].prefetch(keys, count);
+  }
+
+  readTogether(run: () => void): void {
+    this.flusher.readTogether(run);
+  }
+
+  mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {
+    for (const [key, value] of pairs) this.set(db, key, value, NO_EXPIRY);
+  }
+
+  del(db: number, key: Bytes): boolean {
+    const keyspace = this.#keyspace(db);
+    if (!keyspace.remove(key)) return false;
+    this.#state.changed("del", keyspace, key);
+    this.work.memory.keepKey(db, key, 0);
+    return true;
+  }
+
+  setExpiry(db: number, key: Bytes, expireAtMs: number): boolean {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.use(key);
+    if (record === undefined) return false;
+    this.#state.changed("set", keyspace, key);
+    this.work.memory.keepKey(db, key, record.has(TREE) ? 0 : record.valueBytes);
+    keyspace.setExpiry(record, expireAtMs);
+    return true;
+  }
+
+  rename(db: number, key: Bytes, toDb: number, toKey: Bytes): boolean {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.use(key);
+    if (record === undefined || (db === toDb && key === toKey)) return record !== undefined;
+    // The rows of a slot may be purged as a whole, so an owner must stay in its slot.
+    if (record.has(TREE) && db !== toDb) {
+      return this.copy(db, key, toDb, toKey) && this.del(db, key);
+    }
+    this.#state.changed("del", keyspace, key);
+    if (!record.has(TREE)) return this.#copyString(record, toDb, toKey, () => keyspace.remove(key));
+    keyspace.renameTree(key, toKey, () => this.del(db, toKey));
+    this.#state.changed("set", keyspace, toKey);
+    this.work.memory.keepKey(db, toKey, 0);
+    return true;
+  }
+
+  copy(db: number, key: Bytes, toDb: number, toKey: Bytes): boolean {
+    const keyspace = this.#keyspace(db);
+    const record = keyspace.use(key);
+    if (record === undefined || (db === toDb && key === toKey)) return record !== undefined;
+    if (!record.has(TREE)) return this.#copyString(record, toDb, toKey);
+    const { type, expireAtMs, size, elementBytes } = record;
+    const source = valueOf(keyspace, key, type);
+    this.del(toDb, toKey);
+    const target = this.#keyspace(toDb);
+    this.work.spend(type === "string" ? elementBytes / 4 / 4096 : size / 8);
+    this.work.memory.keep(ITEM_BYTES + toKey.length + source.countedBytes);
+    // A long string takes its expiry without a further version.
+    if (type === "string") target.putTree(toKey, type, "raw", expireAtMs);
+    this.work.memory.aside(Infinity, () => source.copyTo(valueOf(target, toKey, type)));
+    if (type !== "string" && expireAtMs !== NO_EXPIRY) this.setExpiry(toDb, toKey, expireAtMs);
+    return true;
+  }
+
+  /** `before` runs when the record has been read. */
+  #copyString(record: CacheRecord, db: number, key: Bytes, before?: () => void): true {
+    const { text, expireAtMs, encoding } = record;
+    before?.();
+    this.del(db, key);
+    const keyspace = this.#keyspace(db);
+    this.#state.changed("set", keyspace, key);
+    this.work.memory.keepKey(db, key, text.length);
+    keyspace.putString(key, text, expireAtMs, encoding);
+    return true;
+  }
+
+  // --- collections ---------------------------------------------------------------------------
+
+  collection<T extends CollectionType>(
+    db: number,
+    key: Bytes,
+    type: T,
+  ): Collections[T] | undefined {
+    const keyspace = this.#keyspace(db);
+    if (keyspace.recordOf(key)?.type !== type) return undefined;
+    return valueOf(keyspace, key, type) as unknown as Collections[T];
+  }
+
+  edit<T extends CollectionType>(db: number, key: Bytes, type: T): Collections[T] {
+    const keyspace = this.#keyspace(db);
+    assert((keyspace.recordOf(key)?.type ?? type) === type, "a key to edit has that type");
+    return valueOf(keyspace, key, type) as unknown as Collections[T];
+  }
+
+  // --- a database ----------------------------------------------------------------------------
+
+  size(db: number): number {
+    return this.#state.keyspaces[db].keys;
+  }
+
+  sizeWithExpiry(db: number): number {
+    return this.#state.keyspaces[db].expiring;
+  }
+
+  keys(db: number): Iterable<Bytes> {
+    return namesIn(this.#state.keyspaces[db].pages);
+  }
+
+  scan(db: number, cursor: number, count: number): ScanPage {
+    return this.#state.keyspaces[db].pages.up(cursor, count);
+  }
+
+  page(db: number, request: PageRequest): Page<ScannedKey> {
+    return this.#state.keyspaces[db].pages.down(request);
+  }
+
+  names(db: number, request: NamesRequest): NamePage<ScannedKey> {
+    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces[db]).page(request);
+  }
+
+  folders(db: number, request: FoldersRequest): NamePage<Bytes> {
+    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces[db]).folders(request);
+  }
+
+  lineage(db: number): number {
+    return this.#state.keyspaces[db].turns;
+  }
+
+  randomKey(db: number, random: number): Bytes | undefined {
+    return randomKeyOf(this, db, random, this.#state.keyspaces[db].created.lastId);
+  }
+
+  flush(db: number): void {
+    const keyspace = this.#state.keyspaces[db];
+    if (keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
+    this.#state.emptyDatabase(db);
+  }
+
+  swap(dbA: number, dbB: number): void {
+    const keyspace = this.#state.keyspaces[dbA];
+    // Followers of the changes learn of a full sync that its databases were emptied.
+    if (dbB < DATABASE_COUNT) this.#state.changed("swap", keyspace, String(dbB));
+    else this.#state.changed("flush", keyspace, "");
+    this.#state.swapDatabases(dbA, dbB);
+  }
+
+  // --- expiry --------------------------------------------------------------------------------
+
+  nextExpiryMs(): number {
+    return nextExpiryMsOf(this.#state.keyspaces);
+  }
+
+  expired(timeMs: number, limit: number): readonly KeyName[] {
+    return expiredOf(this.#state.keyspaces, timeMs, limit);
+  }
+
+  // --- the state machine ---------------------------------------------------------------------
+
+  get applied(): Readonly<AppliedState> {
+    return this.#state.applied;
+  }
+
+  setApplied(state: Readonly<AppliedState>): void {
+    this.#state.setApplied(state);
+  }
+
+  flushBeyond(bytes: number): void {
+    if (bytes !== Infinity && this.unwritten.reserveBytes < -bytes) this.reload();
+  }
+
+  /** The number of changes of keys so far. */
+  get changeCount(): number {
+    return this.#state.ledger.version;
+  }
+
+  get durable(): Readonly<AppliedState> {
+    return this.flusher.durable;
+  }
+
+  // --- writing behind ------------------------------------------------------------------------
+
+  /**
+   * The time until `flushStep` has work, in milliseconds: 0 for at once, Infinity when all is
+   * durable. It is cheap. Call it at the end of each turn of the event loop.
+   */
+  flushWaitMs(): number {
+    if (this.#isReplacing) return Infinity;
+    const retryWaitMs = this.retry.waitMs(this.#options.now());
+    if (retryWaitMs > 0) return retryWaitMs;
+    if (this.flusher.isActive) return this.flusher.isWaiting ? CHECKPOINT_WAIT_MS : 0;
+    // A transaction would make the -wal file grow during a checkpoint, so it starts only if there
+    // are too many changes to wait.
+    if (this.#checkpointer.isBusy && !this.unwritten.isMuch) return CHECKPOINT_WAIT_MS;
+    const { hasGarbage, isSparse } = this.flusher;
+    return hasGarbage || isSparse || this.#state.cache.isSweeping ? 0 : this.#dueWaitMs();
+  }
+
+  /**
+   * Works on what is due for about `budgetMs`. Returns true when more is due at once. Call it only
+   * between applied entries. Any error that it throws is fatal. It throws none for a full disk or a
+   * lock by another program: all changes are kept, and the write is tried again later.
+   */
+  flushStep(budgetMs: number): boolean {
+    const deadlineMs = this.#options.now() + budgetMs;
+    if (this.flushWaitMs() > 0) return false;
+    try {
+      if (!this.flusher.isActive) {
+        this.retry.prepare(this.#state.tables);
+        if (this.#dueWaitMs() === 0) this.#state.freeze();
+        else if (this.#state.cache.isSweeping) this.#state.cache.trim(TRIM_STEPS_IDLE);
+        else if (this.flusher.hasGarbage) this.flusher.purge(deadlineMs);
+        else this.flusher.shrink(deadlineMs);
+      }
+      const isDone = this.flusher.step(deadlineMs);
+      if (isDone && this.retry.mayCheckpoint(this.#state.tables)) this.#checkpointer.afterCommit();
+      // A write on another thread may still fail.
+      if (!this.flusher.isRemote) this.retry.passed();
+    } catch (error) {
+      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+    }
+    return this.flushWaitMs() === 0;
+  }
+
+  /** By how much a checkpoint makes state.db longer, in bytes. */
+  get growthBytes(): number {
+    if (this.#isReplacing || this.#isClosed) return 0;
+    const { sql, bytes } = this.#state.tables;
+    return this.retry.reserve?.growthBytes(sql.path, bytes) ?? 0;
+  }
+
+  /** Sets the clock for the times when keys are used. `nowMs` is from a monotonic clock. */
+  setClock(nowMs: number): void {
+    this.#state.cache.nowS = START_S + Math.floor(nowMs / 1000);
+  }
+
+  /** Makes all applied entries durable before it returns, for shutdown and snapshots. */
+  flushAll(): void {
+    this.flusher.step(Infinity);
+    if (!this.#state.isChanged && !this.flusher.hasFailed) return;
+    this.#state.freeze();
+    this.flusher.step(Infinity);
+  }
+
+  /** Flushes, unless the disk is full. Then changes stay in memory, and in the log for restarts. */
+  #flushIfRoom(): void {
+    try {
+      this.flushAll();
+    } catch (error) {
+      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+    }
+  }
+
+  goBack(): void {
+    if (this.#isReplacing) return;
+    this.flusher.abandon();
+    this.#state = this.#open(this.#state.tables.sql, this.#state);
+  }
+
+  reload(): void {
+    if (this.#isReplacing) return;
+    this.#flushIfRoom();
+    this.#state.cache.evictAll();
+  }
+
+  /** Gives back the memory of SQLite's page cache, for when the keys are not used. */
+  shrinkMemory(): void {
+    if (!this.#isReplacing && !this.#isClosed) this.#state.tables.sql.exec("PRAGMA shrink_memory");
+  }
+
+  /** Whether the last write failed because the disk is full. */
+  get diskFull(): boolean {
+    return this.retry.isDiskFull;
+  }
+
+  /**
+   * The bytes of keys and pages in memory, and of those not yet durable. The number of lookups, and
+   * of those not answered from memory. The number of freed large collections.
+   */
+  get memory(): Record<"heldBytes" | "dirtyBytes" | "lookups" | "misses" | "freedObjects", number> {
+    const { cache, ledger: { lookups, misses, freedObjects } } = this.#state;
+    const dirtyBytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
+    return { heldBytes: cache.heldBytes, dirtyBytes, lookups, misses, freedObjects };
+  }
+
+  /**
+   * Flushes and closes the connection before it returns. Resolves when no other thread has the file
+   * open. Only then may the file be replaced.
+   */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    if (!this.#isReplacing) this.#flushIfRoom();
+    this.#options.spill?.clear();
+    this.#state.tables.sql.close();
+    return this.#checkpointer.close();
+  }
+
+  /**
+   * Switches to another state.db. `replace` is called when no connection is open any more, and puts
+   * the file in place and opens it. Until then, reads see the old state. Its unflushed changes are
+   * lost. Make no changes before this resolves.
+   */
+  async replace(
+    replace: () => { readonly sql: SqlDatabase; readonly checkpointer: Checkpointer },
+  ): Promise<void> {
+    this.#isReplacing = true;
+    await this.#checkpointer.close();
+    if (this.#isClosed) return;
+    this.#state.tables.sql.close();
+    const { sql, checkpointer } = replace();
+    this.#checkpointer = checkpointer;
+    this.#isReplacing = false;
+    this.#state = this.#open(sql, this.#state);
+  }
+
+  /** Whether a large command has arrived in part. A flush would write its pieces as well. */
+  get isUnfinished(): boolean {
+    return this.#state.isUnfinished;
+  }
+
+  /** The time until a flush must start, in milliseconds. */
+  #dueWaitMs(): number {
+    const { isChanged, isBetween, cache, ledger, applied } = this.#state;
+    if (isBetween) return Infinity;
+    if (this.flusher.hasFailed) return 0;
+    if (!isChanged) return Infinity;
+    return this.schedule.waitMs(cache, ledger.addedBytes, applied.index, this.isUnfinished);
+  }
+}

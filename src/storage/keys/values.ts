@@ -1,0 +1,56 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { type CacheRecord, TREE } from "../cache/record.ts";
+import { PagedHash } from "../collections/hash.ts";
+import { PagedList } from "../collections/list.ts";
+import { PagedString } from "../collections/long_string.ts";
+import { PagedSet } from "../collections/set.ts";
+import { PagedSortedSet } from "../collections/sorted_set.ts";
+import { PagedJson } from "../json/document.ts";
+import type { PagedValue, ValueHost } from "../pages/paged_value.ts";
+import type { KeyRecord } from "../redis_operations.ts";
+import { PagedStream } from "../streams/stream.ts";
+import type { KeyType } from "../types.ts";
+
+/** The class of each type of value that is a tree. */
+const CLASSES = {
+  string: PagedString,
+  hash: PagedHash,
+  set: PagedSet,
+  list: PagedList,
+  zset: PagedSortedSet,
+  stream: PagedStream,
+  "ReJSON-RL": PagedJson,
+} as const satisfies Record<KeyType, new (host: ValueHost, key: Bytes) => PagedValue>;
+
+/** A handle of the value at a key. */
+export function valueOf(host: ValueHost, key: Bytes, type: KeyType): PagedValue {
+  return new CLASSES[type](host, key);
+}
+
+/** A key as it was at a lookup. Only the value of a long string is read later. */
+export class FoundKey implements KeyRecord {
+  readonly type: KeyType;
+  readonly expireAtMs: number;
+  readonly version: number;
+  readonly encoding: Bytes | undefined;
+  readonly size: number;
+  readonly dataBytes: number;
+  readonly long: PagedString | undefined;
+  #value: Bytes | undefined;
+
+  constructor(host: ValueHost, key: Bytes, record: CacheRecord) {
+    const isTree = record.has(TREE);
+    this.type = record.type;
+    this.expireAtMs = record.expireAtMs;
+    this.version = record.version;
+    this.encoding = record.encoding;
+    this.size = isTree ? record.size : 0;
+    this.dataBytes = record.dataBytes;
+    this.long = isTree && this.type === "string" ? new PagedString(host, key) : undefined;
+    this.#value = this.long !== undefined ? undefined : isTree ? "" : record.text;
+  }
+
+  get value(): Bytes {
+    return this.#value ??= this.long!.read(0, Infinity);
+  }
+}

@@ -1,0 +1,107 @@
+import { COMMAND_UNITS_MAX } from "../../constants.ts";
+import { MemoryMeter } from "./memory_meter.ts";
+
+/** The number of items sorted at a time, which takes some ten milliseconds. */
+const SORTED_AT_ONCE = 32_768;
+
+/** The units for storing an element of many. */
+export const STORED_UNITS = 4;
+
+/** Thrown when a command of the log has done more work than one may. */
+export class TooMuchWork extends Error {}
+
+/**
+ * Counts work on the data, in two ways. `step` counts what this node does, so that long commands
+ * can be reported while they run. `spend` counts what every node must do for the same command,
+ * whatever it has in memory, and ends a command that would take minutes.
+ */
+export class WorkMeter {
+  /** Called regularly during work. It must not read or change data. */
+  listener: () => void = () => {};
+  /** The units that the running command may still spend. Infinity while no command is limited. */
+  left = Infinity;
+  /** The units that a command of the log may spend. */
+  readonly unitsMax: number;
+  readonly memory = new MemoryMeter();
+  readonly #steps: number;
+  #untilLook: number;
+
+  /** `steps` is the number of steps between two calls. A thousand steps take 0.1 ms to a few ms. */
+  constructor(steps = 1024, unitsMax = COMMAND_UNITS_MAX) {
+    this.unitsMax = unitsMax;
+    this.#steps = this.#untilLook = steps;
+  }
+
+  step(count = 1): void {
+    this.#untilLook -= count;
+    if (this.#untilLook > 0) return;
+    this.#untilLook = this.#steps;
+    this.listener();
+  }
+
+  /**
+   * Counts units of about 100 ns: the time to visit an element. They must depend on the command and
+   * the data alone, and not on what is in memory. Throws TooMuchWork at the command's limit.
+   */
+  spend(units = 1): void {
+    this.left -= units;
+    if (this.left < 0) throw new TooMuchWork("The command does more work than one may");
+    this.step(units);
+  }
+
+  /** Runs what this node does for its own clients only, without a limit. */
+  aside<T>(run: () => T): T {
+    const { left } = this;
+    this.left = Infinity;
+    const result = run();
+    this.left = left;
+    return result;
+  }
+
+  /** Counts bytes that are copied. */
+  copyBytes(bytes: number): void {
+    this.spend(bytes / 4096);
+  }
+
+  /** Counts bytes that are looked at one by one. */
+  visitBytes(bytes: number): void {
+    this.spend(bytes / 16);
+  }
+
+  /** Sorts the items. Many items are sorted in parts, which are then merged. */
+  sorted<T>(items: readonly T[], compare: (a: T, b: T) => number): T[] {
+    let runs: T[][] = [];
+    for (let at = 0; at < items.length; at += SORTED_AT_ONCE) {
+      runs.push(items.slice(at, at + SORTED_AT_ONCE).sort(compare));
+      this.step(SORTED_AT_ONCE);
+    }
+    while (runs.length > 1) {
+      const merged: T[][] = [];
+      for (let at = 0; at < runs.length; at += 2) {
+        merged.push(at + 1 < runs.length ? this.#merge(runs[at], runs[at + 1], compare) : runs[at]);
+      }
+      runs = merged;
+    }
+    return runs[0] ?? [];
+  }
+
+  #merge<T>(left: readonly T[], right: readonly T[], compare: (a: T, b: T) => number): T[] {
+    const merged: T[] = [];
+    let [l, r] = [0, 0];
+    while (l < left.length && r < right.length) {
+      this.step();
+      merged.push(compare(right[r], left[l]) < 0 ? right[r++] : left[l++]);
+    }
+    while (l < left.length) merged.push(left[l++]);
+    while (r < right.length) merged.push(right[r++]);
+    return merged;
+  }
+
+  /** Iterates over `items`, and counts each as a unit. */
+  *through<T>(items: Iterable<T>): Iterable<T> {
+    for (const item of items) {
+      this.spend();
+      yield item;
+    }
+  }
+}

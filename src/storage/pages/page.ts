@@ -1,0 +1,305 @@
+import { type Buffer, type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
+import type { CacheRecord } from "../cache/record.ts";
+
+/*
+ * A page is a sorted array of entries, with the same bytes in memory and in state.db:
+ *
+ *   level u8 | count u16 | a slot for each entry | the entries
+ *
+ *   slot:   section * 4 + size class of the tag u8 | key f64 | end of the entry u32
+ *   entry:  length of the name (u8, or 255 and u32) | name | tag (0, 2, 4 or 8 bytes) | value
+ *
+ * Entries are sorted by section, key and name. Numbers are big-endian. The ends count from the
+ * first entry. Leaves have the level 0. In other pages an entry has the lower bound of a child, its
+ * id as the tag, and the number of leaf entries below it as the value.
+ */
+
+/** A page is split at this size. With its row header it fills one page of SQLite. */
+export const PAGE_BYTES = 4032;
+export const PAGE_HEADER_BYTES = 3;
+export const SLOT_BYTES = 13;
+/** The first byte of an entry whose name has this length or more. */
+export const LONG_NAME = 255;
+
+/** The value of an entry. A number is stored as f64. */
+export type EntryValue = Bytes | number;
+
+/** Longer names are compared by the runtime. */
+const LOOPED_NAME_MAX = 64;
+
+/** The bytes that an entry adds to a page. */
+export function entrySize(name: Bytes, tag: number, value: EntryValue): number {
+  const nameBytes = (name.length < LONG_NAME ? 1 : 5) + name.length;
+  return SLOT_BYTES + nameBytes + tagBytes(tagClass(tag)) + lengthOfValue(value);
+}
+
+function lengthOfValue(value: EntryValue): number {
+  return typeof value === "number" ? 8 : value.length;
+}
+
+function tagClass(tag: number): number {
+  return tag === 0 ? 0 : tag < 2 ** 16 ? 1 : tag < 2 ** 32 ? 2 : 3;
+}
+
+function tagBytes(sizeClass: number): number {
+  return sizeClass === 0 ? 0 : 1 << sizeClass;
+}
+
+/** Makes the value of a record an empty page. */
+export function clearPage(record: CacheRecord, level: number): void {
+  record.segment.view.setUint8(record.valueAt, level);
+  record.segment.view.setUint16(record.valueAt + 1, 0);
+  record.valueLength = PAGE_HEADER_BYTES;
+}
+
+/** Whether the value of a record is an inner page. */
+export function hasChildren(record: CacheRecord): boolean {
+  return record.segment.bytes[record.valueAt] > 0;
+}
+
+/** Whether the count and the last offset of a page agree with its length. */
+export function isWholePage({ segment: { view }, valueAt, valueLength }: CacheRecord): boolean {
+  if (valueLength < PAGE_HEADER_BYTES) return false;
+  const entriesAt = PAGE_HEADER_BYTES + view.getUint16(valueAt + 1) * SLOT_BYTES;
+  if (entriesAt === PAGE_HEADER_BYTES || entriesAt > valueLength) return entriesAt === valueLength;
+  return entriesAt + view.getUint32(valueAt + entriesAt - 4) === valueLength;
+}
+
+/**
+ * Reads and changes the page in the value of a record. The caller ensures that the record is dirty
+ * and has the capacity, and calls `open` again after the record has moved.
+ */
+export class PackedPage {
+  record!: CacheRecord;
+  count = 0;
+  #bytes!: Buffer;
+  #view!: DataView;
+  /** The offset of the first slot in the segment. */
+  #slots = 0;
+
+  open(record: CacheRecord): this {
+    const { bytes, view } = record.segment;
+    const { valueAt } = record;
+    this.record = record;
+    this.#bytes = bytes;
+    this.#view = view;
+    this.#slots = valueAt + PAGE_HEADER_BYTES;
+    this.count = view.getUint16(valueAt + 1);
+    return this;
+  }
+
+  /** Makes the value of a record an empty page. */
+  clear(record: CacheRecord, level: number): this {
+    clearPage(record, level);
+    return this.open(record);
+  }
+
+  get level(): number {
+    return this.#bytes[this.#slots - PAGE_HEADER_BYTES];
+  }
+
+  get length(): number {
+    return this.record.valueLength;
+  }
+
+  section(index: number): number {
+    return this.#bytes[this.#slots + index * SLOT_BYTES] >> 2;
+  }
+
+  key(index: number): number {
+    return this.#view.getFloat64(this.#slots + index * SLOT_BYTES + 1);
+  }
+
+  name(index: number): Bytes {
+    const start = this.#startOf(index);
+    const from = this.#nameAt(start);
+    const to = this.#tagAt(start);
+    return from === to ? "" : sliceBytes(this.#bytes, from, to);
+  }
+
+  tag(index: number): number {
+    const at = this.#tagAt(this.#startOf(index));
+    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    if (sizeClass === 1) return this.#view.getUint16(at);
+    if (sizeClass === 2) return this.#view.getUint32(at);
+    return sizeClass === 0 ? 0 : this.#view.getFloat64(at);
+  }
+
+  value(index: number): Bytes {
+    return sliceBytes(this.#bytes, this.#valueAt(index), this.#startOf(index + 1));
+  }
+
+  valueLength(index: number): number {
+    return this.#startOf(index + 1) - this.#valueAt(index);
+  }
+
+  /** The value of an entry that has a number. */
+  number(index: number): number {
+    return this.#view.getFloat64(this.#startOf(index + 1) - 8);
+  }
+
+  setNumber(index: number, value: number): void {
+    this.#view.setFloat64(this.#startOf(index + 1) - 8, value);
+  }
+
+  /** The bytes of the entries [from, to) with their slots. */
+  sizeOf(from: number, to: number): number {
+    return this.#offsetOf(to) - this.#offsetOf(from) + (to - from) * SLOT_BYTES;
+  }
+
+  /**
+   * Searches the entries from `low` on. Returns the index of the entry, or the bitwise complement
+   * of the index at which it would be inserted.
+   */
+  search(section: number, key: number, name: Bytes, low: number): number {
+    const bytes = this.#bytes;
+    const view = this.#view;
+    for (let high = this.count; low < high;) {
+      const middle = (low + high) >> 1;
+      const slot = this.#slots + middle * SLOT_BYTES;
+      let order = (bytes[slot] >> 2) - section;
+      if (order === 0) {
+        const own = view.getFloat64(slot + 1);
+        order = own < key ? -1 : own > key ? 1 : this.#compareName(middle, name);
+        if (order === 0) return middle;
+      }
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return ~low;
+  }
+
+  #compareName(index: number, name: Bytes): number {
+    const start = this.#startOf(index);
+    const from = this.#nameAt(start);
+    const length = this.#tagAt(start) - from;
+    const common = Math.min(length, name.length);
+    if (common > LOOPED_NAME_MAX) {
+      const own = this.name(index);
+      return own === name ? 0 : own < name ? -1 : 1;
+    }
+    const bytes = this.#bytes;
+    for (let i = 0; i < common; i++) {
+      const order = bytes[from + i] - name.charCodeAt(i);
+      if (order !== 0) return order;
+    }
+    return length - name.length;
+  }
+
+  /** Inserts an entry before the one at `index`. */
+  insert(
+    index: number,
+    section: number,
+    key: number,
+    name: Bytes,
+    tag: number,
+    value: EntryValue,
+  ): void {
+    const size = entrySize(name, tag, value) - SLOT_BYTES;
+    const bytes = this.#bytes;
+    const view = this.#view;
+    const slot = this.#slots + index * SLOT_BYTES;
+    const offset = this.#offsetOf(index);
+    let at = this.#startOf(index);
+    if (index < this.count) bytes.copyWithin(at + SLOT_BYTES + size, at, this.#startOf(this.count));
+    bytes.copyWithin(slot + SLOT_BYTES, slot, at);
+    this.#setCount(this.count + 1);
+    this.record.valueLength += SLOT_BYTES + size;
+    bytes[slot] = section << 2 | tagClass(tag);
+    view.setFloat64(slot + 1, key);
+    view.setUint32(slot + 9, offset + size);
+    this.#shiftEnds(index + 1, size);
+    at += SLOT_BYTES;
+    bytes[at] = Math.min(name.length, LONG_NAME);
+    if (name.length >= LONG_NAME) view.setUint32(at + 1, name.length);
+    at = this.#nameAt(at);
+    writeBytes(bytes, name, at);
+    this.#write(at + name.length, tag, value);
+  }
+
+  /** Sets the tag and value of an entry if they have the same sizes as before. */
+  overwrite(index: number, tag: number, value: EntryValue): boolean {
+    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    if (sizeClass !== tagClass(tag) || this.valueLength(index) !== lengthOfValue(value)) {
+      return false;
+    }
+    this.#write(this.#tagAt(this.#startOf(index)), tag, value);
+    return true;
+  }
+
+  #write(at: number, tag: number, value: EntryValue): void {
+    const sizeClass = tagClass(tag);
+    if (sizeClass === 1) this.#view.setUint16(at, tag);
+    else if (sizeClass === 2) this.#view.setUint32(at, tag);
+    else if (sizeClass === 3) this.#view.setFloat64(at, tag);
+    if (typeof value === "number") this.#view.setFloat64(at + tagBytes(sizeClass), value);
+    else writeBytes(this.#bytes, value, at + tagBytes(sizeClass));
+  }
+
+  /** Removes the entries [from, to). */
+  remove(from: number, to: number): void {
+    const slotsBytes = (to - from) * SLOT_BYTES;
+    const start = this.#startOf(from);
+    const end = this.#startOf(to);
+    const last = this.#startOf(this.count);
+    const slot = this.#slots + from * SLOT_BYTES;
+    this.#bytes.copyWithin(slot, slot + slotsBytes, start);
+    if (end < last) this.#bytes.copyWithin(start - slotsBytes, end, last);
+    this.#setCount(this.count - (to - from));
+    this.record.valueLength -= slotsBytes + end - start;
+    this.#shiftEnds(from, start - end);
+  }
+
+  /** Appends the entries [from, to) of another page. */
+  append(other: PackedPage, from: number, to: number): void {
+    const { count } = this;
+    const slotsBytes = (to - from) * SLOT_BYTES;
+    const entries = this.#startOf(0);
+    const end = this.#startOf(count);
+    const slot = other.#slots + from * SLOT_BYTES;
+    this.#bytes.copyWithin(entries + slotsBytes, entries, end);
+    other.#bytes.copy(this.#bytes, entries, slot, slot + slotsBytes);
+    other.#bytes.copy(this.#bytes, end + slotsBytes, other.#startOf(from), other.#startOf(to));
+    this.#setCount(count + to - from);
+    this.record.valueLength += other.sizeOf(from, to);
+    this.#shiftEnds(count, end - entries - other.#offsetOf(from));
+  }
+
+  #setCount(count: number): void {
+    this.count = count;
+    this.#view.setUint16(this.#slots - 2, count);
+  }
+
+  #shiftEnds(from: number, by: number): void {
+    const view = this.#view;
+    const end = this.#slots + this.count * SLOT_BYTES;
+    for (let at = this.#slots + from * SLOT_BYTES + 9; at < end; at += SLOT_BYTES) {
+      view.setUint32(at, view.getUint32(at) + by);
+    }
+  }
+
+  /** The start of an entry, counted from the first one. */
+  #offsetOf(index: number): number {
+    return index === 0 ? 0 : this.#view.getUint32(this.#slots + index * SLOT_BYTES - 4) | 0;
+  }
+
+  #startOf(index: number): number {
+    return this.#slots + this.count * SLOT_BYTES + this.#offsetOf(index);
+  }
+
+  #nameAt(start: number): number {
+    return start + (this.#bytes[start] < LONG_NAME ? 1 : 5);
+  }
+
+  #tagAt(start: number): number {
+    const length = this.#bytes[start];
+    return length < LONG_NAME
+      ? start + 1 + length
+      : start + 5 + (this.#view.getUint32(start + 1) | 0);
+  }
+
+  #valueAt(index: number): number {
+    const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
+    return this.#tagAt(this.#startOf(index)) + tagBytes(sizeClass);
+  }
+}

@@ -1,0 +1,81 @@
+import type { Cache } from "../cache/cache.ts";
+import { type CacheRecord, PAGE, SPILLED, STORED } from "../cache/record.ts";
+import { assertStored } from "../errors.ts";
+import { isWholePage, PAGE_BYTES } from "./page.ts";
+
+/** Reads the pages of state.db. */
+export interface StoredPages {
+  /** The highest id of a page, or 0. */
+  lastPageId(): number;
+  page(id: number): Uint8Array | undefined;
+}
+
+/** The pages below the roots of all trees: in the cache, in the spill file, or in state.db. */
+export class PageStore {
+  readonly cache: Cache;
+  readonly #stored: StoredPages;
+  /** Ids differ between nodes, and no reply shows them. */
+  #lastId: number;
+
+  constructor(cache: Cache, stored: StoredPages) {
+    this.cache = cache;
+    this.#stored = stored;
+    this.#lastId = stored.lastPageId();
+  }
+
+  /** A page of the tree with this root. It invalidates no pointer to another record. */
+  find(root: CacheRecord, id: number): CacheRecord {
+    const page = this.cache.findById(hashOfId(id), root.space, id, PAGE);
+    if (page === undefined) return this.#load(root, id);
+    if (page.has(SPILLED)) {
+      if (this.cache.isClean(page)) {
+        this.cache.remove(page);
+        return this.#load(root, id);
+      }
+      this.cache.unspill(page);
+    }
+    page.usedAtS = 1;
+    return page;
+  }
+
+  /** Adds a dirty page without a value to a tree, with space for at least `bytes`. */
+  create(root: CacheRecord, bytes: number): CacheRecord {
+    const page = this.#add(root, ++this.#lastId, PAGE, Math.max(bytes, PAGE_BYTES));
+    page.usedAtS = 1;
+    this.cache.change(page);
+    return page;
+  }
+
+  delete(page: CacheRecord): void {
+    this.cache.change(page);
+    this.cache.delete(page);
+  }
+
+  #load(root: CacheRecord, id: number): CacheRecord {
+    const data = this.#stored.page(id);
+    assertStored(data !== undefined, "a tree has all its pages");
+    const page = this.#add(root, id, PAGE | STORED, data.length);
+    page.segment.bytes.set(data, page.valueAt);
+    page.valueLength = data.length;
+    // A page that only one scan reads is evicted when the hand first passes it.
+    page.usedAtS = -1;
+    if (!isWholePage(page)) {
+      this.cache.remove(page);
+      assertStored(false, "a page has all its entries");
+    }
+    return page;
+  }
+
+  #add(root: CacheRecord, id: number, flags: number, bytes: number): CacheRecord {
+    const page = this.cache.add(hashOfId(id), root.space, flags, "", bytes);
+    page.id = id;
+    page.pageOwner = root.owner;
+    page.spillAt = -1;
+    return page;
+  }
+}
+
+function hashOfId(id: number): number {
+  const hash = Math.imul(id | 0, 0x9e3779b1);
+  return hash ^ (hash >>> 15) | 1;
+}

@@ -1,0 +1,209 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { AsideKind } from "../beside_keys/change_recorder.ts";
+import type { Cache } from "../cache/cache.ts";
+import type { CacheRecord } from "../cache/record.ts";
+import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { assertStored } from "../errors.ts";
+import { ITEM_BYTES } from "../meters/memory_meter.ts";
+import type { WorkMeter } from "../meters/work_meter.ts";
+import type { KeyType } from "../types.ts";
+import type { EntryValue } from "./page.ts";
+import type { TreeCursor } from "./tree.ts";
+import { ANY_SECTION, Walk } from "./walk.ts";
+
+/** What all values of one state share. */
+export interface ValueContext {
+  readonly cache: Cache;
+  readonly cursor: TreeCursor;
+  readonly work: WorkMeter;
+  /** The version of the state machine. */
+  readonly stateVersion: number;
+  /** The names that the running log entry has removed, by owner. Only old versions use it. */
+  readonly removed: Map<number, Set<Bytes>>;
+}
+
+/** The keyspace of a value. */
+export interface ValueHost {
+  readonly context: ValueContext;
+  /** The record of a key, read from state.db if necessary. Undefined if the key does not exist. */
+  recordOf(key: Bytes): CacheRecord | undefined;
+  /** The record of a key, dirty. A missing key is created with an empty tree. */
+  editTree(key: Bytes, type: KeyType, encoding: Bytes): CacheRecord;
+  /** Notes the change of a dirty tree. It deletes the key of an empty collection. */
+  treeChanged(key: Bytes, record: CacheRecord, change: TreeChange): void;
+  setNextExpiry(record: CacheRecord, nextExpiryMs: number): void;
+}
+
+export interface TreeChange {
+  /** The number of added elements, and their size as maxmemory counts it. */
+  readonly elements: number;
+  readonly bytes: number;
+  /** By how much the version of the key increases. It must be the same in every release. */
+  readonly versions: number;
+  readonly kind: "set" | AsideKind;
+}
+
+/**
+ * A value that is a tree of pages. It is a handle without data of its own: each call finds the
+ * key's record, so the cache may evict anything between two calls. A missing key is an empty value.
+ */
+export abstract class PagedValue {
+  abstract readonly type: KeyType;
+  /** The encoding of a new key. */
+  protected abstract readonly firstEncoding: Bytes;
+  readonly context: ValueContext;
+  readonly cursor: TreeCursor;
+  protected readonly host: ValueHost;
+  protected readonly key: Bytes;
+
+  constructor(host: ValueHost, key: Bytes) {
+    this.host = host;
+    this.key = key;
+    this.context = host.context;
+    this.cursor = host.context.cursor;
+  }
+
+  /** The key's record. It is valid until the next seek. */
+  get record(): CacheRecord | undefined {
+    return this.host.recordOf(this.key);
+  }
+
+  /** The number of elements. */
+  get size(): number {
+    return this.record?.size ?? 0;
+  }
+
+  get work(): WorkMeter {
+    return this.context.work;
+  }
+
+  /** The size of all elements as the memory meter counts it. */
+  get countedBytes(): number {
+    const { record } = this;
+    return record === undefined
+      ? 0
+      : record.elementBytes + record.size * (ITEM_BYTES - ELEMENT_BYTES);
+  }
+
+  /** Counts `count` elements of the average size, which a command is about to collect. */
+  protected willCollect(count: number): void {
+    this.work.memory.hold(count * Math.floor(this.countedBytes / (this.size || 1)));
+  }
+
+  /** The key's record, dirty. It creates a missing key. */
+  edit(): CacheRecord {
+    return this.host.editTree(this.key, this.type, this.firstEncoding);
+  }
+
+  /** Reports a change after its last entry is written. This may delete the key. */
+  changed(elements: number, bytes: number, versions = 1, kind: TreeChange["kind"] = "set"): void {
+    this.host.treeChanged(this.key, this.edit(), { elements, bytes, versions, kind });
+  }
+
+  /** Moves the cursor to an entry. Returns whether it exists. */
+  seek(section: number, key: number, name: Bytes): boolean {
+    const record = this.#begin();
+    return record !== undefined && this.cursor.seek(record, section, key, name);
+  }
+
+  /** Like `seek`, but `cursor.put` or `cursor.remove` may follow. It creates a missing key. */
+  seekToEdit(section: number, key: number, name: Bytes): boolean {
+    this.context.cache.trim();
+    return this.cursor.seek(this.edit(), section, key, name);
+  }
+
+  /** Moves the cursor to the entry with this rank among all sections, if there is one. */
+  seekRank(rank: number): boolean {
+    const record = this.#begin();
+    return record !== undefined && this.cursor.seekRank(record, rank);
+  }
+
+  /** The number of entries of all sections before a position. */
+  rankOf(section: number, key = -Infinity, name: Bytes = ""): number {
+    const record = this.#begin();
+    if (record === undefined) return 0;
+    this.cursor.seek(record, section, key, name);
+    return this.cursor.rank;
+  }
+
+  /** The value of an entry. */
+  valueAt(section: number, key: number, name: Bytes): Bytes | undefined {
+    return this.seek(section, key, name) ? this.cursor.leaf.value(this.cursor.index) : undefined;
+  }
+
+  /** Sets an entry. Returns whether it is new. */
+  put(section: number, key: number, name: Bytes, tag: number, value: EntryValue): boolean {
+    const isNew = !this.seekToEdit(section, key, name);
+    this.cursor.put(tag, value);
+    return isNew;
+  }
+
+  /** Removes an entry. Returns whether it existed. */
+  delete(section: number, key: number, name: Bytes): boolean {
+    if (!this.seek(section, key, name)) return false;
+    this.removeFound();
+    return true;
+  }
+
+  /** Removes the entry at the cursor. */
+  removeFound(): void {
+    this.edit();
+    this.cursor.remove(1);
+  }
+
+  /** Removes `count` entries from a rank on. Returns the size of their values. */
+  deleteRanks(rank: number, count: number): number {
+    let valueBytes = 0;
+    while (count > 0) {
+      assertStored(this.seekRank(rank), "a value has as many elements as it counts");
+      const { leaf, index } = this.cursor;
+      const some = Math.min(count, leaf.count - index);
+      for (let at = index; at < index + some; at++) valueBytes += leaf.valueLength(at);
+      this.edit();
+      this.cursor.remove(some);
+      this.work.step(some);
+      count -= some;
+    }
+    return valueBytes;
+  }
+
+  /** The entries of a section, from a rank among all sections on. */
+  walk(section: number, rank: number, reverse = false): Walk {
+    return new Walk(this, section, rank, reverse);
+  }
+
+  /** The entries of a section from a position on. */
+  walkFrom(section: number, key = -Infinity, name: Bytes = ""): Walk {
+    return this.walk(section, this.rankOf(section, key, name));
+  }
+
+  /** The entries of a section before a position, or all of them, in descending order. */
+  walkBefore(section: number, key?: number, name?: Bytes): Walk {
+    const end = key === undefined ? this.rankOf(section + 1) : this.rankOf(section, key, name);
+    return this.walk(section, end - 1, true);
+  }
+
+  /** Gives a missing key a copy of this value. */
+  copyTo(other: this): void {
+    const { size, elementBytes, lastPlace, nextExpiryMs, encoding } = this.record as CacheRecord;
+    for (const walk = this.walk(ANY_SECTION, 0); walk.next();) {
+      other.put(walk.section, walk.key, walk.name, walk.tag, walk.value);
+      this.work.step();
+    }
+    const record = other.edit();
+    record.lastPlace = lastPlace;
+    record.encoding = encoding;
+    other.host.setNextExpiry(record, nextExpiryMs);
+    other.changed(size, elementBytes, this.copyVersions);
+  }
+
+  /** By how much a copy increases the version. */
+  protected get copyVersions(): number {
+    return this.size;
+  }
+
+  #begin(): CacheRecord | undefined {
+    this.context.cache.trim();
+    return this.record;
+  }
+}

@@ -1,0 +1,286 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Cache } from "../cache/cache.ts";
+import { type CacheRecord, HEADER_BYTES, PAGE } from "../cache/record.ts";
+import { entrySize, type EntryValue, PackedPage, PAGE_BYTES, PAGE_HEADER_BYTES } from "./page.ts";
+import type { PageStore } from "./page_store.ts";
+
+/** A leaf of less than this size is merged with a neighbour if both take at most MERGED_BYTES. */
+const SMALL_BYTES = PAGE_BYTES / 4;
+const MERGED_BYTES = PAGE_BYTES * 3 / 4;
+/** An inner page with fewer children is not split, however long its bounds are. */
+const CHILDREN_MIN = 4;
+const DEPTH_MAX = 40;
+
+/**
+ * A cursor in a B+ tree whose inner pages count the entries below them. The root is the value of a
+ * key's record. One cursor serves all trees: a position is valid until the next seek, change or
+ * `Cache.trim`.
+ */
+export class TreeCursor {
+  /** Increases with each change of a tree. */
+  changes = 0;
+  /** The leaf and the index of the position. */
+  leaf: PackedPage;
+  index = 0;
+  /** Whether the last `seek` found its entry. */
+  isFound = false;
+  readonly #store: PageStore;
+  readonly #cache: Cache;
+  /** The pages from the root to the leaf, and the index of the child in each inner one. */
+  readonly #path = Array.from({ length: DEPTH_MAX }, () => new PackedPage());
+  readonly #children = new Int32Array(DEPTH_MAX);
+  #depth = 0;
+  readonly #other = new PackedPage();
+  /** What the last `seek` looked for. */
+  #section = 0;
+  #key = 0;
+  #name: Bytes = "";
+
+  constructor(store: PageStore) {
+    this.#store = store;
+    this.#cache = store.cache;
+    this.leaf = this.#path[0];
+  }
+
+  /** Moves to an entry, or to where it would be inserted. Returns whether it exists. */
+  seek(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
+    let page = this.#path[0].open(root);
+    let depth = 0;
+    while (page.level > 0) {
+      // The first child has no lower bound.
+      const found = page.search(section, key, name, 1);
+      page = this.#descend(depth++, found < 0 ? ~found - 1 : found);
+    }
+    const found = page.search(section, key, name, 0);
+    this.#section = section;
+    this.#key = key;
+    this.#name = name;
+    this.#depth = depth;
+    this.leaf = page;
+    this.index = found < 0 ? ~found : found;
+    return this.isFound = found >= 0;
+  }
+
+  /** Moves to the entry that has `rank` others before it. Returns false if there is none. */
+  seekRank(root: CacheRecord, rank: number): boolean {
+    let page = this.#path[0].open(root);
+    let depth = 0;
+    while (page.level > 0) {
+      let child = 0;
+      for (; child < page.count - 1; child++) {
+        const count = page.number(child);
+        if (rank < count) break;
+        rank -= count;
+      }
+      page = this.#descend(depth++, child);
+    }
+    this.#depth = depth;
+    this.leaf = page;
+    this.index = rank;
+    return rank >= 0 && rank < page.count;
+  }
+
+  #descend(depth: number, child: number): PackedPage {
+    this.#children[depth] = child;
+    const record = this.#store.find(this.#path[0].record, this.#path[depth].tag(child));
+    return this.#path[depth + 1].open(record);
+  }
+
+  /** The number of entries before the position. */
+  get rank(): number {
+    let rank = this.index;
+    for (let depth = 0; depth < this.#depth; depth++) {
+      const page = this.#path[depth];
+      for (let child = this.#children[depth] - 1; child >= 0; child--) rank += page.number(child);
+    }
+    return rank;
+  }
+
+  /** Sets the entry that the last `seek` looked for. The root must be dirty. */
+  put(tag: number, value: EntryValue): void {
+    this.changes++;
+    const isNew = !this.isFound;
+    this.#cache.change(this.leaf.record);
+    if (!isNew) {
+      if (this.leaf.overwrite(this.index, tag, value)) return;
+      this.leaf.remove(this.index, this.index + 1);
+    }
+    const size = entrySize(this.#name, tag, value);
+    if (this.#isFull(size)) {
+      if (!isNew) this.#addToCounts(-1);
+      do {
+        this.#split(this.#depth, this.#splitIndex(size));
+        this.seek(this.#path[0].record, this.#section, this.#key, this.#name);
+      } while (this.#isFull(size));
+      this.#addToCounts(1);
+    } else if (isNew) this.#addToCounts(1);
+    this.#reserve(this.leaf, size);
+    this.leaf.insert(this.index, this.#section, this.#key, this.#name, tag, value);
+  }
+
+  /** A leaf other than the root may exceed the size of a page with a single entry. */
+  #isFull(size: number): boolean {
+    const { length, count } = this.leaf;
+    return length + size > PAGE_BYTES && (count > 0 || this.#depth === 0);
+  }
+
+  /** Removes `count` entries of the leaf, from the position on. The root must be dirty. */
+  remove(count: number): void {
+    this.changes++;
+    const { leaf } = this;
+    this.#cache.change(leaf.record);
+    leaf.remove(this.index, this.index + count);
+    this.#addToCounts(-count);
+    if (this.#depth === 0 || leaf.length >= SMALL_BYTES) return;
+    if (leaf.count === 0) this.#unlink(this.#depth);
+    else this.#merge();
+    this.#shortenRoot();
+  }
+
+  #addToCounts(count: number): void {
+    for (let depth = 0; depth < this.#depth; depth++) {
+      const page = this.#path[depth];
+      const child = this.#children[depth];
+      this.#cache.change(page.record);
+      page.setNumber(child, page.number(child) + count);
+    }
+  }
+
+  /** Makes a page dirty, with space for `bytes` more. */
+  #reserve(page: PackedPage, bytes: number): void {
+    const { record } = page;
+    this.#cache.change(record);
+    const needed = record.length + bytes;
+    if (needed <= record.capacity) return;
+    // Most roots stay small, so they grow in steps.
+    const usual = record.has(PAGE) ? HEADER_BYTES + PAGE_BYTES : needed + (page.length >> 1);
+    this.#cache.resize(record, Math.max(needed, usual));
+    page.open(record);
+  }
+
+  /**
+   * Where to split a full leaf. At either end of a section more entries tend to follow, so the
+   * others stay together in a full page.
+   */
+  #splitIndex(size: number): number {
+    const { leaf, index } = this;
+    const isAtEnd = index === leaf.count || leaf.section(index) !== this.#section;
+    const isAtStart = index === 0 || leaf.section(index - 1) !== this.#section;
+    return isAtEnd || isAtStart || size > PAGE_BYTES / 2 ? index : leaf.count >> 1;
+  }
+
+  /**
+   * Moves the entries from `at` on to a new page. If the parent is full, it splits that instead.
+   * The caller must seek again in either case.
+   */
+  #split(depth: number, at: number): void {
+    if (depth === 0) return this.#lengthenRoot();
+    const page = this.#path[depth];
+    const parent = this.#path[depth - 1];
+    const child = this.#children[depth - 1];
+    const [section, key, name] = this.#boundAt(page, at);
+    const size = entrySize(name, Number.MAX_SAFE_INTEGER, 0);
+    if (parent.length + size > PAGE_BYTES && parent.count >= CHILDREN_MIN) {
+      return this.#split(depth - 1, parent.count >> 1);
+    }
+    const root = this.#path[0].record;
+    const total = parent.number(child);
+    this.#reserve(parent, size + 8);
+    if (at === 0) {
+      // The new page comes first, so that nothing is copied.
+      const { id } = this.#other.clear(this.#store.create(root, 0), 0).record;
+      const first = [parent.section(child), parent.key(child), parent.name(child)] as const;
+      parent.remove(child, child + 1);
+      parent.insert(child, ...first, id, 0);
+      return parent.insert(child + 1, section, key, name, page.record.id, total);
+    }
+    const record = this.#store.create(root, PAGE_HEADER_BYTES + page.sizeOf(at, page.count));
+    const right = this.#other.clear(record, page.level);
+    if (at < page.count) {
+      right.append(page, at, page.count);
+      this.#cache.change(page.record);
+      page.remove(at, page.count);
+    }
+    const moved = countOf(right);
+    parent.setNumber(child, total - moved);
+    parent.insert(child + 1, section, key, name, record.id, moved);
+  }
+
+  /** The lower bound of the entries from `at` on. For a leaf it is the shortest one. */
+  #boundAt(page: PackedPage, at: number): Position {
+    const positionAt = (index: number): Position =>
+      index < 0 || index === page.count
+        ? [this.#section, this.#key, this.#name]
+        : [page.section(index), page.key(index), page.name(index)];
+    const [section, key, name] = positionAt(at);
+    if (page.level > 0) return [section, key, name];
+    const before = positionAt(at - 1);
+    if (before[0] !== section || before[1] !== key) return [section, key, ""];
+    let common = 0;
+    while (before[2].charCodeAt(common) === name.charCodeAt(common)) common++;
+    return [section, key, name.slice(0, common + 1)];
+  }
+
+  /** Moves the entries of the root to its new, only child. */
+  #lengthenRoot(): void {
+    const root = this.#path[0];
+    assert(root.level + 2 < DEPTH_MAX, "the depth of a tree is limited");
+    const child = this.#other.clear(this.#store.create(root.record, root.length), root.level);
+    child.append(root, 0, root.count);
+    root.clear(root.record, child.level + 1);
+    this.#reserve(root, entrySize("", child.record.id, 0));
+    root.insert(0, 0, 0, "", child.record.id, countOf(child));
+  }
+
+  /** While the root has a single small child, it takes over its entries. */
+  #shortenRoot(): void {
+    const root = this.#path[0];
+    if (root.count === 0) root.clear(root.record, 0);
+    while (root.level > 0 && root.count === 1) {
+      const child = this.#other.open(this.#store.find(root.record, root.tag(0)));
+      if (child.length > PAGE_BYTES / 2) return;
+      root.clear(root.record, child.level);
+      this.#reserve(root, child.length);
+      root.append(child, 0, child.count);
+      this.#store.delete(child.record);
+    }
+  }
+
+  /** Deletes an empty page, and the inner pages that this leaves empty. */
+  #unlink(depth: number): void {
+    for (; depth > 0 && this.#path[depth].count === 0; depth--) {
+      const child = this.#children[depth - 1];
+      this.#store.delete(this.#path[depth].record);
+      this.#path[depth - 1].remove(child, child + 1);
+    }
+  }
+
+  /** Merges the leaf with a neighbour that has the same parent, if both are small. */
+  #merge(): void {
+    const parent = this.#path[this.#depth - 1];
+    const child = this.#children[this.#depth - 1];
+    for (const neighbour of [child - 1, child + 1]) {
+      if (neighbour < 0 || neighbour === parent.count) continue;
+      const other = this.#other.open(this.#store.find(this.#path[0].record, parent.tag(neighbour)));
+      if (other.length + this.leaf.length > MERGED_BYTES) continue;
+      const [left, right] = neighbour < child ? [other, this.leaf] : [this.leaf, other];
+      const first = Math.min(child, neighbour);
+      this.#reserve(left, right.length);
+      left.append(right, 0, right.count);
+      parent.setNumber(first, left.count);
+      parent.remove(first + 1, first + 2);
+      return this.#store.delete(right.record);
+    }
+  }
+}
+
+type Position = readonly [section: number, key: number, name: Bytes];
+
+/** The number of leaf entries in a page and below it. */
+export function countOf(page: PackedPage): number {
+  if (page.level === 0) return page.count;
+  let count = 0;
+  for (let child = 0; child < page.count; child++) count += page.number(child);
+  return count;
+}

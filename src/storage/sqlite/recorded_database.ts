@@ -1,0 +1,110 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { bytesToSql } from "./bytes.ts";
+import { ReadTransaction } from "./read_transaction.ts";
+import { type Recording, RecordingWriter, UnconvertedBytes } from "./recording.ts";
+import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "./types.ts";
+
+/** Whether a connection records its statements now. */
+function isRecording(sql: SqlDatabase): sql is RecordedDatabase {
+  return sql instanceof RecordedDatabase && sql.isOn;
+}
+
+/** The value to store for a byte string. A recording connection leaves that to the other thread. */
+export function bytesFor(sql: SqlDatabase, bytes: Bytes): SqlValue {
+  // Only `run` gets it, which records its parameters.
+  return isRecording(sql) ? new UnconvertedBytes(bytes) as unknown as SqlValue : bytesToSql(bytes);
+}
+
+/**
+ * A connection that can record statements for another thread to run. While `isOn`, `run` records
+ * the statement and its parameters and returns that one row changed.
+ * Reads always run, and see only committed data.
+ */
+export class RecordedDatabase implements SqlDatabase {
+  isOn = false;
+  /** The text of each statement. Its index is its number. */
+  readonly texts: string[] = [];
+  /** Any statement but a SELECT ends it. */
+  readonly reads: ReadTransaction;
+  readonly #inner: SqlDatabase;
+  readonly writer = new RecordingWriter();
+  /** Statements by text, as the tables are opened again after the data in memory were dropped. */
+  readonly #statements = new Map<string, RecordedStatement>();
+
+  constructor(inner: SqlDatabase) {
+    this.#inner = inner;
+    this.reads = new ReadTransaction(inner);
+  }
+
+  /** Wraps a connection in one that can record, unless it is one. */
+  static of(sql: SqlDatabase): RecordedDatabase {
+    return sql instanceof RecordedDatabase ? sql : new RecordedDatabase(sql);
+  }
+
+  get path(): string {
+    return this.#inner.path;
+  }
+
+  exec(sql: string): void {
+    this.reads.end();
+    this.#inner.exec(sql);
+  }
+
+  prepare(sql: string): SqlStatement {
+    const known = this.#statements.get(sql);
+    if (known !== undefined) return known;
+    const inner = this.#inner.prepare(sql);
+    const statement = new RecordedStatement(this, inner, this.texts.push(sql) - 1);
+    this.#statements.set(sql, statement);
+    return statement;
+  }
+
+  close(): void {
+    this.reads.end();
+    this.#inner.close();
+  }
+
+  /** Returns what was recorded since the last call. */
+  take(): Recording {
+    return this.writer.take();
+  }
+}
+
+class RecordedStatement implements SqlStatement {
+  readonly #database: RecordedDatabase;
+  readonly #inner: SqlStatement;
+  readonly number: number;
+  readonly #isSelect: boolean;
+
+  constructor(database: RecordedDatabase, inner: SqlStatement, number: number) {
+    this.#database = database;
+    this.#inner = inner;
+    this.number = number;
+    this.#isSelect = database.texts[number].startsWith("SELECT");
+  }
+
+  run(...params: SqlValue[]): number {
+    if (!this.#database.isOn) return this.#ready().run(...params);
+    this.#database.writer.statement(this.number, params);
+    return 1;
+  }
+
+  get(...params: SqlValue[]): SqlRow | undefined {
+    return this.#ready().get(...params);
+  }
+
+  all(...params: SqlValue[]): SqlRow[] {
+    return this.#ready().all(...params);
+  }
+
+  iterate(...params: SqlValue[]): IterableIterator<SqlRow> {
+    return this.#ready().iterate(...params);
+  }
+
+  /** Returns the statement to run now. */
+  #ready(): SqlStatement {
+    if (this.#isSelect) this.#database.reads.read();
+    else this.#database.reads.end();
+    return this.#inner;
+  }
+}

@@ -1,0 +1,145 @@
+import { Buffer } from "node:buffer";
+import { ByteWriter } from "../../base/byte_writer.ts";
+import { type Bytes, isAscii, sliceBytes, toBuffer } from "../../base/bytes.ts";
+import { isText, TEXT_LENGTH_MAX } from "./bytes.ts";
+import type { SqlValue } from "./types.ts";
+
+/**
+ * Statements for another thread. A buffer changes threads at no cost, while an array of the same
+ * values takes 0.6 µs for each row.
+ */
+export interface Recording {
+  /** For each statement `number u32, count u8`, and for each parameter a tag and its value. */
+  readonly data: ArrayBuffer;
+  /** The strings that are not in `data`, in their order: the long ones, and those not in ASCII. */
+  readonly strings: readonly string[];
+}
+
+/** A byte string of which the other thread finds out whether it is a TEXT or a BLOB. */
+export class UnconvertedBytes {
+  readonly bytes: Bytes;
+
+  constructor(bytes: Bytes) {
+    this.bytes = bytes;
+  }
+}
+
+const NULL = 0;
+const NUMBER = 1;
+const BIGINT = 2;
+const TEXT = 3;
+const BLOB = 4;
+const BYTES = 5;
+/** The value is the next one of `strings`. */
+const TEXT_APART = 6;
+const BLOB_APART = 7;
+
+/** The memory that is kept for the next recording. Only the pages that are used take any. */
+const KEPT_BYTES = 64 * 1024;
+
+/** Makes recordings, one after the other. */
+export class RecordingWriter {
+  readonly #out = new ByteWriter(KEPT_BYTES);
+  #strings: string[] = [];
+
+  statement(number: number, params: readonly (SqlValue | UnconvertedBytes)[]): void {
+    this.#out.uint32(number);
+    this.#out.uint8(params.length);
+    for (let i = 0; i < params.length; i++) {
+      const value = params[i];
+      if (value instanceof UnconvertedBytes) this.#bytes(value.bytes);
+      else this.#value(value);
+    }
+  }
+
+  /** Returns what was recorded since the last call. */
+  take(): Recording {
+    const { buffer } = new Uint8Array(this.#out.written);
+    const recording = { data: buffer, strings: this.#strings };
+    this.#out.clear();
+    this.#strings = [];
+    return recording;
+  }
+
+  #bytes(bytes: Bytes): void {
+    if (bytes.length > TEXT_LENGTH_MAX) return this.#apart(BLOB_APART, bytes);
+    this.#out.uint8(BYTES);
+    this.#out.sized(bytes);
+  }
+
+  #value(value: SqlValue): void {
+    const out = this.#out;
+    if (typeof value === "number") {
+      out.uint8(NUMBER);
+      out.double(value);
+    } else if (value === null) {
+      out.uint8(NULL);
+    } else if (typeof value === "string") {
+      if (!isAscii(value)) return this.#apart(TEXT_APART, value);
+      out.uint8(TEXT);
+      out.sized(value);
+    } else if (typeof value === "bigint") {
+      out.uint8(BIGINT);
+      out.sized(String(value));
+    } else {
+      out.uint8(BLOB);
+      out.uint32(value.length);
+      out.array(value);
+    }
+  }
+
+  #apart(tag: number, string: string): void {
+    this.#out.uint8(tag);
+    this.#strings.push(string);
+  }
+}
+
+/** Reads a recording: `statement` and `params` in turn, until its end. */
+export class RecordingReader {
+  readonly #buffer: Buffer;
+  readonly #view: DataView;
+  readonly #strings: readonly string[];
+  #at = 0;
+  #stringAt = 0;
+
+  constructor({ data, strings }: Recording) {
+    this.#buffer = Buffer.from(data);
+    this.#view = new DataView(data);
+    this.#strings = strings;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#buffer.length;
+  }
+
+  /** The number of the next statement. */
+  statement(): number {
+    return this.#view.getUint32(this.#take(4));
+  }
+
+  params(): SqlValue[] {
+    const params: SqlValue[] = [];
+    for (let left = this.#buffer[this.#take(1)]; left > 0; left--) params.push(this.#value());
+    return params;
+  }
+
+  #value(): SqlValue {
+    const tag = this.#buffer[this.#take(1)];
+    if (tag === NULL) return null;
+    if (tag === NUMBER) return this.#view.getFloat64(this.#take(8));
+    if (tag === TEXT_APART) return this.#strings[this.#stringAt++];
+    if (tag === BLOB_APART) return toBuffer(this.#strings[this.#stringAt++]);
+    const start = this.#take(this.#view.getUint32(this.#take(4)));
+    if (tag === BLOB) return this.#buffer.subarray(start, this.#at);
+    const text = sliceBytes(this.#buffer, start, this.#at);
+    if (tag === BIGINT) return BigInt(text);
+    return tag === TEXT || isText(text) ? text : this.#buffer.subarray(start, this.#at);
+  }
+
+  /** Passes over bytes. Returns where they begin. */
+  #take(count: number): number {
+    const at = this.#at;
+    this.#at += count;
+    return at;
+  }
+}

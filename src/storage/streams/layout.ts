@@ -1,0 +1,134 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { toUint64, type Uint64 } from "../../base/uint64.ts";
+import { assertStored } from "../errors.ts";
+import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import type { StreamId } from "./id.ts";
+import type { StreamNode } from "./nodes.ts";
+import type { PendingEntry } from "./types.ts";
+
+/*
+ * The sections of a stream. Groups and consumers have numbers, which are the keys of what belongs
+ * to them. Numbers in values are packed by `packNumbers`.
+ *
+ *   section           key       name                     tag       value
+ *   COUNTERS          0                                            last id, greatest deleted id, added
+ *   GROUPS            0         group                    group     last id, entries read
+ *   CONSUMERS         group     consumer                 consumer  seen at, active at
+ *   PENDING           group     idName                             delivered at, deliveries, "c" consumer
+ *   CONSUMER_PENDING  consumer  idName
+ *   DELIVERIES        group     deliveryName
+ *   PRODUCER_LIMITS   0                                            duration, size, added, duplicates
+ *   PRODUCED          0         producer, iid            number    id
+ *   PRODUCED_IN_TURN  0         producer, number                   iid
+ *   PRODUCERS         newest    producer
+ *   NODES             idKey     idRest                             live, deleted, bytes, last id, fields
+ *   ENTRIES           idKey     idRest                             fields and values as JSON
+ */
+export const COUNTERS = 0;
+export const GROUPS = 1;
+export const CONSUMERS = 2;
+export const PENDING = 3;
+export const CONSUMER_PENDING = 4;
+export const DELIVERIES = 5;
+export const PRODUCER_LIMITS = 6;
+export const PRODUCED = 7;
+export const PRODUCED_IN_TURN = 8;
+export const PRODUCERS = 9;
+export const NODES = 10;
+export const ENTRIES = 11;
+
+/** The key of all ids whose time is a bigint. */
+export const WIDE_KEY = 2 ** 53;
+/** The length of a number is stored as a letter: "A" for one digit. */
+const LETTER_OF_0 = 64;
+
+/** A number in decimal after its length, so that it sorts as its bytes do. */
+function digitsOf(number: Uint64): Bytes {
+  const digits = String(number);
+  return String.fromCharCode(LETTER_OF_0 + digits.length) + digits;
+}
+
+function parseDigits(digits: Bytes): Uint64 {
+  return digits.length < 16 ? Number(digits) : toUint64(BigInt(digits));
+}
+
+/** A name that sorts as the id does. */
+export function idName({ ms, seq }: StreamId): Bytes {
+  return digitsOf(ms) + digitsOf(seq);
+}
+
+export function idOfName(name: Bytes): StreamId {
+  const end = 1 + name.charCodeAt(0) - LETTER_OF_0;
+  return { ms: parseDigits(name.slice(1, end)), seq: parseDigits(name.slice(end + 1)) };
+}
+
+/** The key and the name (`idRest`) of an entry or a node. */
+export function idKey({ ms }: StreamId): number {
+  return typeof ms === "number" ? ms : WIDE_KEY;
+}
+
+export function idRest(id: StreamId): Bytes {
+  return typeof id.ms === "number" ? digitsOf(id.seq) : idName(id);
+}
+
+export function idAt(key: number, name: Bytes): StreamId {
+  return key === WIDE_KEY ? idOfName(name) : { ms: key, seq: parseDigits(name.slice(1)) };
+}
+
+/** The first byte of a `deliveryName`. */
+export const DELIVERED = "d";
+export const RELEASED = "r";
+/** The bytes of a `deliveryName` before the id. */
+export const DELIVERY_BYTES = 9;
+
+/** A name that sorts the delivered entries by time and id, and the released ones by their turn. */
+export function deliveryName(entry: PendingEntry): Bytes {
+  const { consumer, deliveredAtMs } = entry;
+  // The bytes of a negative f64 sort in reverse, and after those of the others.
+  const flip = (byte: Bytes, at: number) =>
+    String.fromCharCode(byte.charCodeAt(0) ^ (deliveredAtMs < 0 ? 0xff : at === 0 ? 0x80 : 0));
+  const time = packNumbers(deliveredAtMs + 0);
+  const ordered = deliveredAtMs < 0
+    ? Array.from(time, flip).join("")
+    : flip(time, 0) + time.slice(1);
+  return (consumer === undefined ? RELEASED : DELIVERED) + ordered + idName(entry);
+}
+
+/** Words are stored as JSON, so that the views of state.db can show them. */
+export function packWords(words: readonly Bytes[]): Bytes {
+  return JSON.stringify(words);
+}
+
+/** Words without escapes are cut out at their quotes, several times as fast as by JSON.parse. */
+export function unpackWords(text: Bytes): readonly Bytes[] {
+  if (!text.startsWith('["') || text.includes("\\")) return JSON.parse(text) as Bytes[];
+  const words: Bytes[] = [];
+  for (let at = 2; at < text.length;) {
+    const end = text.indexOf('"', at);
+    assertStored(end >= 0, "the words of a stream are JSON");
+    words.push(text.slice(at, end));
+    at = end + '","'.length;
+  }
+  return words;
+}
+
+export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): Bytes {
+  return packNumbers(live, deleted, bytes, lastId.ms, lastId.seq) + packWords(fields);
+}
+
+export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {
+  const { numbers, rest } = unpackNumbers(value, 5);
+  const [live, deleted, bytes] = numbers as number[];
+  const lastId = { ms: numbers[3], seq: numbers[4] };
+  return { ms, seq, fields: unpackWords(rest), live, deleted, bytes, lastId };
+}
+
+export function packPending({ deliveredAtMs, deliveries, consumer }: PendingEntry): Bytes {
+  return packNumbers(deliveredAtMs, deliveries) + (consumer === undefined ? "" : "c" + consumer);
+}
+
+export function unpackPending({ ms, seq }: StreamId, value: Bytes): PendingEntry {
+  const { numbers: [deliveredAtMs, deliveries], rest } = unpackNumbers(value, 2);
+  const consumer = rest === "" ? undefined : rest.slice(1);
+  return { ms, seq, consumer, deliveredAtMs: deliveredAtMs as number, deliveries };
+}
