@@ -108,7 +108,6 @@ class Import {
       data,
       driver,
       this.#tally,
-      source.bytes,
       (loading) => transfer(source, selection, loading, this.#progress),
     );
     if (failure !== undefined) {

@@ -1,34 +1,25 @@
-import { availableParallelism } from "node:os";
 import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
-import type { PlainKeys } from "../../src/commands/rdb/plain_keys.ts";
-import { DataLoader, SecondThreadError } from "../../src/node/imports/data_loader.ts";
+import { DataLoader } from "../../src/node/imports/data_loader.ts";
 import { LoadedDirectory } from "../../src/node/imports/loaded_directory.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import type { Destination, Restorable } from "./restorer.ts";
 import { keyName, LIBRARY, type Tally } from "./tally.ts";
 
-/** A second thread takes a while to start. */
-const LARGE_BYTES = 16 * 2 ** 20;
+/** A larger collection is read from the file in parts. */
+const WHOLE_BYTES_MAX = 16 * 2 ** 20;
 
 /** Puts keys into a new data directory, without a server. */
 class Loading implements Destination {
+  readonly wholeBytesMax = WHOLE_BYTES_MAX;
   readonly #made: LoadedDirectory;
   readonly #loader: DataLoader;
   readonly #tally: Tally;
   readonly #libraries: Extract<Restorable, { kind: "function" }>[] = [];
 
-  constructor(made: LoadedDirectory, tally: Tally, isLarge: boolean) {
+  constructor(made: LoadedDirectory, tally: Tally) {
     this.#made = made;
-    this.#loader = new DataLoader(made, isLarge);
+    this.#loader = new DataLoader(made);
     this.#tally = tally;
-  }
-
-  get plain(): PlainKeys {
-    return this.#loader.plain;
-  }
-
-  get plainKeys(): number {
-    return Object.values(this.#loader.plainCounts).reduce((sum, count) => sum + count);
   }
 
   put(item: Restorable): undefined {
@@ -37,14 +28,12 @@ class Loading implements Destination {
       return;
     }
     const problem = this.#loader.add(item);
+    if (item.part === "first" || item.part === "middle") return;
     if (problem === undefined) this.#tally.add(item.type);
     else this.#tally.omit("refused", keyName(item.key, item.db), problem);
   }
 
   async finish(): Promise<void> {
-    for (const [type, count] of Object.entries(this.#loader.plainCounts)) {
-      if (count > 0) this.#tally.add(type, count);
-    }
     await this.#loader.finish();
     if (this.#libraries.length === 0) return;
     // It needs all commands, which take a while to load.
@@ -67,20 +56,17 @@ class Loading implements Destination {
 
 /**
  * Makes a data directory of what `fill` puts into it. If `fill` resolves to what is wrong with the
- * source, returns that, and there is no directory. `bytes`: the size of a source that can be read
- * again; `fill` is then called a second time if a thread alone does better with what is damaged.
+ * source, returns that, and there is no directory.
  */
 export async function makeData(
   path: string,
   driver: ServeConfig["sqliteDriver"],
   tally: Tally,
-  bytes: number | undefined,
   fill: (destination: Destination) => Promise<string | undefined>,
 ): Promise<string | undefined> {
-  const isLarge = (bytes ?? 0) >= LARGE_BYTES && availableParallelism() > 1;
   try {
     await LoadedDirectory.make(path, driver, async (made) => {
-      const loading = new Loading(made, tally, isLarge);
+      const loading = new Loading(made, tally);
       try {
         const failure = await fill(loading);
         if (failure !== undefined) throw new RdbFileError(failure);
@@ -90,10 +76,6 @@ export async function makeData(
     });
     return undefined;
   } catch (error) {
-    if (error instanceof SecondThreadError) {
-      tally.clear();
-      return await makeData(path, driver, tally, undefined, fill);
-    }
     if (error instanceof RdbFileError) return error.message;
     throw error;
   }

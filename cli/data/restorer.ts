@@ -7,7 +7,6 @@ import {
 import type { RdbItem, RdbKey } from "../../src/commands/rdb/file_reader.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
 import { commandToAdd } from "../../src/commands/rdb/parts.ts";
-import type { PlainKeys } from "../../src/commands/rdb/plain_keys.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
@@ -18,9 +17,6 @@ export type Restorable = RdbKey | Extract<RdbItem, { kind: "function" }>;
 
 /** Takes what a file holds. */
 export interface Destination {
-  /** Takes keys as they stand in the file, if it can. Then it has taken so many. */
-  readonly plain?: PlainKeys;
-  readonly plainKeys?: number;
   /** It takes a collection that needs more memory in parts. */
   readonly wholeBytesMax?: number;
   put(item: Restorable): Promise<void> | undefined;

@@ -64,7 +64,6 @@ export async function transfer(
   progress: Progress,
 ): Promise<string | undefined> {
   const reader = new RdbFileReader({
-    plain: selection.isAll ? destination.plain : undefined,
     wholeBytesMax: destination.wholeBytesMax,
   });
   let readBytes = 0;
@@ -83,8 +82,7 @@ export async function transfer(
       await restore(reader.pushBuffer(asBuffer(chunk)));
       readBytes += chunk.length;
       const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
-      const restored = keys + (destination.plainKeys ?? 0);
-      progress.update(share, `${keyCount(restored)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
+      progress.update(share, `${keyCount(keys)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
     }
     await restore(reader.end());
   } catch (error) {

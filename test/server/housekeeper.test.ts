@@ -16,12 +16,6 @@ test("memory is given back once nobody has used keys for some time, and after a 
   let nowMs = 0;
   const sql = driver.open(join(directory, "state.db"), { synchronous: "normal" });
   const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => nowMs });
-  const rests: number[] = [];
-  const rest = ops.rest.bind(ops);
-  ops.rest = (budgetMs) => {
-    rests.push(nowMs);
-    return rest(budgetMs);
-  };
   const givenBack: number[] = [];
   const timers: (() => void)[] = [];
   const after = (_delayMs: number, run: () => void) => {
@@ -50,14 +44,11 @@ test("memory is given back once nobody has used keys for some time, and after a 
     for (let i = 0; i < 100; i++) ops.set(0, `k${i}`, `${nowMs}`, NO_EXPIRY);
     ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
   });
-  expect(rests).toEqual([]);
   run(120_000);
   expect(givenBack).toEqual([5000, 100_000]);
-  expect(rests[0]).toBe(80_000);
   for (let i = 0; i < 100; i++) expect(ops.getBinary(0, `k${i}`)).toBe("59000");
   // A few uses, as those of a program that watches the node, keep nothing awake.
   run(180_000, () => void ops.find(0, "k1"));
-  expect(rests.at(-1)).toBe(140_000);
   expect(givenBack).toEqual([5000, 100_000, 160_000]);
   housekeeper.stop();
   void ops.close();

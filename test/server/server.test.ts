@@ -11,7 +11,6 @@ import { Limits } from "../../src/server/limits.ts";
 import { PONG } from "../../src/resp/reply.ts";
 import { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
-import { Ledger } from "../../src/storage/keys/ledger.ts";
 import { NOTHING_APPLIED, type RedisOperations } from "../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
 import { makeBesideKeys } from "../../src/server/beside_keys.ts";
@@ -32,15 +31,17 @@ let isDestroyed: boolean;
 let isPaused: boolean;
 let session: RespSession;
 let clock: FakeClock;
-let ledger: Ledger;
+let cache:
+  & { generation: number; isFlushing: boolean }
+  & Record<`${"dirty" | "frozen" | "spilled"}Bytes`, number>;
 
 beforeEach(() => {
   turns = [];
   clock = new FakeClock();
   written = "";
   isDestroyed = isPaused = false;
-  ledger = new Ledger(0);
-  const unwritten = new UnwrittenData(ledger, 100_000);
+  cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
+  const unwritten = new UnwrittenData(cache, 100_000);
   const identity = { clusterId: "", nodeId: 1, incarnation: 1, runs: [] };
   const hardState = { term: 1, votedFor: 0, commit: 0 };
   const raft: Partial<RaftCore> = {
@@ -167,12 +168,12 @@ test("a CLIENT PAUSE does not end sooner for a shorter one behind it", () => {
 });
 
 test("a client that wrote more than state.db takes waits until it has that", () => {
-  ledger.dirtyBytes = 95_000;
+  cache.dirtyBytes = 95_000;
   server.features.throttle.applied(session);
   session.receive(Buffer.from("SET k v\r\nGET k\r\n"));
   run();
   expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([0, 1]);
-  ledger.dirtyBytes = 0;
+  cache.dirtyBytes = 0;
   server.tick();
   run();
   expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([2, 0]);

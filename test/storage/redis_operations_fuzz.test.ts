@@ -24,7 +24,7 @@ const seeds = FUZZ_SEED !== undefined
   : [1, 2, 10, 3, 4, 77, 5, 6, 80];
 
 for (const seed of seeds) {
-  test(`model, SQL and working set agree on random calls, seed ${seed}`, () => {
+  test(`the model and the storage agree on random calls, seed ${seed}`, () => {
     fuzzRedisOperations({ driver, directory, seed, entries: 500 });
   }, 180_000);
 }

@@ -1,7 +1,8 @@
+import { SpillFile } from "../../src/storage/cache/spill_file.ts";
+import { SYSTEM_DISK } from "../../src/storage/disk.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { assert } from "../../src/base/assert.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import {
   type AppliedState,
   NO_EXPIRY,
@@ -92,7 +93,7 @@ function applyEntry(ops: RedisOperations, entry: FuzzEntry): unknown[] {
 }
 
 /**
- * Returns the versions of all keys. They must be equal in SQL and in the cache, but the model
+ * Returns the versions of all keys. They must be equal whatever the cache holds, but the model
  * counts differently.
  */
 function versions(ops: RedisOperations): string {
@@ -136,7 +137,8 @@ export interface FuzzOptions {
 }
 
 /**
- * Applies the same random entries to the model, to SQL and to the cache, and compares all results.
+ * Applies the same random entries to the model and to two databases: one that is never flushed, and one with
+ * a small cache. It, and compares all results.
  * After simulated crashes, the cache replays entries from its durable index. Throws on a
  * difference.
  */
@@ -148,10 +150,9 @@ class Fuzz {
   readonly #options: FuzzOptions;
   readonly #prng: Prng;
   readonly #model = new ModelRedisOperations();
-  readonly #sql: SqlRedisOperations;
+  readonly #inMemory: SqlRedisOperations;
   readonly #keyCount: number;
   readonly #cacheBytes: number;
-  readonly #wholeElementsMax: number;
   readonly #crashes: boolean;
   /** The entries from which on the data has version 2, 3 and 4. */
   readonly #raisedAt: readonly number[];
@@ -174,20 +175,23 @@ class Fuzz {
     this.#prng = new Prng(options.seed);
     this.#values = {
       prng: this.#prng,
-      name: () => `f${this.#prng.below(this.#pick([3, 30]))}`,
+      name: () =>
+        `${this.#chance(0.1) ? "f".repeat(900) : "f"}${this.#prng.below(this.#pick([3, 30]))}`,
       value: () => this.#value(),
       expiry: () => this.#expiry(),
     };
     this.#keyCount = this.#pick([3, 12, 60, 400]);
     this.#cacheBytes = this.#pick([0, 1000, 4000, 20_000, 1e9]);
-    this.#wholeElementsMax = this.#pick([0, 12, 3, 4096]);
     this.#crashes = this.#chance(0.5);
     const second = this.#pick([1, 1, 100]);
     const third = second + [0, 0, 100, Infinity][options.seed % 4];
     this.#raisedAt = [second, third, third + [0, 150, 0][options.seed % 3]];
     this.#fullShare = this.#pick([0, 0, 0.3, 0.9]);
     const path = `${options.directory}/fuzz-${options.seed}`;
-    this.#sql = new SqlRedisOperations(this.#open(`${path}-sql.db`), { commitChanges: 100 });
+    this.#inMemory = new SqlRedisOperations(this.#open(`${path}-sql.db`), {
+      cacheBytes: 1e9,
+      now: () => 0,
+    });
     this.#path = `${path}-cached.db`;
     this.#cached = this.#openCached();
     this.#dumps.set(0, dump(this.#model));
@@ -205,7 +209,6 @@ class Fuzz {
       // Advance the time to the next attempt.
       if (this.#chance(0.5)) this.#nowMs += 1000;
       if (this.#chance(0.01)) this.#flushAll();
-      if (index % 7 === 0) this.#cached.rest((index % 3) * 10);
       this.#nowMs += this.#prng.below(30);
       this.#compareSome();
       if (this.#chance(0.05)) this.#compareAll();
@@ -219,7 +222,7 @@ class Fuzz {
     this.#cached = this.#openCached();
     this.#same(dump(this.#cached), dump(this.#model), "dump after reopening");
     void this.#cached.close();
-    this.#sql.close();
+    void this.#inMemory.close();
   }
 
   #flushAll(): void {
@@ -235,7 +238,12 @@ class Fuzz {
   #apply(entry: FuzzEntry): void {
     this.#follow(entry);
     const expected = JSON.stringify(applyEntry(this.#model, entry));
-    this.#same(JSON.stringify(applyEntry(this.#sql, entry)), expected, "results on SQL", entry);
+    this.#same(
+      JSON.stringify(applyEntry(this.#inMemory, entry)),
+      expected,
+      "results in memory",
+      entry,
+    );
     this.#same(JSON.stringify(applyEntry(this.#cached, entry)), expected, "results", entry);
     if (!this.#crashes) return;
     this.#history.push(entry);
@@ -295,7 +303,7 @@ class Fuzz {
     const place = [this.#prng.below(DATABASES), this.#key(), this.#prng.below(30)] as const;
     const count = 1 + this.#prng.below(5);
     const page = (ops: RedisOperations) => pageOfCollection(ops, ...place, count);
-    this.#same(page(this.#cached), page(this.#sql), `a page of ${JSON.stringify(place)}`);
+    this.#same(page(this.#cached), page(this.#inMemory), `a page of ${JSON.stringify(place)}`);
     probeCollection(this.#cached, this.#prng.below(DATABASES), this.#key(), this.#values);
     this.#compare("nextExpiryMs", (ops) => String(ops.nextExpiryMs()));
     const timeMs = this.#time();
@@ -307,7 +315,7 @@ class Fuzz {
 
   #compareAll(): void {
     this.#compare("dump", dump);
-    this.#same(versions(this.#cached), versions(this.#sql), "versions");
+    this.#same(versions(this.#cached), versions(this.#inMemory), "versions");
     const db = this.#prng.below(DATABASES);
     const count = 1 + this.#prng.below(10);
     this.#compare("scan", (ops) => {
@@ -347,7 +355,7 @@ class Fuzz {
         ),
     );
     const random = this.#prng.next();
-    const keys = [this.#sql, this.#cached].map((ops) => ops.randomKey(db, random));
+    const keys = [this.#inMemory, this.#cached].map((ops) => ops.randomKey(db, random));
     if (this.#model.applied.version >= 2) this.#same(keys[0], keys[1], "randomKey");
     for (const key of keys) {
       const right = key === undefined ? this.#model.size(db) === 0 : this.#model.find(db, key);
@@ -412,7 +420,7 @@ class Fuzz {
 
   #compare(what: string, look: (ops: RedisOperations) => string): void {
     const expected = look(this.#model);
-    this.#same(look(this.#sql), expected, `${what} on SQL`);
+    this.#same(look(this.#inMemory), expected, `${what} in memory`);
     this.#same(look(this.#cached), expected, what);
   }
 
@@ -451,8 +459,8 @@ class Fuzz {
       : new FakeFlushCheckpointer(sql, this.#openFilling(), () => this.#chance(0.5));
     return new SqlRedisOperations(sql, {
       checkpointer,
+      spill: this.#chance(0.7) ? new SpillFile(SYSTEM_DISK, `${this.#path}-spill`) : undefined,
       cacheBytes: this.#cacheBytes,
-      wholeElementsMax: this.#wholeElementsMax,
       now: () => this.#nowMs += this.#nowStepMs,
       flushKeys: this.#pick([1, 20, 1e9]),
     });

@@ -45,16 +45,6 @@ export class Crc64 {
     if (HIGH[1] === 0) fillTables();
   }
 
-  /** The checksum of all added bytes as a number. */
-  get value(): bigint {
-    return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
-  }
-
-  set value(value: bigint) {
-    this.#high = Number(value >> 32n);
-    this.#low = Number(value & 0xffffffffn);
-  }
-
   /** Adds the bytes [start, end). */
   add(bytes: Bytes, start = 0, end = bytes.length): void {
     let high = this.#high;

@@ -5,7 +5,6 @@ import { isKnownVersion, VALKEY_VERSION_MIN, VERSION, VERSION_EXPIRIES } from ".
 import { BadDump, CutOff, Reader } from "./reader.ts";
 import { JSON_MODULE } from "./json.ts";
 import { DIVISIBLE_TYPES, skipPart } from "./parts.ts";
-import type { PlainKeys } from "./plain_keys.ts";
 import { readModuleType, skipModuleData, skipValue } from "./skip.ts";
 import { ARRAY, type DumpedValue, type DumpMaker, OPCODE, RDB_TYPE } from "./value.ts";
 import { writeLength } from "./writer.ts";
@@ -40,8 +39,6 @@ export interface RdbKey {
 export interface RdbFileOptions {
   /** Whether something else may follow the data. */
   readonly mayContinue?: boolean;
-  /** Takes keys, which are no items then. */
-  readonly plain?: PlainKeys;
   /** A list, set, hash or sorted set that takes more memory is returned in parts. */
   readonly wholeBytesMax?: number;
   /** A value or a part that takes more memory throws ValueTooLarge before it is buffered. */
@@ -108,7 +105,6 @@ export class RdbFileReader {
   #expireAtMs: number | undefined;
   #isEnded = false;
   readonly #mayContinue: boolean;
-  readonly #plain: PlainKeys | undefined;
   /** What follows the end. */
   #rest: Bytes = "";
   readonly #wholeBytesMax: number;
@@ -120,7 +116,6 @@ export class RdbFileReader {
 
   constructor(options: RdbFileOptions = {}) {
     this.#mayContinue = options.mayContinue ?? false;
-    this.#plain = options.plain;
     this.#wholeBytesMax = options.wholeBytesMax ?? Infinity;
     this.#valueBytesMax = options.valueBytesMax ?? Infinity;
   }
@@ -166,36 +161,22 @@ export class RdbFileReader {
     let at = 0;
     let summed = 0;
     const addUpTo = (end: number) => {
-      const sum = this.#checksum;
-      if (plain === undefined) sum.addArray(bytes.subarray(summed, end));
-      else sum.value = plain.checksum(sum.value, summed, end);
+      this.#checksum.addArray(bytes.subarray(summed, end));
       summed = end;
     };
     let neededBytes = 0;
-    /** The text of the bytes from `textAt` on, once an item needs it. */
-    let text: Bytes | undefined;
-    let textAt = 0;
-    const plain = this.#plain?.input(bytes, this.#offset) ? this.#plain : undefined;
+    const text = sliceBytes(bytes, 0, bytes.length);
     while (!this.#isEnded) {
-      const isAtKey = this.#version > 0 && this.#expireAtMs === undefined && !this.#divided;
-      if (plain !== undefined && isAtKey) at = plain.read(at, this.#db);
-      if (text === undefined) {
-        text = sliceBytes(bytes, at, bytes.length);
-        textAt = at;
-      }
       // The end adds itself, as its checksum does not count.
-      if (bytes[at] === OPCODE.end) {
-        addUpTo(at);
-        this.#checksum.value ^= this.#plain?.restOfSum(this.#offset + at) ?? 0n;
-      }
-      const reader = new Reader(text, at - textAt);
+      if (bytes[at] === OPCODE.end) addUpTo(at);
+      const reader = new Reader(text, at);
       reader.skippedBytesMax = this.#valueBytesMax;
       let item: RdbItem | undefined;
       try {
         item = this.#version === 0 ? this.#readHeader(reader) : this.#readItem(reader);
       } catch (error) {
         if (error instanceof CutOff) {
-          neededBytes = error.neededBytes + textAt - at;
+          neededBytes = error.neededBytes - at;
           break;
         }
         if (error instanceof TooMuchMemory) throw new ValueTooLarge(this.#key);
@@ -203,7 +184,7 @@ export class RdbFileReader {
         const reason = error.message === "" ? "" : `: ${error.message}`;
         throw new RdbFileError(`the file is damaged at byte ${this.#offset + at}${reason}`);
       }
-      at = textAt + reader.position;
+      at = reader.position;
       if (item !== undefined) yield item;
     }
     if (!this.#isEnded) addUpTo(at);

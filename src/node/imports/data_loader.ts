@@ -1,27 +1,18 @@
+import { memoryBytes } from "../../runtime/memory.ts";
+import { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
+import { NOTHING_APPLIED } from "../../storage/redis_operations.ts";
+import type { SqlDatabase, SqliteDriver } from "../../storage/sqlite/types.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
-import { parseDouble } from "../../commands/numbers/double.ts";
 import { RdbFileError, type RdbKey } from "../../commands/rdb/file_reader.ts";
 import { fillCollection } from "../../commands/rdb/fill.ts";
 import { VALKEY_VERSION_MIN } from "../../commands/rdb/footer.ts";
-import type { PlainKeys } from "../../commands/rdb/plain_keys.ts";
 import { readValue } from "../../commands/rdb/read.ts";
 import { DATABASE_COUNT, STATE_VERSION_NEWEST } from "../../constants.ts";
 import { EMPTY_CONFIGURATION, encodeConfiguration } from "../../raft/membership.ts";
 import { fromUint8Array } from "../../base/bytes.ts";
-import type { LoadingThreadData } from "../../storage/loading/key_feed.ts";
-import { DAMAGED } from "../../storage/loading/page_loader.ts";
-import { StateLoader } from "../../storage/loading/state_loader.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { type AppliedState, NO_EXPIRY } from "../../storage/redis_operations.ts";
-import {
-  EXACT_MS_MAX,
-  expiryAt,
-  NO_OFFSETS,
-  takeOffset,
-  type WallOffsets,
-} from "../../storage/wall_offsets.ts";
-import { type SqliteDriver, SqliteError } from "../../storage/sqlite/types.ts";
-import { startWorker } from "../../storage/workers/start.ts";
+import { expiryAt, NO_OFFSETS, takeOffset } from "../../storage/wall_offsets.ts";
 
 /** The data are as of this entry; the log begins behind it. */
 const POSITION = { index: 1, term: 1 };
@@ -39,104 +30,102 @@ export interface LoadingTarget {
   take(state: LoadedState): Promise<void>;
 }
 
-/** Makes a state.db of keys in Redis's format. */
+/** Keys are written when they take this much memory. */
+const BATCH_BYTES = 16 * 1024 * 1024;
+/** The elements of a large collection come in random order, so its pages should stay in memory. */
+const CACHE_SHARE = 1 / 8;
+
+/** Makes a state.db of keys in Redis's format. A crash leaves no usable file. */
 export class DataLoader {
   readonly #target: LoadingTarget;
-  readonly #state: StateLoader;
-  readonly #wall: WallOffsets;
-  readonly #nowMs = SYSTEM_CLOCK.wallMs();
-  /** Takes keys as they stand in a file, but for those whose time has ended. */
-  readonly plain: PlainKeys;
+  readonly #sql: SqlDatabase;
+  readonly #ops: SqlRedisOperations;
+  readonly #applied: AppliedState;
+  readonly #cacheBytes = Math.max(BATCH_BYTES, memoryBytes() * CACHE_SHARE);
+  /** Why the collection whose parts are coming was left out. */
+  #problem: string | undefined;
+  #isClosed = false;
 
-  /** `isLarge`: whether a second thread pays off. `isPacking`: see StateLoaderOptions. */
-  constructor(target: LoadingTarget, isLarge = false, isPacking = true) {
+  constructor(target: LoadingTarget) {
     this.#target = target;
-    const { driver, disk, statePath } = target;
-    const startThread = (data: LoadingThreadData) =>
-      void startWorker("loading_worker.ts", data, import.meta.url).unref();
-    const state = new StateLoader({
-      driver,
-      disk,
-      path: statePath,
-      score: parseDouble,
-      isPacking,
-      startThread: isLarge ? startThread : undefined,
-    });
-    this.#state = state;
-    this.#wall = takeOffset(NO_OFFSETS, 0, this.#nowMs);
-    const fraction = this.#logTimeOf(this.#nowMs) - this.#nowMs;
-    const expiries = { fromMs: this.#nowMs, toMs: EXACT_MS_MAX, fraction };
-    this.plain = {
-      input: (bytes, offset) => state.pages.input(bytes, offset),
-      checksum: (sum, from, to) => state.pages.checksum(sum, from, to),
-      restOfSum: (offset) => blamed(() => state.pages.restOfSum(offset)),
-      read: (at, db) =>
-        db < DATABASE_COUNT ? blamed(() => state.pages.readKeys(at, db, expiries)) : at,
-    };
-  }
-
-  /** Adds a key that was not added before. Returns the reason if it cannot be added. */
-  add({ db, key, content, version, expireAtMs }: RdbKey): string | undefined {
-    if (db >= DATABASE_COUNT) return "ERR DB index is out of range";
-    const atMs = this.#logTimeOf(expireAtMs);
-    const value = readValue(content, version >= VALKEY_VERSION_MIN ? "valkey" : "redis");
-    if (value === undefined) return "ERR Bad data format";
-    const isAdded = value.type === "string"
-      ? this.#state.addString(db, key, value.value, atMs)
-      : this.#state.addCollection(db, key, value.type, (collection) => {
-        fillCollection(() => collection as never, value, this.#wall);
-      }, atMs);
-    return isAdded ? undefined : "the name is longer than 16 MiB";
-  }
-
-  /** The keys that `plain` has taken, by type. */
-  get plainCounts(): Readonly<Record<string, number>> {
-    return this.#state.pages.counts;
-  }
-
-  #logTimeOf(expireAtMs: number | undefined): number {
-    return expireAtMs === undefined ? NO_EXPIRY : expiryAt(this.#wall, expireAtMs);
-  }
-
-  /** Completes the file, and puts it where it belongs. Rejects if two keys have the same name. */
-  async finish(): Promise<void> {
-    const applied = {
+    const nowMs = SYSTEM_CLOCK.wallMs();
+    this.#applied = {
+      ...NOTHING_APPLIED,
       ...POSITION,
-      logTimeMs: this.#nowMs,
+      logTimeMs: nowMs,
       version: STATE_VERSION_NEWEST,
-      wall: this.#wall,
+      wall: takeOffset(NO_OFFSETS, 0, nowMs),
       configuration: fromUint8Array(encodeConfiguration(EMPTY_CONFIGURATION)),
     };
-    const isWhole = await this.#state.finish(applied).catch(blame);
-    if (!isWhole) throw new RdbFileError("the file has two keys of the same name");
-    await this.#state.pages.settled();
-    await this.#target.take(applied);
+    this.#sql = target.driver.open(target.statePath, {
+      synchronous: "normal",
+      unsafe: true,
+      cacheBytes: BATCH_BYTES,
+    });
+    try {
+      this.#ops = new SqlRedisOperations(this.#sql, { cacheBytes: this.#cacheBytes, now: () => 0 });
+    } catch (error) {
+      this.#sql.close();
+      throw error;
+    }
+    this.#ops.setApplied(this.#applied);
   }
 
-  /** Gives up what was added. */
+  /**
+   * Adds a key, or a part of a collection. Returns the reason if it cannot be added: then the whole
+   * key is left out. Throws RdbFileError if the key was added before.
+   */
+  add(item: RdbKey): string | undefined {
+    const { db, key, part } = item;
+    if (db >= DATABASE_COUNT) return "ERR DB index is out of range";
+    if (part === undefined || part === "first") {
+      this.#problem = undefined;
+      if (this.#ops.findWithoutUse(db, key) !== undefined) {
+        throw new RdbFileError("the file has two keys of the same name");
+      }
+    }
+    if (this.#problem === undefined && !this.#store(item)) {
+      this.#problem = "ERR Bad data format";
+      this.#ops.del(db, key);
+    }
+    const isInside = part === "first" || part === "middle";
+    if (this.#ops.memory.dirtyBytes > (isInside ? this.#cacheBytes / 2 : BATCH_BYTES)) {
+      this.#ops.setApplied(this.#applied);
+      this.#ops.flushAll();
+      if (!isInside) this.#ops.reload();
+    }
+    return this.#problem;
+  }
+
+  /** Returns false if the value is damaged. */
+  #store({ db, key, content, version, expireAtMs, part }: RdbKey): boolean {
+    const ops = this.#ops;
+    const { wall } = this.#applied;
+    const atMs = expireAtMs === undefined ? NO_EXPIRY : expiryAt(wall, expireAtMs);
+    const value = readValue(content, version >= VALKEY_VERSION_MIN ? "valkey" : "redis");
+    if (value === undefined) return false;
+    if (value.type === "string") ops.set(db, key, value.value, atMs);
+    else {
+      fillCollection((type) => ops.edit(db, key, type), value, wall);
+      if (atMs !== NO_EXPIRY && (part === undefined || part === "last")) {
+        ops.setExpiry(db, key, atMs);
+      }
+    }
+    return true;
+  }
+
+  /** Completes the file, and puts it where it belongs. */
+  async finish(): Promise<void> {
+    this.#ops.setApplied(this.#applied);
+    this.#ops.flushAll();
+    while (this.#ops.flushStep(Infinity));
+    this.abandon();
+    await this.#target.take(this.#applied);
+  }
+
+  /** Closes the file. Before `finish` it is of no use. */
   abandon(): void {
-    this.#state.abandon();
+    if (!this.#isClosed) this.#sql.close();
+    this.#isClosed = true;
   }
-}
-
-/**
- * The second thread has found a damaged collection. One thread alone would leave out that key, and
- * go on.
- */
-export class SecondThreadError extends RdbFileError {
-  override name = "SecondThreadError";
-}
-
-/** Throws SecondThreadError for what that thread finds wrong with the file. */
-function blamed<T>(work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    return blame(error);
-  }
-}
-
-function blame(error: unknown): never {
-  if (!(error instanceof SqliteError) || error.code !== DAMAGED) throw error;
-  throw new SecondThreadError(error.message);
 }

@@ -62,10 +62,11 @@ export class PagedString extends PagedValue implements LongString {
     this.changed(0, value.length - this.length);
   }
 
+  /** Writes `patch` from byte `offset` on. A new string begins as `start`. */
   write(offset: number, patch: Bytes, start: Bytes = ""): void {
     this.#patch(0, start);
     this.#patch(offset, patch);
-    this.changed(0, Math.max(0, offset + patch.length - this.length));
+    this.changed(0, Math.max(0, Math.max(start.length, offset + patch.length) - this.length));
   }
 
   #patch(offset: number, patch: Bytes): void {

@@ -12,7 +12,8 @@ export class FlushRunner {
   readonly #sql: SqlDatabase;
   readonly #outcome: WorkerOutcome;
   readonly #statements: SqlStatement[] = [];
-  readonly #records: RecordWriter;
+  /** Undefined before the first flush, as the tables may not exist yet. */
+  #records: RecordWriter | undefined;
   /** The strings that came for the next batch. */
   #strings: readonly string[] = [];
   #isOpen = false;
@@ -20,7 +21,6 @@ export class FlushRunner {
   constructor(sql: SqlDatabase, outcome: WorkerOutcome) {
     this.#sql = sql;
     this.#outcome = outcome;
-    this.#records = new RecordWriter(sql, () => outcome.progress());
   }
 
   /** Takes the strings that come before their batch. */
@@ -51,7 +51,7 @@ export class FlushRunner {
   }
 
   rollback(): void {
-    this.#records.clear();
+    this.#records?.clear();
     if (!this.#isOpen) return;
     this.#isOpen = false;
     rollBack(this.#sql);
@@ -64,7 +64,7 @@ export class FlushRunner {
   }
 
   #commit(): true {
-    this.#records.finish();
+    this.#records?.finish();
     crashPoint("flush_before_commit");
     this.#sql.exec("COMMIT");
     crashPoint("flush_after_commit");
@@ -73,6 +73,7 @@ export class FlushRunner {
   }
 
   #run(part: FlushPart): void {
+    this.#records ??= new RecordWriter(this.#sql, () => this.#outcome.progress());
     if (part.records !== undefined) this.#records.add(part.records);
     for (const reader = new RecordingReader(part); !reader.isAtEnd; this.#outcome.progress()) {
       this.#statements[reader.statement()].run(...reader.params());

@@ -27,7 +27,7 @@ function unsigned(blob: string, at: string, count: number): string {
 /** The f64 with these 64 bits: an integer if it is one. */
 function double(bits: string): string {
   const exponent = `(${bits} >> 52 & 2047)`;
-  const mantissa = `(${bits} & ${2 ** 52 - 1} | (${exponent} > 0) << 52)`;
+  const mantissa = `((${bits} & ${2 ** 52 - 1}) | ((${exponent} > 0) << 52))`;
   const real = `iif(${bits} < 0, -1, 1) * ${mantissa} * pow(2, max(${exponent}, 1) - 1075)`;
   return `(SELECT iif(real = CAST(real AS INTEGER), CAST(real AS INTEGER), real) FROM (SELECT ${real} AS real))`;
 }
@@ -40,40 +40,39 @@ function plain(name: string): string {
     AND ${text} NOT GLOB '*[^' || char(1) || '-' || char(127) || ']*' THEN ${text} ELSE ${name} END`;
 }
 
-/** The numbers of the slots that a page can have. */
-const SLOTS = `[${Array.from({ length: Math.floor(PAGE_BYTES / SLOT_BYTES) }, (_, at) => at)}]`;
-const SLOT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * slot.value`;
+/** A JSON array with an item for each slot that a page can have, without its brackets. */
+const SLOTS = "0,".repeat(PAGE_BYTES / SLOT_BYTES);
+const SLOT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * slot.key`;
+/** The position of the first entry, and of the tag of the present one. */
+const ENTRIES_AT = `${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * count.value`;
+const TAG_AT = "name_at.value + name_length.value";
+const TAG_BYTES = "((1 << (kind.value & 3)) & 14)";
 
 /**
  * The entries in the leaves of all trees. `bits` are those of the key, and `tag` is a blob that
- * sorts as the tag does.
+ * sorts as the tag does. A join with `json_each` of a number computes that number only once.
  */
 const PAGE_ENTRIES = `
-  SELECT db, key, type, owner, kind >> 2 AS section, bits, kind & 3 AS tag_size,
-    substr(entry, name_at, name_length) AS name,
-    substr(entry, name_at + name_length, (1 << (kind & 3)) & 14) AS tag,
-    substr(entry, name_at + name_length + ((1 << (kind & 3)) & 14)) AS value, all_bytes
+  SELECT db, leaf.key, leaf.type, owner, kind.value >> 2 AS section, bits.value AS bits,
+    kind.value & 3 AS tag_size, substr(data, name_at.value, name_length.value) AS name,
+    substr(data, ${TAG_AT}, ${TAG_BYTES}) AS tag,
+    substr(data, ${TAG_AT} + ${TAG_BYTES}, finish.value - (${TAG_AT}) - ${TAG_BYTES}) AS value, all_bytes
   FROM (
-    SELECT *, iif(entry < x'ff', 2, 6) AS name_at,
-      iif(entry < x'ff', ${unsigned("entry", "1", 1)}, ${unsigned("entry", "2", 4)}) AS name_length
-    FROM (
-      SELECT db, key, type, owner, kind, bits, all_bytes, substr(data, entries_at + start, finish - start) AS entry
-      FROM (
-        SELECT db, leaf.key, leaf.type, owner, data, all_bytes,
-          ${1 + PAGE_HEADER_BYTES} + ${SLOT_BYTES} * count AS entries_at,
-          ${unsigned("data", SLOT, 1)} AS kind, ${unsigned("data", `${SLOT} + 1`, 8)} AS bits,
-          iif(slot.value = 0, 0, ${unsigned("data", `${SLOT} - 4`, 4)}) AS start,
-          ${unsigned("data", `${SLOT} + 9`, 4)} AS finish
-        FROM (
-          SELECT *, ${unsigned("data", "2", 2)} AS count FROM (
-            SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
-            FROM database AS d JOIN keys AS k ON k.slot = d.slot
-            LEFT JOIN page AS p ON p.owner = k.owner WHERE k.owner IS NOT NULL
-          ) WHERE data < x'01'
-        ) AS leaf JOIN json_each('${SLOTS}') AS slot ON slot.value < leaf.count
-      )
-    )
-  )`;
+    SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot
+    LEFT JOIN page AS p ON p.owner = k.owner WHERE k.owner IS NOT NULL
+  ) AS leaf
+  CROSS JOIN json_each(iif(data < x'01', ${unsigned("data", "2", 2)}, 0)) AS count
+  CROSS JOIN json_each('[' || substr('${SLOTS}', 1, 2 * count.value - 1) || ']') AS slot
+  CROSS JOIN json_each(${unsigned("data", SLOT, 1)}) AS kind
+  CROSS JOIN json_each(${unsigned("data", `${SLOT} + 1`, 8)}) AS bits
+  CROSS JOIN json_each(${ENTRIES_AT} + iif(slot.key = 0, 0, ${
+  unsigned("data", `${SLOT} - 4`, 4)
+})) AS start
+  CROSS JOIN json_each(${ENTRIES_AT} + ${unsigned("data", `${SLOT} + 9`, 4)}) AS finish
+  CROSS JOIN json_each(start.value + iif(substr(data, start.value, 1) = x'ff', 5, 1)) AS name_at
+  CROSS JOIN json_each(iif(name_at.value = start.value + 1, ${unsigned("data", "start.value", 1)},
+    ${unsigned("data", "start.value + 1", 4)})) AS name_length`;
 
 /** The entries of one section of a type. */
 function entries(type: KeyType, section: number): string {

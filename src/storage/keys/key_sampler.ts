@@ -37,7 +37,7 @@ const ATTEMPTS = 64;
 export class KeySampler {
   readonly #keyspace: Keyspace;
   readonly #tables: StateTables;
-  /** Stored keys that were read and not drawn yet. */
+  /** Stored keys that were not in memory when they were read. */
   #rows: StoredSample[] = [];
   #before = Infinity;
   /** Stored keys with an expiry, and the position after them in the order of expiry. */
@@ -79,36 +79,35 @@ export class KeySampler {
   }
 
   #drawAny(random: () => number): KeySample | undefined {
-    const records = this.#keyspace;
-    const { keys, resident, created } = records;
-    if (random() * keys < resident) {
-      // The cache also has pages and the keys of other databases.
-      for (let left = ATTEMPTS; left > 0; left--) {
-        const record = records.context.cache.draw(random);
-        if (record?.space === records.space && !record.has(PAGE | ABSENT)) {
-          return this.#sampleOfRecord(record);
-        }
-      }
-    }
-    const unwritten = created.lastId - created.storedLastId;
-    if (resident === keys && random() * keys < unwritten) {
-      const record = created.at(created.lastId - Math.floor(random() * unwritten));
-      return record && this.#sampleOfRecord(record);
-    }
+    const keyspace = this.#keyspace;
+    if (random() * keyspace.keys < keyspace.resident) return this.#drawCached(random);
     if (this.#rows.length < ROWS / 4) this.#readRows();
     const row = takeRandom(this.#rows, random);
-    if (row === undefined) return undefined;
-    const record = records.peek(row.key);
-    if (record === undefined) return this.#sampleOf(row);
-    // Keys in memory are drawn there, unless they are too few among all records.
-    return record.id === 0 || resident < keys ? undefined : this.#sampleOfRecord(record);
+    // It may have been read, changed or deleted since.
+    return row === undefined || keyspace.peek(row.key) !== undefined
+      ? undefined
+      : this.#sampleOf(row);
+  }
+
+  #drawCached(random: () => number): KeySample | undefined {
+    const { context, space, pages, created } = this.#keyspace;
+    for (let left = ATTEMPTS; left > 0; left--) {
+      const record = context.cache.draw(random);
+      if (record?.space === space && !record.has(PAGE | ABSENT)) {
+        return this.#sampleOfRecord(record);
+      }
+    }
+    // Nearly all records are pages or belong to other databases: take a key by its id.
+    const before = 2 + Math.floor(random() * created.lastId);
+    const [found] = pages.down({ before, count: 1, gapsMax: ROWS }).found;
+    return found && this.#find(found.key);
   }
 
   #readRows(): void {
     const { slot } = this.#keyspace;
     const rows = this.#tables.samples.page(slot, this.#before, ROWS);
     this.#before = rows.length < ROWS ? Infinity : rows[rows.length - 1].id;
-    pushAll(this.#rows, rows);
+    pushAll(this.#rows, rows.filter(({ key }) => this.#keyspace.peek(key) === undefined));
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {

@@ -16,17 +16,21 @@ type Row = readonly [line: string, reply: unknown];
 
 let files = 0;
 
-/** Compares the replies on a model of storage and on SQL, which reads the document each time. */
+/** Compares the replies on a model of storage and without a cache, which parses the document each time. */
 function check(name: string, rows: readonly Row[], protocol: 2 | 3 = 2): void {
   test(name, () => {
     const path = join(directory, String(files++));
-    const sql = new SqlRedisOperations(driver.open(path, { synchronous: "normal" }));
+    const sql = new SqlRedisOperations(driver.open(path, { synchronous: "normal" }), {
+      cacheBytes: 0,
+      now: () => 0,
+    });
     for (const ops of [undefined, sql]) {
       const asker = new Asker(ops);
       const replies = rows.map(([line]) => [line, asker.ask(line, protocol)]);
       expect(replies).toEqual(rows.map((row) => [...row]));
     }
-    sql.close();
+    sql.setApplied(sql.applied);
+    void sql.close();
   });
 }
 

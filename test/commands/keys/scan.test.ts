@@ -57,7 +57,6 @@ class Node {
     let nowMs = 0;
     this.#ops = new SqlRedisOperations(sql, {
       cacheBytes: this.#prng.below(2) === 0 ? 1e8 : 20_000,
-      wholeElementsMax: this.#prng.below(2) === 0 ? 4096 : 20,
       now: () => ++nowMs,
     });
     this.#context = new DataContext(this.#ops, new Prng(1));

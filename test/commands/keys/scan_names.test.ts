@@ -13,7 +13,6 @@ beforeAll(async () => {
   sql = driver.open("", { synchronous: "normal", memory: true });
   ops = new SqlRedisOperations(sql, {
     cacheBytes: 1e8,
-    wholeElementsMax: 4096,
     now: () => 0,
   });
   runner = new LocalRunner(1000, ops);

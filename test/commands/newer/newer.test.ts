@@ -23,10 +23,12 @@ for (const path of ROW_FILES) {
     expect(replies).toEqual([...rows]);
     const ops = new SqlRedisOperations(
       driver.open(join(directory, basename(path)), { synchronous: "normal" }),
+      { cacheBytes: 0, now: () => 0 },
     );
     const stored = new LocalRunner(NOW_MS, ops);
     for (const row of rows) expect(stored.exec(argvOf(row), 2)).toBe(row.reply);
-    ops.close();
+    ops.setApplied(ops.applied);
+    void ops.close();
   });
 }
 

@@ -1,5 +1,5 @@
-import { afterAll, expect, spyOn, test } from "bun:test";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
@@ -16,14 +16,13 @@ import { writeListpack } from "../../../src/commands/rdb/listpack_writer.ts";
 import { writeValue } from "../../../src/commands/rdb/write.ts";
 import { writeString } from "../../../src/commands/rdb/writer.ts";
 import { DataLoader } from "../../../src/node/imports/data_loader.ts";
-import { KeyFeed } from "../../../src/storage/loading/key_feed.ts";
+import { DataContext } from "../../../src/commands/data_context.ts";
+import { valueOf } from "../../../src/commands/keys/dump.ts";
+import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
+import { storedTrees } from "../../storage/pages/stored_trees.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
-import { isPackedType, type PackedType, unpack } from "../../../src/storage/collections/packing.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
-import { bytesFromSql, bytesToSql } from "../../../src/storage/sqlite/bytes.ts";
-import type { SqlValue } from "../../../src/storage/sqlite/types.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { VALUES } from "../../commands/rdb/values.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-loader-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -62,25 +61,22 @@ function value(): DumpedValue {
   }
 }
 
-/** Makes a state.db of a file, and returns all its rows, or why there is none. */
-async function rowsOf(
-  file: Buffer,
-  isPlain: boolean,
-  pieceBytes: number,
-  isLarge = false,
-  isPacking = false,
-) {
-  const made = join(directory, "state.db");
-  rmSync(made, { force: true });
-  const target = { driver, disk: SYSTEM_DISK, statePath: made, take: () => Promise.resolve() };
-  const loader = new DataLoader(target, isLarge, isPacking);
-  const refused: string[] = [];
-  const reader = new RdbFileReader({ plain: isPlain ? loader.plain : undefined });
+/** Makes a state.db of a file, and returns its values in the order of the keys, or why there is none. */
+async function load(file: Buffer, pieceBytes: number, wholeBytesMax?: number) {
+  const statePath = join(directory, "state.db");
+  rmSync(statePath, { force: true });
+  const loader = new DataLoader({
+    driver,
+    disk: SYSTEM_DISK,
+    statePath,
+    take: () => Promise.resolve(),
+  });
+  const refused = new Set<string>();
+  const reader = new RdbFileReader({ wholeBytesMax });
   try {
     const add = (items: Iterable<RdbItem>) => {
       for (const item of items) {
-        const why = item.kind === "key" ? loader.add(item) : item.kind;
-        if (why !== undefined) refused.push(why);
+        if (item.kind === "key" && loader.add(item) !== undefined) refused.add(item.key);
       }
     };
     for (let at = 0; at < file.length; at += pieceBytes) {
@@ -94,64 +90,34 @@ async function rowsOf(
   } finally {
     loader.abandon();
   }
-  const taken = Object.values(loader.plainCounts).reduce((sum, count) => sum + count);
-  const sql = driver.open(made, { synchronous: "normal" });
-  const names = sql.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").all();
-  const tables = names.map(({ name }) => String(name)).filter((name) => name !== "applied")
-    .map((name) => [name, sql.prepare(`SELECT * FROM "${name}"`).all()]);
-  expect(Object.values(sql.prepare("PRAGMA integrity_check").get()!)).toEqual(["ok"]);
-  sql.close();
-  rmSync(made);
-  return { tables: unpacked(withoutTimes(Object.fromEntries(tables))), taken, refused };
-}
-
-/** The columns of the tables of elements behind the owner, and the one with the place. */
-const COLUMNS = {
-  hash: [["field", "n", "value", "expire_at_ms"], "n"],
-  set: [["member", "n"], "n"],
-  list: [["position", "value"], "position"],
-  zset: [["member", "n", "score"], "n"],
-} as const;
-
-/** Has packed elements in the tables, sorted by owner and place; `packed`: how many were packed. */
-function unpacked(tables: Record<string, Record<string, unknown>[]>) {
-  let packed = 0;
-  const elements = structuredClone({
-    hash: tables.hash,
-    set: tables.set,
-    list: tables.list,
-    zset: tables.zset,
-  });
-  const keys = tables.keys.map((row) => {
-    const type = row.type as PackedType;
-    const text = bytesFromSql(row.value as SqlValue);
-    if (text === "" || !isPackedType(type)) return row;
-    expect(row.value).toEqual(bytesToSql(text));
-    const { size } = JSON.parse(String(row.details));
-    for (const element of unpack(type, size, text)) {
-      const values = element.map((value) => typeof value === "string" ? bytesToSql(value) : value);
-      const columns = COLUMNS[type][0].map((name, at) => [name, values[at]]);
-      elements[type].push({ owner: row.owner, ...Object.fromEntries(columns) });
+  const sql = driver.open(statePath, { synchronous: "normal" });
+  storedTrees((text) => sql.prepare(text).all());
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => 0 });
+  const context = new DataContext(ops, prng);
+  const keys = [];
+  for (context.db = 0; context.db < 16; context.db++) {
+    for (const key of ops.keys(context.db)) {
+      const record = ops.find(context.db, key)!;
+      keys.push({
+        key,
+        expires: record.expireAtMs !== NO_EXPIRY,
+        value: sorted(valueOf(context, key, record)),
+      });
     }
-    packed += size;
-    return { ...row, value: "" };
-  });
-  for (const [type, rows] of Object.entries(elements)) {
-    const place = COLUMNS[type as PackedType][1];
-    rows.sort((a, b) => Number(a.owner) - Number(b.owner) || Number(a[place]) - Number(b[place]));
   }
-  return { ...tables, ...elements, keys, packed };
+  await ops.close();
+  return { keys, refused };
 }
 
-/** Times are stored with the offset of the wall clock, which is another at each load. */
-const withoutTimes = (rows: Record<string, Record<string, unknown>[]>) => ({
-  ...rows,
-  keys: rows.keys.map(({ expire_at_ms, due_at_ms, ...rest }) => ({
-    ...rest,
-    expire: Math.floor(Number(expire_at_ms)),
-    due: Math.floor(Number(due_at_ms)),
-  })),
-});
+/** A value in a form that does not depend on the order of its elements. */
+function sorted(each: DumpedValue): unknown {
+  if (each.type === "set") return each.items.toSorted();
+  if (each.type === "hash") {
+    return each.fields.map(({ name, value }) => [name, value].join()).sort();
+  }
+  if (each.type === "zset") return each.members.map(({ name, score }) => `${name} ${score}`).sort();
+  return each;
+}
 
 /** Writes most small collections as Redis does since 7.2: as listpacks. */
 function writeCompactly(each: DumpedValue): Bytes {
@@ -184,115 +150,35 @@ function fileOf(values: readonly DumpedValue[]): Buffer {
   return toBuffer(header + keys.join("") + writer.end());
 }
 
-test("keys as they stand in a file give the same rows as those that are decoded", async () => {
-  const values = [...VALUES, ...Array.from({ length: 1000 }, value)];
+test("a file gives its values, whether large collections come whole or in parts", async () => {
+  const values = Array.from({ length: 700 }, value);
+  const names = Array.from({ length: 5000 }, (_, at) => `name:${at}`);
+  values[0] = { type: "list", items: names };
+  values[1] = { type: "zset", members: names.map((name, score) => ({ name, score })) };
+  values[5] = {
+    type: "hash",
+    fields: names.map((name) => ({ name, value: name, expireAtMs: NO_EXPIRY })),
+  };
   const file = fileOf(values);
-  const plain = await rowsOf(file, true, 100_000);
-  const decoded = await rowsOf(file, false, 70_000);
-  expect(plain.tables).toEqual(decoded.tables);
-  expect(decoded.taken).toBe(0);
-  expect(plain.taken).toBeGreaterThan(0.9 * values.length);
-  // With a thread for the elements, for which many are encoded here.
-  expect(await rowsOf(file, true, 100_000, true)).toEqual(plain);
-  expect((await rowsOf(file, false, 70_000, true)).tables).toEqual(plain.tables);
-  expect(plain.tables?.packed).toBe(0);
-  // With small collections in the rows of their keys.
-  for (const [isPlain, isLarge] of [[true, false], [false, false], [true, true], [false, true]]) {
-    const { tables } = await rowsOf(file, isPlain, 100_000, isLarge, true);
-    expect(tables?.packed).toBeGreaterThan(3000);
-    expect({ ...tables, packed: 0 }).toEqual(plain.tables as never);
+  for (const [pieceBytes, wholeBytesMax] of [[1e9, undefined], [997, 20_000]]) {
+    const { keys, refused } = await load(file, pieceBytes!, wholeBytesMax);
+    expect(refused?.size).toBe(0);
+    expect(keys?.map(({ value }) => value)).toEqual(values.map(sorted));
+    expect(keys?.map(({ expires }) => expires)).toEqual(values.map((_, at) => at % 5 === 0));
   }
 });
 
-/** Keys whose values have 100 bytes, all with the same expiry. */
-function smallKeys(count: number, nameOf: (i: number) => string): Buffer {
+test("a file with two keys of the same name is refused", async () => {
   const writer = new RdbFileWriter();
-  const header = writer.header({});
-  const later = Date.now() + 1e9;
-  const keys = Array.from({ length: count }, (_, i) => {
-    const items = ["item", String(i).padStart(91, "-")];
-    const value: DumpedValue = i % 3 === 0
-      ? { type: "string", value: items.join("") }
-      : { type: i % 3 === 1 ? "set" : "list", items };
-    return writer.key(i % 2000 < 1000 ? 0 : 3, nameOf(i), withFooter(writeValue(value)), later);
+  const payload = withFooter(writeValue({ type: "set", items: ["a"] }));
+  const file = writer.header({}) + writer.key(0, "k", payload, undefined) +
+    writer.key(0, "k", payload, undefined) + writer.end();
+  expect(await load(toBuffer(file), 1e6)).toEqual({
+    failure: "the file has two keys of the same name",
   });
-  return toBuffer(header + keys.join("") + writer.end());
-}
-
-test("two threads share the keys of a file", async () => {
-  const passed = spyOn(KeyFeed.prototype, "keys");
-  try {
-    const file = smallKeys(12_000, String);
-    const alone = await rowsOf(file, true, 150_000, false, true);
-    expect(alone.tables?.keys).toHaveLength(12_000);
-    expect(passed).not.toHaveBeenCalled();
-    expect(await rowsOf(file, true, 150_000, true, true)).toEqual(alone);
-    expect(passed).toHaveBeenCalled();
-
-    // The same name once in each part: the first bytes are read by the first thread.
-    const twins = smallKeys(12_000, (i) => i === 4001 ? "1" : String(i));
-    const told = { failure: "the file has two keys of the same name" };
-    expect(await rowsOf(twins, true, 150_000, true, true)).toEqual(told);
-
-    file[file.indexOf("--4001")]++;
-    const damaged = await rowsOf(file, true, 150_000, true, true);
-    expect(damaged.failure).toContain("checksum is wrong");
-    expect(damaged).toEqual(await rowsOf(file, true, 150_000, false, true));
-  } finally {
-    passed.mockRestore();
-  }
 });
 
-test("a thread without work, and one with little, leave a whole file", async () => {
-  const text: DumpedValue = { type: "string", value: "x".repeat(700) };
-  const set: DumpedValue = { type: "set", items: ["a", "b"] };
-  // A run of pages has some 1280 rows.
-  for (const count of [0, 1, 1250, 1265, 1270, 1275, 1280, 1285, 1290, 1301]) {
-    const values = Array.from({ length: count }, () => text);
-    const file = fileOf(count % 2 === 0 ? values : [...values, set]);
-    expect(await rowsOf(file, true, 1e6, true)).toEqual(await rowsOf(file, true, 1e6));
-  }
-});
-
-test("names that are sorted in many runs are all in their index", async () => {
-  const count = 300_000;
-  const writer = new RdbFileWriter();
-  const header = writer.header({});
-  const value = writeValue({ type: "string", value: "1" });
-  // A checksum for each key would take most of the time.
-  const entry = (name: string) => value[0] + writeString(name) + value.slice(1);
-  for (const prefix of ["", "a".repeat(70)]) {
-    const names = Array.from({ length: count }, (_, i) => `${prefix}${(i * 7919) % count}`);
-    const file = toBuffer(header + "\xfe\0" + names.map(entry).join("") + "\xff" + "\0".repeat(8));
-    const made = join(directory, "state.db");
-    const take = () => Promise.resolve();
-    const loader = new DataLoader({ driver, disk: SYSTEM_DISK, statePath: made, take }, true);
-    const reader = new RdbFileReader({ plain: loader.plain });
-    for (let at = 0; at < file.length; at += 2 ** 20) {
-      expect([...reader.pushBuffer(file.subarray(at, at + 2 ** 20))]).toEqual([]);
-    }
-    await loader.finish();
-    loader.abandon();
-    const sql = driver.open(made, { synchronous: "normal" });
-    expect(Object.values(sql.prepare("PRAGMA integrity_check").get()!)).toEqual(["ok"]);
-    const found = sql.prepare("SELECT count(*) AS n FROM keys INDEXED BY keys_by_name").get();
-    expect(found).toEqual({ n: count });
-    sql.close();
-    rmSync(made);
-  }
-});
-
-test("damage that only the thread for the elements sees is told", async () => {
-  const set: DumpedValue = { type: "set", items: ["first", "other"] };
-  const file = fileOf([...Array.from({ length: 100 }, value), set]);
-  file.fill(0, file.length - 8);
-  file.write("first", file.lastIndexOf("other"));
-  const told = { failure: expect.stringContaining("a collection has an element twice") };
-  expect(await rowsOf(file, true, 1e6, true)).toEqual(told as never);
-  expect(readdirSync(directory)).toEqual(["state.db"]);
-});
-
-test("damaged files give the same in both ways", async () => {
+test("a damaged file is refused, or leaves out damaged keys as a whole", async () => {
   for (let round = 0; round < ROUNDS; round++) {
     const file = fileOf(Array.from({ length: 12 }, value));
     // Without a checksum, damage has to be found in the data.
@@ -300,32 +186,8 @@ test("damaged files give the same in both ways", async () => {
     for (let left = 1 + prng.below(4); left > 0; left--) {
       file[9 + prng.below(file.length - 17)] = prng.below(256);
     }
-    const plain = await rowsOf(file, true, 1e6);
-    const decoded = await rowsOf(file, false, 1e6);
-    expect({ ...plain, taken: 0, round }).toEqual({ ...decoded, taken: 0, round });
-    const packed = await rowsOf(file, true, 1e6, false, true);
-    if (packed.tables !== undefined) packed.tables.packed = 0;
-    expect({ ...packed, taken: 0, round }).toEqual({ ...decoded, taken: 0, round });
+    const { failure, keys, refused } = await load(file, 1e6, 500);
+    if (failure !== undefined) expect(failure).toMatch(/^the file/);
+    else expect(keys.filter(({ key }) => refused.has(key))).toEqual([]);
   }
-});
-
-test("an import whose data do not reach the disk fails", async () => {
-  const syncAside = () => Promise.reject(new Error("the disk is broken"));
-  const statePath = join(directory, "broken.db");
-  const taken: unknown[] = [];
-  const take = (state: unknown) => Promise.resolve(void taken.push(state));
-  const loader = new DataLoader({
-    driver,
-    disk: { ...SYSTEM_DISK, syncAside },
-    statePath,
-    take,
-  });
-  const content = writeValue({ type: "string", value: "x".repeat(2 ** 20) });
-  for (let i = 0; i < 20; i++) {
-    const item = { kind: "key", db: 0, key: `${i}`, type: "string", content, version: 10 } as const;
-    expect(loader.add(item)).toBeUndefined();
-  }
-  await expect(loader.finish()).rejects.toThrow("the disk is broken");
-  loader.abandon();
-  expect(taken).toEqual([]);
 });

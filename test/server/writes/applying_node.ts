@@ -31,13 +31,13 @@ export function removeAll(): void {
 export class ApplyingNode {
   readonly path = join(scratch, String(directories++));
   readonly node: number;
-  readonly #limits: WorkLimits;
+  readonly #limits: WorkLimits & { cacheBytes?: number };
   readonly replies = new Map<number, Reply>();
   readonly #waiting = new Map<number, Pending>();
   storage!: NodeStorage;
   machine!: StateMachine;
 
-  constructor(node: number, limits: WorkLimits = { wholeElementsMax: 5 }) {
+  constructor(node: number, limits: WorkLimits & { cacheBytes?: number } = {}) {
     this.node = node;
     this.#limits = limits;
     this.start();
@@ -46,7 +46,7 @@ export class ApplyingNode {
   start(): void {
     this.storage = openNodeStorage(driver, {
       path: this.path,
-      cacheBytes: 100_000,
+      cacheBytes: this.#limits.cacheBytes ?? 100_000,
       workLimits: this.#limits,
     });
     const { ops, beside, log } = this.storage;

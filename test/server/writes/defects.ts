@@ -2,24 +2,18 @@ import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder
 import { IdempotencyTable } from "../../../src/storage/beside_keys/idempotency.ts";
 import { RowsTable } from "../../../src/storage/beside_keys/rows_table.ts";
 import { UsersTable } from "../../../src/storage/beside_keys/users.ts";
-import { ChunkedList } from "../../../src/storage/lists/chunked_list.ts";
-import { IdMap } from "../../../src/storage/collections/id_map.ts";
-import { OrderedMap } from "../../../src/storage/collections/ordered_map.ts";
-import { CollectionStore } from "../../../src/storage/collections/store.ts";
 import { Keyspace } from "../../../src/storage/keys/keyspace.ts";
-import { ScoreOrder } from "../../../src/storage/sorted_sets/score_order.ts";
+import { Cache } from "../../../src/storage/cache/cache.ts";
+import { TreeCursor } from "../../../src/storage/pages/tree.ts";
 import type { LogPosition, StateMachine } from "../../../src/server/writes/state_machine.ts";
 
 type Points = readonly (readonly [type: { readonly prototype: object }, names: string])[];
 
 /** Points where a defect may be: steps of a change, between which memory is inconsistent. */
 const ANYWHERE: Points = [
-  [Keyspace, "find put remove touch"],
-  [CollectionStore, "changed"],
-  [OrderedMap, "add remove"],
-  [IdMap, "set remove"],
-  [ChunkedList, "push unshift"],
-  [ScoreOrder, "insert remove"],
+  [Keyspace, "use putString putTree remove treeChanged"],
+  [TreeCursor, "put remove"],
+  [Cache, "add change resize"],
 ];
 /** Points that a command reaches on every node, whatever the node has in memory. */
 const EVERYWHERE: Points = [

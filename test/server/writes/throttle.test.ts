@@ -3,7 +3,6 @@ import type { RunnableCommand } from "../../../src/commands/command.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { Session } from "../../../src/server/clients/session.ts";
 import { WriteThrottle } from "../../../src/server/writes/throttle.ts";
-import { Ledger } from "../../../src/storage/keys/ledger.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../../src/storage/flush/unwritten_data.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
@@ -12,7 +11,9 @@ import { FakeSession } from "../fakes.ts";
 const CACHE_BYTES = 10_000_000;
 
 let ops: ModelRedisOperations;
-let ledger: Ledger;
+let cache:
+  & { generation: number; isFlushing: boolean }
+  & Record<`${"dirty" | "frozen" | "spilled"}Bytes`, number>;
 let unwritten: UnwrittenData;
 let letGo: Session[];
 let throttle: WriteThrottle;
@@ -20,8 +21,8 @@ let takesData: boolean;
 
 beforeEach(() => {
   ops = new ModelRedisOperations();
-  ledger = new Ledger(0);
-  unwritten = new UnwrittenData(ledger, CACHE_BYTES);
+  cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
+  unwritten = new UnwrittenData(cache, CACHE_BYTES);
   letGo = [];
   takesData = true;
   const options = { ops, unwritten: () => unwritten, takesData: () => takesData };
@@ -29,20 +30,21 @@ beforeEach(() => {
 });
 
 function writes(session: Session | undefined, bytes: number): void {
-  ledger.dirtyBytes += bytes;
+  cache.dirtyBytes += bytes;
   throttle.applied(session);
 }
 
 /** A flush begins with all unwritten data, or has written it. */
 function flush(step: "begins" | "ends"): void {
   if (step === "ends") {
-    ledger.frozenBytes = 0;
-    ledger.cleanBelow = ledger.generation;
+    cache.frozenBytes = 0;
+    cache.isFlushing = false;
     return;
   }
-  ledger.frozenBytes = ledger.dirtyBytes;
-  ledger.dirtyBytes = 0;
-  ledger.generation += 1;
+  cache.frozenBytes = cache.dirtyBytes;
+  cache.dirtyBytes = 0;
+  cache.generation += 2;
+  cache.isFlushing = true;
   unwritten.frozen();
 }
 

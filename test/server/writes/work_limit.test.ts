@@ -29,7 +29,7 @@ afterAll(() => {
   removeAll();
 });
 
-function open(node: number, limits: WorkLimits): ApplyingNode {
+function open(node: number, limits: WorkLimits & { cacheBytes?: number }): ApplyingNode {
   const opening = new ApplyingNode(node, limits);
   const { ops } = opening.storage;
   ops.setApplied({ ...ops.applied, version: 2 });
@@ -39,11 +39,11 @@ function open(node: number, limits: WorkLimits): ApplyingNode {
   return opening;
 }
 
-/** Two nodes: one has whole collections in memory, the other only those of few elements. */
-function openTwo(commandUnitsMax: number, few = 300): readonly [ApplyingNode, ApplyingNode] {
+/** Two nodes: one has whole collections in memory, the other only a few pages. */
+function openTwo(commandUnitsMax: number): readonly [ApplyingNode, ApplyingNode] {
   return [
-    open(1, { wholeElementsMax: 1_000_000, commandUnitsMax }),
-    open(2, { wholeElementsMax: few, commandUnitsMax }),
+    open(1, { cacheBytes: 1e9, commandUnitsMax }),
+    open(2, { cacheBytes: 20_000, commandUnitsMax }),
   ];
 }
 
@@ -213,7 +213,7 @@ test("version 1 has no limit", () => {
 for (let seed = 1; seed <= Number(process.env.FUZZ_SEEDS ?? 4); seed++) {
   test(`random commands do the same work on every node (seed ${seed})`, () => {
     const random = new Prng(seed);
-    const nodes = [...openTwo(LOWERED, 1), open(3, { commandUnitsMax: LOWERED })];
+    const nodes = [...openTwo(LOWERED), open(3, { commandUnitsMax: LOWERED })];
     const focus = drawFocus(random);
     for (let entry = 0; entry < 300; entry++) {
       const argv = freeWords(random, 2, focus);

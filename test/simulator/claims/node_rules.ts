@@ -35,8 +35,7 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
     },
     cacheBytes: random.next() < 0.5 ? 2000 + random.below(8000) : 1024 * 1024,
     workLimits: {
-      rowsPerLook: [1, 3, 64][random.below(3)],
-      wholeElementsMax: [1, 5, 4096][random.below(3)],
+      stepsPerCheck: [16, 48, 1024][random.below(3)],
       // Only `repeatedWords` does as much.
       commandUnitsMax: 20_000,
     },

@@ -1,8 +1,7 @@
 import { sleep } from "../../../src/base/clock.ts";
 import type { Checkpointer } from "../../../src/storage/flush/checkpointer.ts";
-import type { Recording } from "../../../src/storage/sqlite/recording.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import type { FlushWriter } from "../../../src/storage/flush/writer.ts";
+import type { FlushPart, FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { type SqlDatabase, SqliteError } from "../../../src/storage/sqlite/types.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
 import type { Process } from "../process.ts";
@@ -37,7 +36,7 @@ export class SimCheckpointer implements Checkpointer {
 }
 
 interface Batch {
-  readonly values: Recording;
+  readonly values: FlushPart;
   readonly last: boolean;
 }
 
@@ -70,7 +69,7 @@ class SimFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    values: Recording,
+    values: FlushPart,
     { first, last }: { readonly first: boolean; readonly last: boolean },
   ): void {
     if (first) this.#outcome.begin();

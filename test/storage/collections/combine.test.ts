@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { namesByPlace } from "../../../src/storage/collections/all_rows.ts";
+import { sortByPlace } from "../../../src/storage/collections/insertion_order.ts";
 import { type Combination, combine } from "../../../src/storage/collections/combine.ts";
 import type { CombinedInput } from "../../../src/storage/collections/types.ts";
 import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { dumpCollection, pageOfCollection } from "../fuzz/collections.ts";
-import { makeOpen } from "../fuzz/sparse_ops.ts";
+import { makeOpen } from "../fuzz/open_ops.ts";
 
 // Combines sets whose members are only in SQL, and the same ones in memory.
 
@@ -39,9 +39,8 @@ function seen(ops: SqlRedisOperations, key: Bytes): unknown {
 
 test("combinations do not depend on where the members are", () => {
   const prng = new Prng(3);
-  const sparse = open(prng, 0, 3);
-  const whole = open(prng, 1e9, 1e9);
-  let merged = 0;
+  const small = open(prng, 0);
+  const whole = open(prng, 1e9);
   for (let index = 1; index <= 500; index++) {
     const [key, isAdded] = [SETS[prng.below(3)], prng.below(3) > 0];
     const names = Array.from({ length: prng.below(12) }, () => {
@@ -53,24 +52,24 @@ test("combinations do not depend on where the members are", () => {
     const [target, type] = prng.below(2) === 0
       ? ["set", "set" as const]
       : ["zset", "zset" as const];
-    const results = [sparse, whole].map((ops) => {
+    const results = [small, whole].map((ops) => {
       const set = ops.edit(0, key, "set");
-      if (isAdded) set.addAll(names);
-      else for (const name of names) set.remove(name);
+      for (const name of names) set[isAdded ? "add" : "remove"](name);
       const inputs = keys.map((each) => ops.collection(0, each, "set"))
         .filter((input) => input !== undefined);
-      if (inputs.some(({ isSparse }) => isSparse)) merged++;
       const plain = inputs.map((input) => [...input.members()]);
       const score = { first: () => 1, next: (total: number) => total + 1 };
       const options = type === "zset" ? { score } : {};
       const rows = combine(inputs as CombinedInput[], combination, options);
-      expect(namesByPlace(rows)).toEqual(inputs.length === 0 ? [] : expected(plain, combination));
+      expect(sortByPlace([...rows]).map(({ name }) => name)).toEqual(
+        inputs.length === 0 ? [] : expected(plain, combination),
+      );
       const limit = 1 + prng.below(5);
       expect(combine(inputs, combination, { limit }).length).toBe(Math.min(limit, rows.length));
       ops.del(0, target);
       if (rows.length > 0) ops.edit(0, target, type).assign(rows);
       const early = prng.below(2) === 0 ? seen(ops, target) : undefined;
-      ops.setApplied({ ...ops.applied, index, version: 2 });
+      ops.setApplied({ ...ops.applied, index, version: index < 250 ? 2 : 6 });
       if (prng.below(3) === 0) ops.flushStep(prng.below(8));
       if (prng.below(20) === 0) ops.flushAll();
       expect(early ?? seen(ops, target)).toEqual(seen(ops, target));
@@ -78,6 +77,5 @@ test("combinations do not depend on where the members are", () => {
     });
     expect([index, results[0]]).toEqual([index, results[1]]);
   }
-  expect(merged).toBeGreaterThan(100);
-  for (const ops of [sparse, whole]) void ops.close();
+  for (const ops of [small, whole]) void ops.close();
 });

@@ -1,6 +1,6 @@
+import type { FlushPart } from "../../../src/storage/flush/writer.ts";
 import { type Checkpointer, InlineCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import type { Recording } from "../../../src/storage/sqlite/recording.ts";
 import type { FlushBatch, FlushWriter } from "../../../src/storage/flush/writer.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
@@ -26,12 +26,15 @@ class FakeFlushWriter implements FlushWriter {
 
   write(
     texts: readonly string[],
-    { data, strings }: Recording,
+    { data, strings, records }: FlushPart,
     place: { first: boolean; last: boolean },
   ) {
     if (place.first) this.#outcome.begin();
     const added = texts.slice(this.#textsKnown);
-    this.#batches.push({ strings, batch: { kind: "write", texts: added, data, ...place } });
+    this.#batches.push({
+      strings,
+      batch: { kind: "write", texts: added, data, records, ...place },
+    });
     this.#textsKnown = texts.length;
   }
 

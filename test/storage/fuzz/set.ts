@@ -4,7 +4,7 @@ import type { SetOperations } from "../../../src/storage/collections/types.ts";
 import type { CollectionFuzz } from "./collections.ts";
 
 type Step =
-  | { call: "add" | "addAll" | "remove"; members: readonly Bytes[] }
+  | { call: "add" | "remove"; members: readonly Bytes[] }
   | { call: "pop"; numbers: readonly number[] };
 
 export const SET_FUZZ: CollectionFuzz<SetOperations, Step> = {
@@ -13,14 +13,12 @@ export const SET_FUZZ: CollectionFuzz<SetOperations, Step> = {
     const many = prng.below(8) === 0 ? 60 : 4;
     const member = () => prng.below(4) === 0 ? value() : name();
     const members = Array.from({ length: 1 + prng.below(many) }, member);
-    if (dice < 0.25) return { call: "add", members };
-    if (dice < 0.5) return { call: "addAll", members };
+    if (dice < 0.5) return { call: "add", members };
     if (dice < 0.75) return { call: "remove", members };
     return { call: "pop", numbers: members.map(() => prng.next()) };
   },
 
   run(set, step) {
-    if (step.call === "addAll") return set.addAll(step.members);
     if (step.call !== "pop") return step.members.map((member) => set[step.call](member));
     return step.numbers.slice(0, set.size).map((number) => {
       const member = set.random(() => number);

@@ -12,9 +12,9 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const driver = await loadSqlite();
 let files = 0;
 
-function open(path: string, cacheBytes: number, wholeElementsMax = 4096) {
+function open(path: string, cacheBytes: number) {
   const sql = driver.open(path, { synchronous: "normal" });
-  const ops = new SqlRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
+  const ops = new SqlRedisOperations(sql, { cacheBytes, now: () => 0 });
   const applied = () => ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
   return { ops, sql, applied };
 }
@@ -78,14 +78,14 @@ for (const [cacheBytes, wholeElementsMax] of [[1e9, 4096], [0, 4096], [0, 2]]) {
   test(`bytes is the sum of all keys: ${cacheBytes} bytes, ${wholeElementsMax} elements`, () => {
     const prng = new Prng(cacheBytes + wholeElementsMax);
     const path = newPath();
-    let { ops, sql, applied } = open(path, cacheBytes, wholeElementsMax);
+    let { ops, sql, applied } = open(path, cacheBytes);
     for (let round = 0; round < 60; round++) {
       for (let i = 0; i < 20; i++) change(ops, prng);
       applied();
       if (prng.below(2)) ops.flushAll();
       if (prng.below(8) === 0) {
         void ops.close();
-        ({ ops, sql, applied } = open(path, cacheBytes, wholeElementsMax));
+        ({ ops, sql, applied } = open(path, cacheBytes));
       }
       for (const db of [0, 1]) {
         expect([round, ops.usage.bytes(db)]).toEqual([round, countedBytes(ops, db)]);
@@ -95,21 +95,6 @@ for (const [cacheBytes, wholeElementsMax] of [[1e9, 4096], [0, 4096], [0, 2]]) {
     void sql;
   });
 }
-
-test("a file that an older release has written meanwhile is counted anew", () => {
-  const path = newPath();
-  const { ops, applied } = open(path, 1e9);
-  for (let i = 0; i < 100; i++) ops.set(0, `key${i}`, "x".repeat(i), NO_EXPIRY);
-  applied();
-  const bytes = ops.usage.bytes(0);
-  void ops.close();
-  const older = driver.open(path, { synchronous: "normal" });
-  older.exec("UPDATE applied SET log_index = log_index + 1; DELETE FROM keys WHERE key = 'key7'");
-  older.close();
-  const again = open(path, 1e9).ops;
-  expect(again.usage.bytes(0)).toBe(bytes - 64 - 4 - 7);
-  void again.close();
-});
 
 test("draw finds all keys about equally often, in memory or not", () => {
   for (const [cacheBytes, keys] of [[1e9, 100], [1e9, 10_000], [0, 1000], [200_000, 1000]]) {

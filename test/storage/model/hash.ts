@@ -4,8 +4,6 @@ import type {
   HashField,
   HashOperations,
 } from "../../../src/storage/collections/types.ts";
-import type { AllRows } from "../../../src/storage/collections/all_rows.ts";
-import { timeFromSql } from "../../../src/storage/sqlite/time.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { type Page } from "../../../src/storage/types.ts";
 import { ModelCollection } from "./collection.ts";
@@ -53,13 +51,6 @@ export class ModelHash extends ModelCollection implements HashOperations {
 
   entries(): Iterable<readonly [Bytes, HashField]> {
     return this.#rows.map((row) => [row.name, row]);
-  }
-
-  takeNew({ length, row }: AllRows): void {
-    for (let at = 0; at < length; at++) {
-      const [name, , value, expireAtMs] = row(at);
-      this.set(name as Bytes, value as Bytes, timeFromSql(expireAtMs));
-    }
   }
 
   scan(): ElementPage {

@@ -44,10 +44,6 @@ export class ModelList extends ModelCollection implements ListOperations {
     return Array.from({ length: count }, () => this.pop(end));
   }
 
-  parts(): Iterable<readonly Bytes[]> {
-    return [this.all()];
-  }
-
   drop(end: ListEnd, count: number): void {
     for (let left = count; left > 0; left--) this.pop(end);
   }
@@ -75,10 +71,6 @@ export class ModelList extends ModelCollection implements ListOperations {
 
   range(start: number, stop: number): Bytes[] {
     return this.#values.slice(start, stop + 1);
-  }
-
-  all(): Bytes[] {
-    return this.#values.slice();
   }
 
   values(start: number, reverse = false): Iterable<Bytes> {

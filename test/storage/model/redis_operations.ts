@@ -102,6 +102,14 @@ export class ModelRedisOperations implements RedisOperations {
     this.#put(db, key, { type: "string", value, expireAtMs, encoding, size: 0 });
   }
 
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number {
+    const { value = "", expireAtMs = NO_EXPIRY } = this.find(db, key) ?? {};
+    const after = value.slice(0, offset).padEnd(offset, "\0") + patch +
+      value.slice(offset + patch.length);
+    this.set(db, key, after, expireAtMs, "raw");
+    return after.length;
+  }
+
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {
     for (const [key, value] of pairs) this.set(db, key, value, NO_EXPIRY);
   }

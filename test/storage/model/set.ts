@@ -1,8 +1,7 @@
+import type { CombinedElement } from "../../../src/storage/collections/types.ts";
 import type { Page } from "../../../src/storage/types.ts";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { ElementPage, SetOperations } from "../../../src/storage/collections/types.ts";
-import { type AllRows, namesByPlace } from "../../../src/storage/collections/all_rows.ts";
-import { NameStream } from "../../../src/storage/collections/name_stream.ts";
 import { ModelCollection } from "./collection.ts";
 
 /** A set as an array of members. */
@@ -29,10 +28,6 @@ export class ModelSet extends ModelCollection implements SetOperations {
     return true;
   }
 
-  addAll(members: Iterable<Bytes>): number {
-    return [...members].filter((member) => this.add(member)).length;
-  }
-
   remove(member: Bytes): boolean {
     const at = this.#members.indexOf(member);
     if (at < 0) return false;
@@ -49,26 +44,16 @@ export class ModelSet extends ModelCollection implements SetOperations {
     return this.size;
   }
 
-  readonly isSparse = false;
-
-  elements(): Iterable<{ readonly name: Bytes; readonly n: number }> {
-    return this.#members.map((name, at) => ({ name, n: at + 1 }));
+  elements(): Iterable<CombinedElement> {
+    return this.#members.map((name, at) => ({ name, place: at + 1, score: 1 }));
   }
 
-  element(name: Bytes): { readonly n: number } | undefined {
-    return [...this.elements()].find((element) => element.name === name);
+  score(name: Bytes): number | undefined {
+    return this.has(name) ? 1 : undefined;
   }
 
-  streams(): readonly NameStream[] {
-    return [NameStream.of(0, this.elements())];
-  }
-
-  assign(result: AllRows): void {
-    this.addAll(namesByPlace(result));
-  }
-
-  takeNew(elements: AllRows): void {
-    this.assign(elements);
+  assign(result: readonly CombinedElement[]): void {
+    for (const { name } of result.toSorted((a, b) => a.place - b.place)) this.add(name);
   }
 
   scan(): ElementPage {

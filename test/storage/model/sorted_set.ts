@@ -1,9 +1,8 @@
+import type { CombinedElement } from "../../../src/storage/collections/types.ts";
 import type { Page } from "../../../src/storage/types.ts";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { ElementPage, SortedSetOperations } from "../../../src/storage/collections/types.ts";
 import type { ScoredMember } from "../../../src/storage/collections/compare_scored.ts";
-import type { AllRows } from "../../../src/storage/collections/all_rows.ts";
-import { NameStream } from "../../../src/storage/collections/name_stream.ts";
 import { ModelCollection } from "./collection.ts";
 
 /** A sorted set as a plain Map, which is sorted for each read. */
@@ -37,10 +36,6 @@ export class ModelSortedSet extends ModelCollection implements SortedSetOperatio
     return true;
   }
 
-  removeAll(members: readonly ScoredMember[]): void {
-    for (const { name } of members) this.remove(name);
-  }
-
   rank(member: Bytes): number | undefined {
     const rank = this.#sorted().findIndex(({ name }) => name === member);
     return rank < 0 ? undefined : rank;
@@ -63,29 +58,14 @@ export class ModelSortedSet extends ModelCollection implements SortedSetOperatio
     return this.size;
   }
 
-  readonly isSparse = false;
-
-  elements(): Iterable<{ readonly name: Bytes; readonly n: number; readonly score: number }> {
-    return [...this.#scores].map(([name, score], at) => ({ name, n: at + 1, score }));
+  elements(): Iterable<CombinedElement> {
+    return [...this.#scores].map(([name, score], at) => ({ name, place: at + 1, score }));
   }
 
-  element(name: Bytes): { readonly n: number; readonly score: number } | undefined {
-    return [...this.elements()].find((element) => element.name === name);
-  }
-
-  streams(): readonly NameStream[] {
-    return [NameStream.of(0, this.elements())];
-  }
-
-  assign({ length, row }: AllRows): void {
-    for (let at = 0; at < length; at++) {
-      const [name, , score] = row(at);
-      this.set(name as Bytes, Number(score));
+  assign(result: readonly CombinedElement[]): void {
+    for (const { name, score } of result.toSorted((a, b) => a.place - b.place)) {
+      this.set(name, score);
     }
-  }
-
-  takeNew(elements: AllRows): void {
-    this.assign(elements);
   }
 
   scan(): ElementPage {

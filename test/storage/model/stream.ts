@@ -175,6 +175,10 @@ export class ModelStream extends ModelCollection implements StreamOperations {
     return at >= 0;
   }
 
+  outline(): StreamContents {
+    return { ...this.contents(), entries: [] };
+  }
+
   contents(): StreamContents {
     const { lastId, maxDeletedId, entriesAdded } = this;
     return {

@@ -17,9 +17,7 @@ import {
 } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
-import { Block } from "../../../src/storage/blocks/block.ts";
-import { isSequenceTable, withBlocks } from "../../../src/storage/blocks/block_table.ts";
-import type { ElementRow } from "../../../src/storage/collections/element_tables.ts";
+import { storedTrees } from "../../storage/pages/stored_trees.ts";
 import type { TestClock } from "../test_clock.ts";
 
 export interface ClusterOptions {
@@ -384,23 +382,30 @@ export function orThrow(reply: Decoded): Decoded {
   return reply;
 }
 
-/** Returns all tables, except those with data about the node itself, and those of blocks. */
+/** Returns all tables, except those with data about the node itself. */
 function dataTables(database: Database): string[] {
   const rows = database.query("SELECT name FROM sqlite_master WHERE type = 'table'").values();
   const names = rows.map(([name]) => String(name));
-  return names.filter((name) => !/^(meta|sqlite_)|_block$/.test(name)).sort();
+  return names.filter((name) => !/^(meta|sqlite_)/.test(name)).sort();
 }
 
-/** The rows of a table, with one for each element in a block: nodes cut blocks as they like. */
+/** The rows of a table, with the entries of trees in place of their pages, which differ between nodes. */
 function rowsOf(database: Database, table: string): (readonly unknown[])[] {
   const select = (name: string, columns = "*") =>
     database.query(`SELECT ${columns} FROM "${name}"`).values();
   if (table === "applied") return select(table, "version, configuration");
-  if (!isSequenceTable(table)) return select(table);
-  const elements = select(withBlocks(table)[1]).flatMap(([owner, ...columns]) =>
-    new Block(columns as ElementRow, table === "list" ? 1 : 2).rows().map((row) => [owner, ...row])
+  if (table === "keys") {
+    const value = "iif(owner IS NULL, value, NULL)";
+    return select(
+      table,
+      `id, slot, key, type, version, expire_at_ms, ${value}, due_at_ms, owner, details`,
+    );
+  }
+  if (table !== "page") return select(table);
+  const trees = storedTrees((text) => database.query(text).all() as Record<string, unknown>[]);
+  return [...trees].flatMap(([owner, entries]) =>
+    entries.map((entry) => [owner, ...Object.values(entry)])
   );
-  return [...select(table), ...elements];
 }
 
 /** Returns a free port that is not in `used`. */

@@ -12,11 +12,11 @@ test("a recording has the values that the connection itself would bind", () => {
   const writer = new RecordingWriter();
   for (let round = 0; round < 2; round++) {
     writer.statement(70_000, [...plain, ...bytes.map((each) => new UnconvertedBytes(each))]);
-    writer.row(1, 5, [...bytes, null]);
+    writer.statement(1, [5, null]);
     const reader = new RecordingReader(structuredClone(writer.take()));
     const stored = bytes.map(bytesToSql);
     expect([reader.statement(), reader.params()]).toEqual([70_000, [...plain, ...stored]]);
-    expect([reader.statement(), reader.params()]).toEqual([1, [5, ...stored, null]]);
+    expect([reader.statement(), reader.params()]).toEqual([1, [5, null]]);
     expect(reader.isAtEnd).toBe(true);
   }
 });

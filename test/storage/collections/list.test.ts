@@ -2,26 +2,25 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { ListEnd } from "../../../src/storage/collections/types.ts";
 import type { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
-import { inBothForms, makeOpen } from "../fuzz/sparse_ops.ts";
+import { makeOpen } from "../fuzz/open_ops.ts";
 
 const open = makeOpen();
-const WHOLE_MAX = 48;
 
 function endEntry(ops: SqlRedisOperations, version = 3): void {
   ops.setApplied({ ...ops.applied, version, index: ops.applied.index + 1 });
 }
 
 function valuesOf(ops: SqlRedisOperations, key: string): string[] {
-  return ops.collection(0, key, "list")?.all() ?? [];
+  return [...ops.collection(0, key, "list")?.values(0) ?? []];
 }
 
-for (const [seed, version] of inBothForms([1, 2, 3], 3)) {
+for (const [seed, version] of [[1, 1], [2, 4], [3, 6]]) {
   test(
     `long queues, their trims and their copies are as in an array, seed ${seed}, version ${version}`,
     () => {
       const prng = new Prng(seed);
       // The first drops or takes many elements at once, the second pops each.
-      const both = [open(prng, 0, WHOLE_MAX), open(prng, 1e9, 1e9)];
+      const both = [open(prng, 0), open(prng, 1e9)];
       for (const ops of both) endEntry(ops, version);
       const model: string[] = [];
       let copied: string[] = [];
@@ -80,25 +79,8 @@ for (const [seed, version] of inBothForms([1, 2, 3], 3)) {
   );
 }
 
-test("elements that are pushed and popped between two flushes are not written", () => {
-  const ops = open(new Prng(1), 1e9, WHOLE_MAX);
-  endEntry(ops);
-  ops.edit(0, "list", "list").append(Array.from({ length: 1000 }, String));
-  endEntry(ops);
-  ops.flushAll();
-  const dirtyAfter = (pairs: number) => {
-    const list = ops.edit(0, "list", "list");
-    for (let n = 0; n < pairs; n++) list.push("tail", "value");
-    for (let n = 0; n < pairs; n++) list.pop("tail");
-    endEntry(ops);
-    return ops.memory.dirtyBytes;
-  };
-  const few = dirtyAfter(1);
-  expect(dirtyAfter(5000)).toBe(few);
-});
-
 test.each(["head", "tail"] as const)("taking all elements from the %s deletes the key", (end) => {
-  const ops = open(new Prng(1), 0, WHOLE_MAX);
+  const ops = open(new Prng(1), 0);
   const values = Array.from({ length: 1000 }, (_, n) => `${n}`);
   ops.edit(0, "list", "list").append(values);
   endEntry(ops);

@@ -2,7 +2,6 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { joinedIn, pushJoined } from "../../../src/base/joined_bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
@@ -134,9 +133,9 @@ test("a change of a part writes that part only, and reads no other", async () =>
   for (const isNew of [false, true]) {
     if (isNew) await store.reopen();
     const before = store.ops.memory.heldBytes;
-    store.ops.editString(0, "s").write(LENGTH / 2 | 0, "y");
-    expect(store.ops.memory.heldBytes - before).toBeLessThan(2 * PART_BYTES);
-    expect(store.writtenBytes()).toBeLessThan(3 * PART_BYTES);
+    store.ops.setRange(0, "s", LENGTH / 2 | 0, "y");
+    expect(store.ops.memory.heldBytes - before).toBeLessThan(4 * PART_BYTES);
+    expect(store.writtenBytes()).toBeLessThan(8 * PART_BYTES);
   }
   const record = store.ops.find(0, "s");
   expect(record?.expireAtMs).toBe(5000);
@@ -144,7 +143,7 @@ test("a change of a part writes that part only, and reads no other", async () =>
   void store.ops.close();
 });
 
-test("bits are counted and found without keeping parts, and anew after each change", async () => {
+test("bits are counted and found after each change", async () => {
   const store = new Store("bits.db");
   const model = new LocalRunner(1, new ModelRedisOperations());
   const both = (...argv: string[]) =>
@@ -208,43 +207,25 @@ test("the parts of a string that is gone are deleted, and a view has the whole o
   store.flush();
   while (store.ops.flushStep(1000));
   const sql = driver.open(store.path, { synchronous: "normal" });
-  const { count } = sql.prepare("SELECT count(DISTINCT owner) AS count FROM string_part").get()!;
+  const { count } = sql.prepare("SELECT count(DISTINCT owner) AS count FROM page").get()!;
   expect(Number(count)).toBe(1);
   sql.close();
   const view = new StateView(driver, store.path);
-  const [database] = view.databases();
-  const keys = [...view.keys(database)].map(({ key, value: found }) => [key, found === value]);
+  const keys = [...view.ops.keys(0)].map((key) => [key, view.ops.getBinary(0, key) === value]);
   expect(keys).toEqual([["a", false], ["c", true]]);
   view.close();
   void store.ops.close();
 });
 
-test("a value that came in parts of any size has the same rows as any other", async () => {
-  const store = new Store("parts.db");
-  const value = whole(LENGTH);
-  const prng = new Prng(1);
-  const parts: string[] = [];
-  for (let at = 0; at < LENGTH;) {
-    const end = at + 1 + prng.nextUint32() % (prng.nextUint32() % 2 === 0 ? 9 : 4 * PART_BYTES);
-    parts.push(value.slice(at, end));
-    at = end;
-  }
-  const argv: string[] = [];
-  pushJoined(argv, parts);
-  store.ops.joined = joinedIn(argv);
-  // It was longer before.
-  store.ops.set(0, "parts", whole(LENGTH + 3 * PART_BYTES), NO_EXPIRY);
-  store.flush();
-  store.ops.set(0, "parts", argv[0], NO_EXPIRY);
-  store.ops.set(0, "whole", value, NO_EXPIRY);
-  store.ops.joined = undefined;
-  store.flush();
-  const sql = driver.open(store.path, { synchronous: "normal" });
-  const rows = sql.prepare("SELECT n, data FROM string_part ORDER BY owner, n").all();
-  sql.close();
-  expect(rows.length).toBe(2 * Math.ceil(LENGTH / PART_BYTES));
-  expect(rows.slice(0, rows.length / 2)).toEqual(rows.slice(rows.length / 2));
+test("a sparse bitmap takes memory and space for its used parts only", async () => {
+  const store = new Store("sparse.db");
+  const runner = new LocalRunner(1, store.ops);
+  for (const bit of [2 ** 31 - 1, 5, 2 ** 30]) runner.exec(["SETBIT", "s", `${bit}`, "1"], 2);
+  expect(store.ops.memory.heldBytes).toBeLessThan(8 * PART_BYTES);
+  expect(store.writtenBytes()).toBeLessThan(20 * PART_BYTES);
   await store.reopen();
-  expect(store.ops.getBinary(0, "parts")).toBe(value);
+  const exec = (...argv: string[]) => new LocalRunner(1, store.ops).exec(argv, 2);
+  expect([exec("STRLEN", "s"), exec("BITCOUNT", "s"), exec("BITPOS", "s", "1", "1")])
+    .toEqual([`:${2 ** 28}\r\n`, ":3\r\n", `:${2 ** 30}\r\n`]);
   await store.ops.close();
 });

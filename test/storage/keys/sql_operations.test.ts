@@ -12,6 +12,7 @@ import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
 import { SqliteError } from "../../../src/storage/sqlite/types.ts";
+import { ModelRedisOperations } from "../model/redis_operations.ts";
 import { redisOperationsSuite } from "../redis_operations_suite.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-cached-ops-"));
@@ -20,11 +21,15 @@ const driver = await loadSqlite();
 let files = 0;
 const newPath = () => join(directory, `state${files++}.db`);
 
-for (const [cacheBytes, wholeElementsMax] of [[0, 4096], [4096, 4096], [1e9, 4096], [0, 0]]) {
-  const sizes = `${cacheBytes} bytes, ${wholeElementsMax} elements`;
-  redisOperationsSuite(`SqlRedisOperations, ${sizes}`, () => {
+redisOperationsSuite("ModelRedisOperations", () => {
+  const ops = new ModelRedisOperations();
+  return { ops, settle: () => {}, close: () => {} };
+});
+
+for (const cacheBytes of [0, 4096, 1e9]) {
+  redisOperationsSuite(`SqlRedisOperations, a cache of ${cacheBytes} bytes`, () => {
     const sql = driver.open(newPath(), { synchronous: "normal" });
-    const ops = new SqlRedisOperations(sql, { cacheBytes, wholeElementsMax, now: () => 0 });
+    const ops = new SqlRedisOperations(sql, { cacheBytes, now: () => 0 });
     const settle = () => {
       ops.setApplied(ops.applied);
       ops.flushAll();
@@ -107,7 +112,7 @@ test("page: passes no more deleted keys than it may, and comes to the end", () =
       sizes.push(found.length);
       before = next;
     }
-    // Collections that are fully in memory have no deleted rows to skip.
+    // Collections have no deleted rows to skip.
     expect(sizes).toEqual(i === 0 ? [1, 0, 0, 5] : [5]);
   }
   void ops.close();
@@ -163,14 +168,15 @@ test("flushWaitMs: a flush waits for the last piece of a large command, but not 
 });
 
 test("flushStep: a state is written in steps, later changes in the next flush", () => {
-  const { clock, sql, ops, applied } = make(1e6);
-  for (let i = 0; i < 1000; i++) ops.set(0, `k${i}`, "old", NO_EXPIRY);
+  const { clock, sql, ops, applied } = make(1e7);
+  const old = "old".repeat(300);
+  for (let i = 0; i < 1000; i++) ops.set(0, `k${i}`, old, NO_EXPIRY);
   applied();
   ops.flushWaitMs();
   clock.nowMs = 100;
   clock.stepMs = 1;
   let steps = 0;
-  while (ops.flushStep(10)) {
+  while (ops.flushStep(1)) {
     if (++steps > 1) continue;
     for (let i = 0; i < 1000; i += 2) ops.set(0, `k${i}`, "new", NO_EXPIRY);
     ops.del(0, "k1");
@@ -179,10 +185,10 @@ test("flushStep: a state is written in steps, later changes in the next flush", 
   expect(steps).toBeGreaterThan(3);
   expect(ops.durable.index).toBe(1);
   const values = sql.prepare("SELECT value, count(*) AS n FROM redis GROUP BY value").all();
-  expect(values).toEqual([{ value: "old", n: 1000 }]);
+  expect(values).toEqual([{ value: old, n: 1000 }]);
   expect([ops.getBinary(0, "k2"), ops.getBinary(0, "k3"), ops.size(0)]).toEqual([
     "new",
-    "old",
+    old,
     999,
   ]);
   ops.flushAll();
@@ -363,29 +369,36 @@ test("idleSeconds counts from the last use; findWithoutUse is none", () => {
   void ops.close();
 });
 
-test("a collection larger than the cache is read once while it is in use", () => {
+test("a JSON document larger than the cache is parsed once while it is in use", () => {
   const { ops, applied } = make(1000);
   ops.setClock(0);
-  const list = ops.edit(0, "big", "list");
-  for (let i = 0; i < 30; i++) list.push("tail", "x".repeat(100_000));
+  ops.edit(0, "big", "ReJSON-RL").assign(Array.from({ length: 30 }, () => "x".repeat(100_000)));
   for (let i = 0; i < 300; i++) ops.set(0, `k${i}`, "v", NO_EXPIRY);
   applied();
   ops.flushAll();
-  const useOthers = () => {
-    for (let i = 0; i < 600; i++) ops.find(0, `k${i % 300}`);
-  };
-  const first = ops.collection(0, "big", "list");
-  for (let second = 1; second <= 9; second += 3) {
+  const rootAt = (second: number) => {
     ops.setClock(second * 1000);
-    useOthers();
-    expect(ops.collection(0, "big", "list") === first).toBe(true);
-  }
-  ops.setClock(12_000);
-  useOthers();
-  const again = ops.collection(0, "big", "list");
-  expect(again === first).toBe(false);
-  expect(again?.length).toBe(30);
+    for (let i = 0; i < 600; i++) ops.find(0, `k${i % 300}`);
+    ops.find(0, "big");
+    return ops.collection(0, "big", "ReJSON-RL")?.root;
+  };
+  const first = rootAt(0);
+  for (const second of [1, 4, 7]) expect(rootAt(second) === first).toBe(true);
+  const again = rootAt(12);
+  expect([again === first, again]).toEqual([false, first]);
   void ops.close();
+});
+
+test("refuses a file of another program, and another format", () => {
+  const foreign = driver.open(newPath(), { synchronous: "normal" });
+  const options = { cacheBytes: 0, now: () => 0 };
+  foreign.exec("CREATE TABLE theirs(x)");
+  expect(() => new SqlRedisOperations(foreign, options)).toThrow("database of another program");
+  foreign.close();
+  const { sql } = make(0);
+  sql.exec("PRAGMA user_version = 99");
+  expect(() => new SqlRedisOperations(sql, options)).toThrow("its format is 99");
+  sql.close();
 });
 
 test("what is deleted makes a flush shorter that found no room", () => {
@@ -397,7 +410,7 @@ test("what is deleted makes a flush shorter that found no room", () => {
     exec: (text) => sql.exec(text),
     prepare: (text) => {
       const statement = sql.prepare(text);
-      if (!text.startsWith("INSERT INTO keys")) return statement;
+      if (!text.startsWith("INSERT OR REPLACE INTO keys")) return statement;
       return {
         ...statement,
         get: (...words) => statement.get(...words),
