@@ -9,9 +9,9 @@ import { SYSTEM_DISK } from "../storage/disk.ts";
 import { type Disk } from "../storage/disk_interface.ts";
 import { isDiskFull } from "../storage/files.ts";
 import { DiskReserve } from "../storage/reserve.ts";
-import { type LogWriter, WorkerLogWriter } from "../storage/log/writer.ts";
+import { WorkerLogWriter } from "../storage/workers/log_writer.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
-import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
+import { type LogWriter, type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
 import { checkStateAside, type CheckTask } from "../storage/snapshots/check.ts";
 import { SnapshotMaker } from "../storage/snapshots/maker.ts";
@@ -24,8 +24,12 @@ import { SnapshotStore } from "../storage/snapshots/store.ts";
 import { readAppliedState } from "../storage/flush/tables.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
 import { type BesideKeys, makeBesideKeys } from "./beside_keys.ts";
+import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb/rdb_files.ts";
 import { type RdbFile, type RdbTask, writeRdbAside } from "./rdb/task.ts";
+
+/** A log that is due for compaction fills this many of its databases. */
+const LOG_DATABASES = 4;
 
 /** The open storage of one node. */
 export interface NodeStorage {
@@ -62,7 +66,7 @@ export interface StorageOutside {
   readonly disk: Disk;
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
   checkpointer(state: SqlDatabase, driver: SqliteDriver): Checkpointer;
-  logWriter(log: SqlDatabase, driver: SqliteDriver): LogWriter;
+  logWriter(driver: SqliteDriver): LogWriter;
   stateFile(options: StateFileOptions): StateFile;
   checkState(task: CheckTask): Promise<void>;
   writeRdb(task: RdbTask): Promise<RdbFile>;
@@ -75,7 +79,7 @@ export const SYSTEM_STORAGE: StorageOutside = {
   disk: SYSTEM_DISK,
   openDirectory: openDataDirectory,
   checkpointer: (state, driver) => new WorkerCheckpointer(state, driver.name),
-  logWriter: (log, driver) => new WorkerLogWriter(log.path, driver.name),
+  logWriter: (driver) => new WorkerLogWriter(driver.name),
   stateFile: (options) => new SqliteStateFile(options),
   checkState: checkStateAside,
   writeRdb: writeRdbAside,
@@ -87,6 +91,8 @@ export interface NodeStorageOptions {
   readonly workLimits?: WorkLimits;
   /** Memory for recent entries of the log; has a default. */
   readonly logCacheBytes?: number;
+  /** The size at which the log is compacted. By default it depends on the file system. */
+  readonly logBytesMax?: number;
   /** Which thread writes the log; "inline" if absent. */
   readonly logWriter?: LogWriterMode;
   readonly outside?: StorageOutside;
@@ -119,9 +125,11 @@ function open(
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
+    const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     log = openRaftLog(driver, directory.logPath, {
       disk,
       cacheBytes: options.logCacheBytes,
+      databaseBytes: logBytesMax / LOG_DATABASES,
       writer: options.logWriter,
       makeWriter: outside.logWriter,
       reserve,

@@ -16,9 +16,8 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { SYSTEM_DISK } from "./disk.ts";
 import { errnoOf } from "./files.ts";
-import { checkFormatVersion } from "./log/meta.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
-import { StorageFormatError } from "./errors.ts";
+import { checkFormatVersion, StorageFormatError } from "./errors.ts";
 
 /** Increases when older releases cannot read the directory any more. */
 export const DIRECTORY_FORMAT_VERSION = 1;
@@ -53,13 +52,14 @@ const OF_THE_NODE = [
   /^state\.db/,
   /^snapshots$/,
   /^restored-keys/,
-  /^log\.db/,
+  /^log\.db$/,
+  /^log(-\d+)?\.db/,
   /^founding\.json$/,
 ];
 
 /** All of Balsa's own files. Other files in the directory are left alone. */
 const OURS =
-  /^((state|log|lock)\.db|(founding|settings)\.json|snapshots$|backups$|reserve$|format$)/;
+  /^((state|log(-\d+)?|lock)\.db|(founding|settings)\.json|snapshots$|backups$|reserve$|format$)/;
 
 /** Deletes all files that a node wrote, so the directory is like new. No process may use it. */
 export function clearDataDirectory(path: string): void {

@@ -20,6 +20,15 @@ export class StorageFormatError extends Error {
   override name = "StorageFormatError";
 }
 
+/** Throws StorageFormatError when a file has a newer version than this program knows. */
+export function checkFormatVersion(path: string, found: number, known: number): void {
+  if (found <= known) return;
+  throw new StorageFormatError(
+    `${path} has format version ${found}, and this program reads up to ${known}: ` +
+      "use the newer program that wrote it",
+  );
+}
+
 /** Thrown when state.db lacks data that it should have, because of a faulty disk or program. */
 export class DamagedStateError extends Error {
   override name = "DamagedStateError";

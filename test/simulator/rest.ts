@@ -36,8 +36,8 @@ function clockError({ server, process }: SimNode): string | undefined {
 /** Counts the purged entries that are still there. */
 const PURGED = "SELECT count(*) AS rows FROM log WHERE last < ?1";
 
-/** Leaves out purged entries, as later writes delete them bit by bit. */
-const ROWS = "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last >= ?1";
+/** Leaves out purged entries, which stay until their database is used again. */
+const ROWS = "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last BETWEEN ? AND ?";
 
 /** What a node has left to do after it had time to come to rest; undefined: nothing. */
 export function unfinished(node: SimNode): string | undefined {
@@ -56,11 +56,12 @@ export function unfinished(node: SimNode): string | undefined {
   const garbage = Number(state?.prepare(GARBAGE).get()?.rows ?? 0);
   if (garbage > 0) return `${garbage} databases and collections wait to be deleted`;
   if (log.bytes > rules.logBytesMax * LOG_SHARE_MAX) return `its log has ${log.bytes} bytes`;
-  const rows = machine instanceof MemoryMachine
-    ? machine.log?.prepare(ROWS).get(log.firstIndex)
-    : undefined;
-  if (rows !== undefined && Number(rows.bytes) !== log.bytes) {
-    return `its log has ${rows.bytes} bytes, and counts ${log.bytes}`;
+  if (machine instanceof MemoryMachine) {
+    const bytes = machine.logsInUse.reduce(
+      (sum, { raw, last }) => sum + Number(raw.prepare(ROWS).get(log.firstIndex, last)?.bytes),
+      0,
+    );
+    if (bytes !== log.bytes) return `its log has ${bytes} bytes, and counts ${log.bytes}`;
   }
   const hold = node.core?.cluster.snapshotHold() ?? Infinity;
   if (hold !== Infinity) return `its log is kept behind ${hold}`;
@@ -72,8 +73,13 @@ export function unfinished(node: SimNode): string | undefined {
   return left && `${left} is there`;
 }
 
-/** Purged rows of the log that are not deleted yet. The next append deletes a part of them. */
-export function purgedRows({ storage, machine }: SimNode): number {
+/** Has a node reclaim the space of its log. Returns the number of purged rows that are left. */
+export function purgedRows({ storage, machine, process }: SimNode): number {
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
-  return Number(machine.log?.prepare(PURGED).get(storage.log.firstIndex)?.rows ?? 0);
+  const { log } = storage;
+  process?.enter(() => {
+    while (log.reclaim());
+  });
+  const counts = machine.logs.map((raw) => Number(raw.prepare(PURGED).get(log.firstIndex)?.rows));
+  return counts.reduce((sum, count) => sum + count, 0);
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
-import { openRaftLog } from "../../src/storage/log/raft_log.ts";
+import { openRaftLog, type RaftLog } from "../../src/storage/log/raft_log.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { entriesOf, plain } from "../storage/log/fixture.ts";
+import { entriesOf, plain, snapshotAt, stored } from "../storage/log/fixture.ts";
 import { compareWithModel } from "../storage/log/model.ts";
 import { type LogPlace, raftLogSuite } from "../storage/log/suite.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
@@ -20,7 +20,7 @@ function machineOf(seed: number): { machine: MemoryMachine; boot(): void } {
     random,
     entropy: { bytes: (count) => new Uint8Array(count).map(() => random.below(256)) },
     die: () => {
-      throw new Error("no fault was asked for");
+      throw new Error("the power failed");
     },
   });
   const boot = () => {
@@ -64,6 +64,51 @@ describe("a log on the twin of SQLite, whose power fails", () => {
       await compareWithModel(seed, placeOf(seed));
     });
   }
+
+  test("each step is atomic and durable, whichever write or fsync is the last", () => {
+    const term = (term: number) => ({ term, votedFor: term, commit: 0 });
+    const large = (index: number, term = 1) => entriesOf(index, index + 1, term, 10_000);
+    // Each append fills a database.
+    const steps: ((log: RaftLog) => unknown)[] = [
+      (log) => log.append(large(1), term(1)),
+      (log) => log.append(large(3), undefined),
+      (log) => log.append(large(5), undefined),
+      (log) => log.append(large(2, 2), term(2)),
+      (log) => log.append([], term(3)),
+      (log) => log.compact(snapshotAt(2, 2)),
+      (log) => log.append(large(4, 3), undefined),
+      (log) => log.append(large(6, 3), undefined),
+      (log) => log.reset(snapshotAt(4, 4)),
+      (log) => log.append(large(5, 4), undefined),
+      (log) => log.reclaim(true),
+      (log) => log.append(large(7, 4), undefined),
+    ];
+    const open = ({ driver, disk }: MemoryMachine) =>
+      openRaftLog(driver, "/n1/log.db", { disk, databaseBytes: 16_000 });
+    const view = (
+      log: RaftLog,
+    ) => [log.hardState.term, log.hardState.votedFor, log.snapshot.index, stored(log)];
+    const whole = open(machineOf(0).machine);
+    const views = [view(whole), ...steps.map((step) => (step(whole), view(whole)))];
+    let crashes = 0;
+    for (let done = 0; done < steps.length; crashes++) {
+      const { machine, boot } = machineOf(crashes);
+      const log = open(machine);
+      // The seed decides whether the power fails before or after the operation.
+      machine.rules.crashIn = 1 + Math.floor(crashes / 4);
+      try {
+        for (done = 0; done < steps.length; done++) steps[done](log);
+      } catch (error) {
+        expect(String(error)).toContain("the power failed");
+      }
+      machine.rules.crashIn = Infinity;
+      machine.crashed(true);
+      boot();
+      expect(views.slice(done, done + 2)).toContainEqual(view(open(machine)));
+      machine.wipe();
+    }
+    expect(crashes).toBeGreaterThan(4 * 2 * steps.length);
+  });
 
   test("what was appended is there, and not all of a database that does not sync", () => {
     let lost = 0;

@@ -287,7 +287,7 @@ class Simulation {
     const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
     const isAtRest = () => members().every((node) => unfinished(node) === undefined);
     const isReached = await this.#runUntil(isAtRest, this.#scheduler.nowMs + REST_MS);
-    await this.#purge(members());
+    this.#purge(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {
       const problem = unfinished(node);
@@ -302,24 +302,12 @@ class Simulation {
     await this.#world.backups?.verify(this.#options.real, runUntil);
   }
 
-  /** Each write must delete some of what was purged, until nothing is left of it. */
-  async #purge(members: readonly SimNode[]): Promise<void> {
-    for (let before = Infinity;;) {
-      const rows = members.map(purgedRows);
-      const left = rows.reduce((sum, each) => sum + each, 0);
-      if (left === 0) return;
-      if (left >= before) {
-        const names = members.map(({ name }, at) => `${name} has ${rows[at]}`);
-        return this.#stuck("what is purged is deleted", `${names.join(", ")} rows of it`);
-      }
-      before = left;
-      let isWritten = false;
-      const leader = this.#leader();
-      if (leader !== undefined) {
-        SimClient.probe(this.#world, this.#workload, leader, () => isWritten = true);
-      }
-      const isDone = () => isWritten && this.#isConverged();
-      if (!await this.#runUntil(isDone, this.#scheduler.nowMs + REST_MS)) return;
+  /** A node that needs the space must be able to delete all that was purged. */
+  #purge(members: readonly SimNode[]): void {
+    for (const node of members) {
+      const rows = purgedRows(node);
+      if (rows === 0) continue;
+      return this.#stuck("what is purged is deleted", `${node.name} has ${rows} rows of it`);
     }
   }
 

@@ -1,91 +1,164 @@
-import { setPragma } from "../sqlite/open.ts";
+import { crashPoint } from "../crash_point.ts";
+import { LogCorruptError } from "../errors.ts";
+import { isDiskFull } from "../files.ts";
+import { readPragma, setPragma } from "../sqlite/open.ts";
 import {
   type SqlDatabase,
   type SqliteDriver,
   SqliteError,
   type SqlStatement,
 } from "../sqlite/types.ts";
-import { LogCorruptError } from "../errors.ts";
+import { createTables, LogMeta } from "./meta.ts";
+import { LogRows } from "./rows.ts";
+import type { LogJob } from "./types.ts";
 
-/** When a large batch made the WAL longer, it is truncated to this size in bytes. */
-const WAL_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * Twice SQLite's usual size: a row of a megabyte takes two thirds of the time, as each page costs
- * five system calls until it is purged. Small rows take as long as before.
- */
+/** A -wal file that one large batch has made longer is truncated to this size when it restarts. */
+const WAL_BYTES_MAX = 24 * 1024 * 1024;
+/** Twice SQLite's default. Large rows take fewer system calls, and small ones take no longer. */
 const PAGE_BYTES = 8192;
-/** The page cache of the connection. It is small, as each log row is read only once. */
-const PAGE_CACHE_BYTES = 2 * 1024 * 1024;
+/** The page cache has room for the pages of one row. Without writes it needs much less. */
+const CACHE_BYTES_WRITING = 2 * 1024 * 1024;
+const CACHE_BYTES_READING = 64 * 1024;
+/** The pages of a database without rows: the schema, and the root of each table. */
+const EMPTY_PAGES = 3;
 
-/** The statements for transactions, checkpoints and the file's size. */
-export interface LogStatements {
-  readonly begin: SqlStatement;
-  readonly commit: SqlStatement;
-  readonly rollback: SqlStatement;
-  readonly checkpoint: SqlStatement;
-  readonly freePages: SqlStatement;
-  readonly pages: SqlStatement;
+export interface LogDatabaseOptions {
+  /**
+   * "exclusive" locks other connections out, as commits without locks are a tenth faster.
+   * "shareable" does so until `share` is called.
+   */
+  readonly access: "exclusive" | "shareable" | "shared";
+  /** The salt for the tables of an empty file. Without it, an empty file is an error. */
+  readonly newSalt?: number;
 }
 
-/**
- * Opens the connection for a RaftLog. Its commits are durable, and it runs no checkpoints by
- * itself. If it is not exclusive, a LogWriter can connect too.
- */
-export function openLogDatabase(
+/** Opens a connection whose commits are durable, and which runs no checkpoints by itself. */
+export function openLogConnection(
   driver: SqliteDriver,
   path: string,
-  exclusive = true,
+  exclusive: boolean,
 ): SqlDatabase {
-  const database = readingFile(path, () =>
-    driver.open(path, {
-      synchronous: "full",
-      exclusive,
-      walAutocheckpointPages: 0,
-      cacheBytes: PAGE_CACHE_BYTES,
-      pageBytes: PAGE_BYTES,
-    }));
-  try {
-    setPragma(database, "journal_size_limit", String(WAL_BYTES_MAX), WAL_BYTES_MAX);
-  } catch (error) {
-    database.close();
-    throw error;
+  return driver.open(path, {
+    synchronous: "full",
+    exclusive,
+    walAutocheckpointPages: 0,
+    cacheBytes: CACHE_BYTES_WRITING,
+    pageBytes: PAGE_BYTES,
+  });
+}
+
+/** A connection to one of the SQLite databases of a log. */
+export class LogDatabase {
+  readonly path: string;
+  readonly meta: LogMeta;
+  readonly rows: LogRows;
+  readonly pageBytes: number;
+  readonly #sql: SqlDatabase;
+  readonly #statements = new Map<string, SqlStatement>();
+  #isLocked = false;
+
+  /** Throws LogCorruptError, StorageFormatError or SqliteError. */
+  constructor(driver: SqliteDriver, path: string, { access, newSalt }: LogDatabaseOptions) {
+    this.path = path;
+    const sql = this.#sql = readingFile(
+      path,
+      () => openLogConnection(driver, path, access === "exclusive"),
+    );
+    try {
+      setPragma(sql, "journal_size_limit", String(WAL_BYTES_MAX), WAL_BYTES_MAX);
+      if (newSalt !== undefined) createTables(sql, newSalt);
+      this.meta = new LogMeta(sql);
+      this.rows = new LogRows(sql, this.meta.format.salt);
+      this.pageBytes = Number(readPragma(sql, "page_size"));
+      if (access === "shareable") this.#setLocked(true);
+    } catch (error) {
+      sql.close();
+      throw explained(path, error);
+    }
   }
-  return database;
-}
 
-export function prepareStatements(database: SqlDatabase): LogStatements {
-  return {
-    begin: database.prepare("BEGIN IMMEDIATE"),
-    commit: database.prepare("COMMIT"),
-    rollback: database.prepare("ROLLBACK"),
-    checkpoint: database.prepare("PRAGMA wal_checkpoint(PASSIVE)"),
-    freePages: database.prepare("PRAGMA freelist_count"),
-    pages: database.prepare("PRAGMA page_count"),
-  };
-}
-
-/** Rolls back a failed transaction, if one is open. */
-export function rollBack(sql: LogStatements): void {
-  try {
-    sql.rollback.run();
-  } catch {
-    // SQLite has already rolled back, or no transaction was begun.
+  /** The size of the database file after a checkpoint, in bytes. */
+  get fileBytes(): number {
+    return Number(this.#statement("PRAGMA page_count").get()?.page_count) * this.pageBytes;
   }
-}
 
-/**
- * Locks other connections out of a database that was not opened as exclusive, or lets them in
- * again. Commits that need no locks are a tenth faster.
- */
-export function setExclusive(database: SqlDatabase, exclusive: boolean): void {
-  setPragma(
-    database,
-    "locking_mode",
-    exclusive ? "EXCLUSIVE" : "NORMAL",
-    exclusive ? "exclusive" : "normal",
-  );
-  // The locks change only at the next access.
-  database.prepare("SELECT 1 FROM sqlite_schema LIMIT 1").get();
+  /** The size of the pages that hold rows, in bytes. */
+  get usedBytes(): number {
+    const free = Number(this.#statement("PRAGMA freelist_count").get()?.freelist_count);
+    return Math.max(0, this.fileBytes - (free + EMPTY_PAGES) * this.pageBytes);
+  }
+
+  /** Sizes the page cache for a database that takes appends, or for one that is only read. */
+  setWriting(isWriting: boolean): void {
+    const bytes = isWriting ? CACHE_BYTES_WRITING : CACHE_BYTES_READING;
+    this.#sql.exec(`PRAGMA cache_size = ${-bytes / 1024}`);
+  }
+
+  /** Lets other connections into a shareable database. */
+  share(): void {
+    if (this.#isLocked) this.#setLocked(false);
+  }
+
+  /** Runs `write` in one transaction, which is rolled back after an error. */
+  transaction(write: () => void): void {
+    try {
+      this.#statement("BEGIN IMMEDIATE").run();
+      write();
+      this.#statement("COMMIT").run();
+    } catch (error) {
+      try {
+        this.#statement("ROLLBACK").run();
+      } catch {
+        // SQLite has already rolled back, or no transaction was begun.
+      }
+      throw error;
+    }
+  }
+
+  /** Writes the rows of an append. They are durable when this returns. */
+  append(rows: LogJob["rows"]): void {
+    crashPoint("append_before");
+    // A single INSERT is its own transaction, so the usual append takes one statement.
+    if (rows.length === 1) this.rows.write(rows[0]);
+    else {
+      this.transaction(() => {
+        for (const row of rows) this.rows.write(row);
+        crashPoint("append_in_transaction");
+      });
+    }
+    crashPoint("append_after");
+  }
+
+  /**
+   * Copies the -wal file to the database file, so that the next commit restarts the -wal file. On a
+   * full disk the pages stay where they are, and a later checkpoint copies them.
+   */
+  checkpoint(mode: "PASSIVE" | "TRUNCATE" = "PASSIVE"): void {
+    unlessFull(() => this.#statement(`PRAGMA wal_checkpoint(${mode})`).get());
+  }
+
+  /** Removes the free pages, so that a checkpoint skips them. It copies all used pages. */
+  vacuum(): void {
+    this.#sql.exec("VACUUM");
+  }
+
+  close(): void {
+    this.#sql.close();
+  }
+
+  #setLocked(isLocked: boolean): void {
+    const mode = isLocked ? "exclusive" : "normal";
+    setPragma(this.#sql, "locking_mode", mode, mode);
+    // The locks change only at the next access.
+    this.#statement("SELECT 1 FROM sqlite_schema LIMIT 1").get();
+    this.#isLocked = isLocked;
+  }
+
+  #statement(text: string): SqlStatement {
+    let statement = this.#statements.get(text);
+    if (statement === undefined) this.#statements.set(text, statement = this.#sql.prepare(text));
+    return statement;
+  }
 }
 
 /** SQLITE_ERROR too: the statements are fixed, so a schema that they do not fit is damaged. */
@@ -96,12 +169,20 @@ export function readingFile<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    if (!(error instanceof SqliteError) || !DAMAGE_CODES.includes(error.code)) throw error;
-    throw new LogCorruptError(path, "the file", error.message, { cause: error });
+    throw explained(path, error);
   }
 }
 
-/** Whether an error means that the disk is full. */
-export function isFull(error: unknown): boolean {
-  return error instanceof SqliteError && error.code === "SQLITE_FULL";
+function explained(path: string, error: unknown): unknown {
+  if (!(error instanceof SqliteError) || !DAMAGE_CODES.includes(error.code)) return error;
+  return new LogCorruptError(path, "the file", error.message, { cause: error });
+}
+
+/** Runs a write that can be left out on a full disk. */
+export function unlessFull(write: () => void): void {
+  try {
+    write();
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+  }
 }

@@ -3,12 +3,12 @@ import { metaChecksum } from "./codec.ts";
 import type { ClockRecord, Identity, PeerRecords } from "./types.ts";
 import { readPragma } from "../sqlite/open.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
-import { LogCorruptError, StorageFormatError } from "../errors.ts";
+import { checkFormatVersion, LogCorruptError, StorageFormatError } from "../errors.ts";
 
 /** "BlsL": marks the SQLite file as a log of Balsa. */
 const APPLICATION_ID = 0x426c734c;
-/** Increases when older releases cannot read the file any more. */
-export const LOG_FORMAT_VERSION = 1;
+/** Increases when older releases cannot read the log any more. In version 1 it is one database. */
+export const LOG_FORMAT_VERSION = 2;
 
 const SCHEMA = `
 CREATE TABLE log(
@@ -36,19 +36,47 @@ const EMPTY_CONFIGURATION: Configuration = {
   addresses: {},
 };
 
+/** A database that takes no more appends. Its live entries follow those of the one before it. */
+export interface Sealed {
+  /** The number in its file name. */
+  readonly database: number;
+  /** The index of its last entry. Any rows after it were truncated. */
+  readonly last: number;
+}
+
+/** The values of the meta table, by key. */
+interface MetaValues {
+  readonly format: {
+    readonly version: number;
+    /** The seed of all other checksums of a log, so that rows of other logs do not match. */
+    readonly salt: number;
+    /** The number of the log's databases, if there are several. Only log.db has it. */
+    readonly databases?: number;
+  };
+  /** The database with the highest `number` is the active one. Only its other values are valid. */
+  readonly turn: { readonly number: number; readonly sealed: readonly Sealed[] };
+  readonly identity: Identity;
+  readonly peers: PeerRecords;
+  readonly clock: ClockRecord;
+  readonly hard_state: HardState;
+  readonly snapshot: SnapshotMeta;
+}
+
+/** The values that move to the next database at a switch. */
+const NODE_KEYS = ["identity", "peers", "clock", "hard_state", "snapshot"] as const;
+
 /** The meta table: small values, each with a checksum of its key and value. */
 export class LogMeta {
-  /** The seed of all checksums in this file, so that rows copied from other logs do not match. */
-  readonly salt: number;
   readonly #path: string;
+  readonly #salt: number = 0;
   readonly #select: SqlStatement;
   readonly #upsert: SqlStatement;
 
-  /** Creates the tables in an empty file. Throws StorageFormatError or LogCorruptError. */
+  /** Throws StorageFormatError or LogCorruptError. */
   constructor(database: SqlDatabase) {
     this.#path = database.path;
-    if (isEmpty(database)) create(database);
-    else if (readPragma(database, "application_id") !== APPLICATION_ID) {
+    if (isEmpty(database)) throw new LogCorruptError(database.path, "the file", "it is empty");
+    if (readPragma(database, "application_id") !== APPLICATION_ID) {
       throw new StorageFormatError(`${database.path} is not a log of Balsa: it was left as it is`);
     }
     this.#select = database.prepare("SELECT value, checksum FROM meta WHERE key = ?");
@@ -56,77 +84,48 @@ export class LogMeta {
       "INSERT INTO meta VALUES (?, ?, ?) ON CONFLICT(key) DO UPDATE " +
         "SET value = excluded.value, checksum = excluded.checksum",
     );
-    this.salt = 0;
-    const format = this.#read<{ version: number; salt: number }>("format");
-    if (format === undefined) this.#corrupt("format", "it is missing");
-    checkFormatVersion(database.path, format.version, LOG_FORMAT_VERSION);
-    this.salt = format.salt;
+    const { version, salt } = this.format;
+    checkFormatVersion(database.path, version, LOG_FORMAT_VERSION);
+    this.#salt = salt;
   }
 
-  get identity(): Identity | undefined {
-    const identity = this.#read<Identity>("identity");
-    return identity === undefined ? undefined : { ...identity, runs: identity.runs ?? [] };
+  get format(): MetaValues["format"] {
+    return this.read("format") ?? this.#corrupt("format", "it is missing");
   }
 
-  set identity(identity: Identity) {
-    this.#write("identity", identity);
-  }
-
-  get peerRecords(): PeerRecords {
-    return this.#read<PeerRecords>("peers") ?? { clusterId: "", nodes: {} };
-  }
-
-  set peerRecords(records: PeerRecords) {
-    this.#write("peers", records);
-  }
-
-  get clockRecord(): ClockRecord | undefined {
-    return this.#read<ClockRecord>("clock");
-  }
-
-  set clockRecord(record: ClockRecord) {
-    this.#write("clock", record);
-  }
-
-  get hardState(): HardState {
-    return this.#read<HardState>("hard_state") ?? { term: 0, votedFor: 0, commit: 0 };
-  }
-
-  set hardState(state: HardState) {
-    this.#write("hard_state", state);
+  get turn(): MetaValues["turn"] {
+    return this.read("turn") ?? { number: 0, sealed: [] };
   }
 
   get snapshot(): SnapshotMeta {
-    return this.#read<SnapshotMeta>("snapshot") ??
-      { index: 0, term: 0, configuration: EMPTY_CONFIGURATION };
+    return this.read("snapshot") ?? { index: 0, term: 0, configuration: EMPTY_CONFIGURATION };
   }
 
-  set snapshot(meta: SnapshotMeta) {
-    this.#write("snapshot", meta);
-  }
-
-  /** Whether the log was closed properly. False after a crash. */
-  get clean(): boolean {
-    return this.#read<boolean>("clean") ?? true;
-  }
-
-  set clean(clean: boolean) {
-    this.#write("clean", clean);
-  }
-
-  #read<T>(key: string): T | undefined {
+  read<K extends keyof MetaValues>(key: K): MetaValues[K] | undefined {
     const row = this.#select.get(key);
     if (row === undefined) return undefined;
     const { value, checksum } = row;
-    if (typeof value !== "string" || checksum !== metaChecksum(this.salt, key, value)) {
+    if (typeof value !== "string" || checksum !== this.#checksum(key, value)) {
       this.#corrupt(key, "its checksum does not match");
     }
-    return JSON.parse(value) as T;
+    return JSON.parse(value) as MetaValues[K];
   }
 
-  #write(key: string, content: unknown): void {
+  write<K extends keyof MetaValues>(key: K, content: MetaValues[K]): void {
     const value = JSON.stringify(content);
-    this.#upsert.run(key, value, metaChecksum(this.salt, key, value));
+    this.#upsert.run(key, value, this.#checksum(key, value));
+  }
+
+  /** Writes the state of the node to the table of another database. */
+  copyTo(other: LogMeta): void {
+    for (const key of NODE_KEYS) {
+      const content = this.read(key);
+      if (content !== undefined) other.write(key, content);
+    }
+  }
+
+  #checksum(key: string, value: string): number {
+    return metaChecksum(key === "format" ? 0 : this.#salt, key, value);
   }
 
   #corrupt(key: string, what: string): never {
@@ -134,21 +133,9 @@ export class LogMeta {
   }
 }
 
-/** Throws StorageFormatError when a file has a newer version than this program knows. */
-export function checkFormatVersion(path: string, found: number, known: number): void {
-  if (found <= known) return;
-  throw new StorageFormatError(
-    `${path} has format version ${found}, and this program reads up to ${known}: ` +
-      "use the newer program that wrote it",
-  );
-}
-
-function isEmpty(database: SqlDatabase): boolean {
-  return database.prepare("SELECT 1 AS one FROM sqlite_schema LIMIT 1").get() === undefined;
-}
-
-function create(database: SqlDatabase): void {
-  const salt = crypto.getRandomValues(new Uint32Array(1))[0];
+/** Creates the tables of a log, if the file is empty. */
+export function createTables(database: SqlDatabase, salt: number): void {
+  if (!isEmpty(database)) return;
   const value = JSON.stringify({ version: LOG_FORMAT_VERSION, salt });
   database.exec("BEGIN IMMEDIATE");
   database.exec(SCHEMA);
@@ -156,4 +143,8 @@ function create(database: SqlDatabase): void {
     .run(value, metaChecksum(0, "format", value));
   database.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
   database.exec("COMMIT");
+}
+
+function isEmpty(database: SqlDatabase): boolean {
+  return database.prepare("SELECT 1 AS one FROM sqlite_schema LIMIT 1").get() === undefined;
 }

@@ -1,107 +1,108 @@
-import { dirname } from "node:path";
 import { assert } from "../../base/assert.ts";
 import type { Entry, HardState, SnapshotMeta } from "../../raft/types.ts";
 import { crashPoint } from "../crash_point.ts";
-import { checkAppend } from "./check_append.ts";
-import { EntryCache } from "./entry_cache.ts";
 import { SYSTEM_DISK } from "../disk.ts";
-import { type Disk } from "../disk_interface.ts";
-import { LogCommits } from "./commits.ts";
-import { type LogJob, type LogWriter, runLogJob, WorkerLogWriter } from "./writer.ts";
-import { LogMeta } from "./meta.ts";
-import { type LogRow, LogRows, type PurgeRange } from "./rows.ts";
-import type { AppendOutcome, Identity, LogStore, LogWriterMode, PeerRecords } from "./types.ts";
-import { isFull, openLogDatabase, readingFile } from "./database.ts";
-import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+import type { Disk } from "../disk_interface.ts";
 import { LogCorruptError } from "../errors.ts";
 import type { DiskReserve } from "../reserve.ts";
+import type { SqliteDriver } from "../sqlite/types.ts";
+import { BackgroundAppends } from "./background_appends.ts";
+import { LogCommits } from "./commits.ts";
+import { readingFile, unlessFull } from "./database.ts";
+import { EntryCache } from "./entry_cache.ts";
+import type { LogMeta } from "./meta.ts";
+import { LogRotation } from "./rotation.ts";
+import { RowMemory } from "./row_memory.ts";
+import type { LogRow } from "./rows.ts";
+import type {
+  AppendOutcome,
+  ClockRecord,
+  Identity,
+  LogStore,
+  LogWriter,
+  LogWriterMode,
+  PeerRecords,
+} from "./types.ts";
 
+const DATABASE_BYTES_DEFAULT = 16 * 1024 * 1024;
 const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024;
 /** The end of the log that is verified when it is opened, as a crash could have damaged it. */
 const OPEN_VERIFY_BYTES = 4 * 1024 * 1024;
 const OPEN_VERIFY_ROWS = 1024;
 /** The data that stay in memory, in bytes. An idle node needs none of them. */
 const OPEN_CACHE_BYTES = 256 * 1024;
-/** The most compacted rows deleted in one transaction. */
-const PURGE_ROWS = 256;
-const PURGE_BYTES = 2 * 1024 * 1024;
+/** The memory for the rows that the loop itself writes. Only the used pages take memory. */
+const OWN_ROWS_BYTES = 1.25 * 1024 * 1024;
 
 export interface RaftLogOptions {
   /** The memory for recent entries, in bytes. */
   readonly cacheBytes?: number;
+  /** The size at which the next database takes over, in bytes. */
+  readonly databaseBytes?: number;
   readonly disk?: Disk;
   /** Determines which thread writes appends. The default is "inline". */
   readonly writer?: LogWriterMode;
-  /** Creates the writer on another thread, unless `writer` is "inline". */
-  readonly makeWriter?: (database: SqlDatabase, driver: SqliteDriver) => LogWriter;
+  /** Creates the writer on another thread. Required unless `writer` is "inline". */
+  readonly makeWriter?: (driver: SqliteDriver) => LogWriter;
   /** Frees space for essential writes on a full disk. */
   readonly reserve?: DiskReserve;
 }
 
 /**
- * Opens or creates log.db. Verifies its end at once, and the rest when it is read. Throws
- * LogCorruptError, StorageFormatError or SqliteError.
+ * Opens or creates the log whose first database is `path`. Verifies its end at once, and the rest
+ * when it is read. Throws LogCorruptError, StorageFormatError or SqliteError.
  */
 export function openRaftLog(
   driver: SqliteDriver,
   path: string,
   options: RaftLogOptions = {},
 ): RaftLog {
-  const disk = options.disk ?? SYSTEM_DISK;
-  const isNew = disk.size(path) === undefined;
-  const { writer = "inline", makeWriter = defaultWriter } = options;
-  const database = openLogDatabase(driver, path, writer === "inline");
-  const log = new RaftLog(database, options);
-  if (writer !== "inline") log.writeBeside(makeWriter(database, driver), writer);
-  if (isNew) disk.syncDirectory(dirname(path));
-  return log;
-}
-
-function defaultWriter({ path }: SqlDatabase, { name }: SqliteDriver): LogWriter {
-  return new WorkerLogWriter(path, name);
+  return new RaftLog(driver, path, options);
 }
 
 /** The durable Raft log of one node in SQLite. See README.md in this folder. */
 export class RaftLog implements LogStore {
-  /** Whether the last run closed the log. False after a crash. */
-  readonly wasClean: boolean;
-  readonly #database: SqlDatabase;
-  readonly #meta: LogMeta;
-  readonly #rows: LogRows;
+  readonly #rotation: LogRotation;
   readonly #cache: EntryCache;
   readonly #commits: LogCommits;
+  #background: BackgroundAppends | undefined;
+  #rowMemory: RowMemory | undefined;
   #identity: Identity | undefined;
-  #hardState: HardState;
+  #hardState: HardState = { term: 0, votedFor: 0, commit: 0 };
   #snapshot: SnapshotMeta;
   #lastIndex = 0;
   #lastTerm = 0;
   /** The bytes of all rows since the log began: before the first live row, and up to the end. */
   #startBytes = 0;
   #endBytes = 0;
-  /** Rows that begin before this index are compacted. Some may still have to be deleted. */
-  #purgeBefore = 0;
   /** The last row read, as a read may need several entries of it. */
   #row: LogRow | undefined;
   #closed = false;
 
-  /** `database` is from `openLogDatabase`. It is closed if this throws. */
-  constructor(database: SqlDatabase, options: RaftLogOptions = {}) {
-    this.#database = database;
-    this.#cache = new EntryCache(options.cacheBytes ?? CACHE_BYTES_DEFAULT);
+  constructor(driver: SqliteDriver, path: string, options: RaftLogOptions) {
+    const { writer = "inline", makeWriter, reserve, disk = SYSTEM_DISK } = options;
+    const { cacheBytes = CACHE_BYTES_DEFAULT, databaseBytes = DATABASE_BYTES_DEFAULT } = options;
+    const commits = this.#commits = new LogCommits(reserve);
+    const isShareable = writer !== "inline";
+    if (isShareable) {
+      assert(makeWriter !== undefined, "another thread needs a writer");
+      this.#background = new BackgroundAppends(makeWriter(driver), writer, commits);
+    }
+    this.#cache = new EntryCache(cacheBytes);
+    this.#rotation = new LogRotation({
+      driver,
+      path,
+      disk,
+      commits,
+      reserve,
+      databaseBytes,
+      isShareable,
+    });
     try {
-      const read = <T>(run: () => T): T => readingFile(database.path, run);
-      this.#meta = read(() => new LogMeta(database));
-      this.#rows = read(() => new LogRows(database, this.#meta.salt));
-      this.#commits = read(() => new LogCommits(database, options.reserve));
-      this.#identity = read(() => this.#meta.identity);
-      this.#hardState = read(() => this.#meta.hardState);
-      this.#snapshot = read(() => this.#meta.snapshot);
-      this.wasClean = read(() => this.#meta.clean);
-      read(() => this.#load());
-      if (this.wasClean) this.#commits.run(() => this.#meta.clean = false);
-      if (this.#identity !== undefined) this.#commits.stagger(this.#identity.nodeId);
+      this.#snapshot = this.#meta.snapshot;
+      readingFile(this.#rotation.active.path, () => this.#load());
     } catch (error) {
-      database.close();
+      this.#rotation.close();
       throw error;
     }
   }
@@ -110,17 +111,12 @@ export class RaftLog implements LogStore {
     return this.#commits.metrics;
   }
 
-  /** Lets `writer` write ordinary appends: always, or ("auto") while the disk is slow. */
-  writeBeside(writer: LogWriter, mode: Exclude<LogWriterMode, "inline">): void {
-    this.#commits.writeBeside(writer, mode);
-  }
-
   get writer(): "inline" | "worker" {
-    return this.#commits.beside?.isWanted === true ? "worker" : "inline";
+    return this.#background?.isWanted === true ? "worker" : "inline";
   }
 
   set onWritten(run: () => void) {
-    if (this.#commits.beside !== undefined) this.#commits.beside.onWritten = run;
+    if (this.#background !== undefined) this.#background.writer.onDone = run;
   }
 
   get identity(): Identity | undefined {
@@ -128,28 +124,25 @@ export class RaftLog implements LogStore {
   }
 
   setIdentity(identity: Identity): void {
-    this.settle();
-    this.#commits.run(() => this.#meta.identity = identity);
+    this.#commit(() => this.#meta.write("identity", identity));
     this.#identity = identity;
-    this.#commits.stagger(identity.nodeId);
+    this.#rotation.stagger(identity.nodeId);
   }
 
   get peerRecords(): PeerRecords {
-    return this.#meta.peerRecords;
+    return this.#meta.read("peers") ?? { clusterId: "", nodes: {} };
   }
 
   setPeerRecords(records: PeerRecords): void {
-    this.settle();
-    this.#commits.run(() => this.#meta.peerRecords = records);
+    this.#commit(() => this.#meta.write("peers", records));
   }
 
-  get clockRecord(): LogStore["clockRecord"] {
-    return this.#meta.clockRecord;
+  get clockRecord(): ClockRecord | undefined {
+    return this.#meta.read("clock");
   }
 
-  setClockRecord(record: NonNullable<LogStore["clockRecord"]>): void {
-    this.settle();
-    this.#commits.run(() => this.#meta.clockRecord = record);
+  setClockRecord(record: ClockRecord): void {
+    this.#commit(() => this.#meta.write("clock", record));
   }
 
   get hardState(): HardState {
@@ -228,16 +221,14 @@ export class RaftLog implements LogStore {
     const stateChanged = state.term !== term || state.votedFor !== votedFor;
     let isDurable = true;
     if (entries.length > 0) {
-      checkAppend(entries, state, this);
+      this.#checkAppend(entries, state);
+      this.#rotation.switchIfFull(this.#lastIndex);
       if (stateChanged || entries[0].index <= this.#lastIndex) {
         this.#replaceEnd(entries, state, stateChanged);
-      } else {
-        const beside = this.writer === "worker" ? written : undefined;
-        isDurable = this.#appendUsual(entries, state, beside);
-      }
+      } else isDurable = this.#appendUsual(entries, state, written);
     } else if (stateChanged) {
       crashPoint("vote_before");
-      this.#commits.run(() => this.#meta.hardState = this.#storable(state));
+      this.#commit(() => this.#meta.write("hard_state", this.#storable(state)));
       crashPoint("vote_after");
     }
     // A new commit index alone is a hint, written with the next entries. For an append in progress,
@@ -247,12 +238,12 @@ export class RaftLog implements LogStore {
   }
 
   poll(): void {
-    this.#commits.poll();
+    this.#background?.poll();
   }
 
   /** Blocks until no append is in progress. */
   settle(): void {
-    this.#commits.settle();
+    this.#background?.settle();
   }
 
   compact(meta: SnapshotMeta): void {
@@ -262,17 +253,17 @@ export class RaftLog implements LogStore {
     assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
     assert(meta.term === this.term(meta.index), "a snapshot has the term of its entry");
     const live = meta.index < this.#lastIndex ? this.#read(meta.index + 1) : undefined;
-    this.#commits.transaction(() => {
-      this.#meta.snapshot = meta;
-      const range = this.#purgeRange(live?.first ?? meta.index + 1);
-      if (range !== undefined) this.#rows.purge(range);
-      crashPoint("purge_in_transaction");
-    });
+    this.#commit(() =>
+      this.#rotation.active.transaction(() => {
+        this.#meta.write("snapshot", meta);
+        crashPoint("purge_in_transaction");
+      })
+    );
     crashPoint("purge_after");
     this.#snapshot = meta;
     const commit = Math.max(this.#hardState.commit, meta.index);
     this.#hardState = { ...this.#hardState, commit };
-    this.#purgeBefore = live?.first ?? meta.index + 1;
+    this.#rotation.compacted(meta.index);
     this.#startBytes = live === undefined ? this.#endBytes : live.endBytes - live.dataBytes;
     this.#cache.compact(meta.index);
     this.#row = undefined;
@@ -281,107 +272,94 @@ export class RaftLog implements LogStore {
   /** Deletes some compacted rows. False when none is left and their pages are given back. */
   reclaim(isShort = false): boolean {
     this.settle();
-    const range = this.#purgeRange(this.#purgeBefore);
-    if (range === undefined) return this.#commits.shrink(isShort);
-    this.#commits.transaction(() => this.#rows.purge(range));
-    this.#row = undefined;
-    return true;
+    return this.#rotation.reclaim(this.#snapshot.index, isShort);
   }
 
   reset(meta: SnapshotMeta): void {
     this.#commits.check();
     this.settle();
-    const row = this.#snapshot.index < meta.index && meta.index <= this.#lastIndex
-      ? this.#read(meta.index)
-      : undefined;
-    // Rows that end at or before the snapshot are compacted. They are deleted gradually.
-    const keepBefore = row !== undefined && row.last > meta.index ? row.first : meta.index + 1;
     const term = Math.max(this.#hardState.term, meta.term);
     const votedFor = term === this.#hardState.term ? this.#hardState.votedFor : 0;
     const state = { term, votedFor, commit: meta.index };
-    this.#commits.transaction(() => {
-      this.#rows.deleteFrom(meta.index <= this.#snapshot.index ? 0 : keepBefore);
-      this.#meta.snapshot = meta;
-      this.#meta.hardState = state;
-      crashPoint("install_in_transaction");
-    });
+    this.#commit(() =>
+      this.#rotation.truncate(0, () => {
+        this.#meta.write("snapshot", meta);
+        this.#meta.write("hard_state", state);
+        crashPoint("install_in_transaction");
+      })
+    );
     this.#hardState = state;
     this.#snapshot = meta;
     this.#lastIndex = meta.index;
     this.#lastTerm = meta.term;
     this.#startBytes = this.#endBytes;
-    this.#purgeBefore = meta.index + 1;
     this.#cache.clear();
     this.#row = undefined;
   }
 
-  /**
-   * Verifies about `bytesMax` bytes of rows, from the row with entry `index` on. Returns the next
-   * index to verify, or undefined at the end of the log. Throws LogCorruptError.
-   */
-  verify(index: number, bytesMax: number): number | undefined {
-    let next = Math.max(index, this.firstIndex);
-    for (let bytes = 0; next <= this.#lastIndex && bytes < bytesMax;) {
-      this.#commits.check();
-      const row = readingFile(this.#database.path, () => this.#rows.holding(next));
-      bytes += row.dataBytes;
-      next = row.last + 1;
-    }
-    return next <= this.#lastIndex ? next : undefined;
-  }
-
   /** Stops the thread that writes appends, if there is one. Call this before `close`. */
   async stopWriter(): Promise<void> {
-    const { beside } = this.#commits;
-    if (beside === undefined) return;
     this.settle();
-    this.#commits.beside = undefined;
-    await beside.close();
+    const writer = this.#background?.writer;
+    this.#background = undefined;
+    await writer?.close();
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     try {
-      if (!this.#commits.hasFailed) {
-        this.settle();
-        this.#commits.run(() => {
-          this.#meta.hardState = this.#storable(this.#hardState);
-          this.#meta.clean = true;
-        });
-      }
-    } catch (error) {
-      // All acknowledged entries are already durable. The flag and the hint are not essential.
-      if (!isFull(error)) throw error;
+      if (this.#commits.failure !== undefined) return;
+      // All acknowledged entries are already durable. The commit index is only a hint.
+      unlessFull(() =>
+        this.#commit(() => this.#meta.write("hard_state", this.#storable(this.#hardState)))
+      );
     } finally {
-      this.#commits.close();
+      this.#commits.failure ??= new Error(`${this.#rotation.active.path} is closed`);
+      this.#rotation.close();
     }
   }
 
+  get #meta(): LogMeta {
+    return this.#rotation.active.meta;
+  }
+
+  /** Runs a write that ends in one commit, after the append in progress. */
+  #commit(write: () => void): void {
+    this.settle();
+    this.#commits.run(write);
+  }
+
   #load(): void {
-    const last = this.#rows.atOrBefore(Number.MAX_SAFE_INTEGER);
+    const { active: { path, meta, rows }, lastSealedIndex } = this.#rotation;
+    const identity = meta.read("identity");
+    if (identity !== undefined) {
+      this.#identity = { ...identity, runs: identity.runs ?? [] };
+      this.#rotation.stagger(identity.nodeId);
+    }
+    this.#hardState = meta.read("hard_state") ?? this.#hardState;
+    const last = rows.atOrBefore(Number.MAX_SAFE_INTEGER) ??
+      (lastSealedIndex === undefined ? undefined : this.#rotation.holding(lastSealedIndex));
     this.#lastIndex = this.#snapshot.index;
     this.#lastTerm = this.#snapshot.term;
     this.#endBytes = last?.endBytes ?? 0;
     this.#startBytes = this.#endBytes;
-    this.#purgeBefore = this.firstIndex;
     if (last !== undefined && last.last > this.#snapshot.index) {
-      const live = this.#rows.holding(this.firstIndex);
+      const live = this.#rotation.holding(this.firstIndex);
       this.#lastIndex = last.last;
       this.#lastTerm = last.lastTerm;
       this.#startBytes = live.endBytes - live.dataBytes;
-      this.#purgeBefore = live.first;
       this.#verifyEnd(last);
     }
     const commit = Math.max(this.#hardState.commit, last?.commit ?? 0, this.#snapshot.index);
     this.#hardState = { ...this.#hardState, commit };
     if (commit > this.#lastIndex) {
       const where = `entries ${this.#lastIndex + 1}..${commit}`;
-      throw new LogCorruptError(this.#database.path, where, "they are missing");
+      throw new LogCorruptError(path, where, "they are missing");
     }
     if (this.#hardState.term < this.#lastTerm) {
       const what = `the last entry has term ${this.#lastTerm}, the node ${this.#hardState.term}`;
-      throw new LogCorruptError(this.#database.path, '"hard_state" of the meta table', what);
+      throw new LogCorruptError(path, '"hard_state" of the meta table', what);
     }
   }
 
@@ -395,7 +373,7 @@ export class RaftLog implements LogStore {
     const cached = [last];
     let { first, dataBytes: bytes } = last;
     for (let rows = 1; first > this.firstIndex && rows < OPEN_VERIFY_ROWS; rows++) {
-      const row = this.#rows.holding(first - 1);
+      const row = this.#rotation.holding(first - 1);
       bytes += row.dataBytes;
       if (bytes > OPEN_VERIFY_BYTES) break;
       if (bytes <= OPEN_CACHE_BYTES) cached.push(row);
@@ -405,63 +383,68 @@ export class RaftLog implements LogStore {
     this.#cache.compact(this.#snapshot.index);
   }
 
+  /** Asserts that these entries may follow the present log, given the state written with them. */
+  #checkAppend(entries: readonly Entry[], state: HardState): void {
+    const first = entries[0].index;
+    const last = entries[entries.length - 1];
+    assert(first >= this.firstIndex && first <= this.#lastIndex + 1, "no gap in the log");
+    assert(first > this.#hardState.commit, "a committed entry is never replaced");
+    assert(last.index === first + entries.length - 1, "entries of a batch are contiguous");
+    assert(last.term <= state.term, "no entry is of a later term than the node");
+  }
+
   /** Appends after the last entry. Returns false if `written` will be called later. */
   #appendUsual(
     entries: readonly Entry[],
     state: HardState,
     written: ((outcome: AppendOutcome) => void) | undefined,
   ): boolean {
-    const { beside, sql } = this.#commits;
-    const isBeside = written !== undefined && beside !== undefined;
+    const { active } = this.#rotation;
+    const background = written && this.#background?.isWanted ? this.#background : undefined;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
-    const memory = this.#commits.rowMemory(isBeside);
-    const { rows, endBytes } = this.#rows.encode(entries, this.#endBytes, commit, memory);
-    const purge = this.#purgeBefore > 0 ? this.#purgeRange(this.#purgeBefore) : undefined;
-    const checkpoints = this.#commits.isCheckpointDue(endBytes - this.#endBytes, isBeside);
-    const job: LogJob = { rows, purge, checkpoints };
-    const done = (ms?: number) => {
-      if (ms !== undefined) this.#commits.observe(ms);
-      if (purge === undefined) this.#purgeBefore = 0;
-      else this.#row = undefined;
+    const memory = background === undefined
+      ? this.#rowMemory ??= new RowMemory(new ArrayBuffer(OWN_ROWS_BYTES))
+      : background.writer.memory;
+    const { rows, endBytes } = active.rows.encode(entries, this.#endBytes, commit, memory);
+    const checkpoints = this.#rotation.countAppend(endBytes - this.#endBytes);
+    const finish = () => {
       this.#appended(entries, endBytes);
       this.#hardState = state;
     };
-    if (isBeside) {
-      beside.begin({ job, finish: done, written });
+    if (background !== undefined && written !== undefined) {
+      background.begin(active, { rows, checkpoints }, { finish, written });
       return false;
     }
-    this.#commits.run(() => runLogJob(this.#rows, sql, job), "append");
-    done();
-    if (checkpoints) this.#commits.checkpoint();
+    this.#commits.run(() => active.append(rows), "append");
+    finish();
+    if (checkpoints) this.#commits.guard(() => active.checkpoint());
     return true;
   }
 
   /** Appends entries that replace existing ones, or that come with a new term or vote. */
   #replaceEnd(entries: readonly Entry[], state: HardState, stateChanged: boolean): void {
+    const { active } = this.#rotation;
     const first = entries[0].index;
-    const truncates = first <= this.#lastIndex;
-    const holder = truncates ? this.#read(Math.max(first - 1, this.firstIndex)) : undefined;
+    // The row with the first replaced entry is removed. Its earlier entries are written again.
+    const cut = first <= this.#lastIndex ? this.#read(first) : undefined;
+    const kept = cut?.entries.slice(0, first - cut.first) ?? [];
+    const startBytes = cut === undefined ? this.#endBytes : cut.endBytes - cut.dataBytes;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
-    let endBytes = this.#endBytes;
+    const batch = first === this.firstIndex ? entries : [...kept, ...entries];
+    const { rows, endBytes } = active.rows.encode(batch, startBytes, commit);
     crashPoint("append_before");
-    this.#commits.transaction(() => {
-      if (stateChanged) this.#meta.hardState = { ...state, commit };
-      const startBytes = holder === undefined ? this.#endBytes : this.#truncate(first, holder);
-      endBytes = this.#insert(entries, startBytes, commit);
-      crashPoint("append_in_transaction");
-    }, "append");
+    this.#commits.run(() =>
+      this.#rotation.truncate(cut?.first ?? first, () => {
+        if (stateChanged) this.#meta.write("hard_state", { ...state, commit });
+        for (const row of rows) active.rows.write(row);
+        crashPoint("append_in_transaction");
+      }), "append");
     crashPoint("append_after");
-    if (truncates) this.#cache.truncate(first);
+    if (cut !== undefined) this.#cache.truncate(first);
     this.#row = undefined;
-    const checkpoints = this.#commits.isCheckpointDue(Math.max(0, endBytes - this.#endBytes));
     this.#appended(entries, endBytes);
-    if (checkpoints) this.#commits.checkpoint();
-  }
-
-  #insert(entries: readonly Entry[], startBytes: number, commit: number): number {
-    const { rows, endBytes } = this.#rows.encode(entries, startBytes, commit);
-    for (const row of rows) this.#rows.write(row);
-    return endBytes;
+    const checkpoints = this.#rotation.countAppend(endBytes - startBytes);
+    if (checkpoints) this.#commits.guard(() => active.checkpoint());
   }
 
   /** Notes that the appended entries are durable. */
@@ -473,28 +456,10 @@ export class RaftLog implements LogStore {
     this.#cache.push(entries);
   }
 
-  #purgeRange(before: number): PurgeRange | undefined {
-    return this.#commits.read(() => this.#rows.purgeRange(before, PURGE_ROWS, PURGE_BYTES));
-  }
-
-  /**
-   * Removes the entries from `index` on. `holder` is the row with the entry before it, or with
-   * `index` itself if that is the first entry. Returns the size of the log up to there, in bytes.
-   */
-  #truncate(index: number, holder: LogRow): number {
-    const cut = holder.last >= index;
-    this.#rows.deleteFrom(cut ? holder.first : index);
-    if (!cut) return holder.endBytes;
-    const startBytes = holder.endBytes - holder.dataBytes;
-    if (index === this.firstIndex) return startBytes;
-    const { entries, first, commit } = holder;
-    return this.#insert(entries.slice(0, index - first), startBytes, commit);
-  }
-
   #read(index: number): LogRow {
     const memo = this.#row;
     if (memo !== undefined && memo.first <= index && index <= memo.last) return memo;
-    this.#row = this.#commits.read(() => this.#rows.holding(index));
+    this.#row = this.#commits.guard(() => this.#rotation.holding(index));
     return this.#row;
   }
 }

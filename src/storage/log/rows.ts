@@ -18,14 +18,11 @@ export interface EncodedRows {
   readonly endBytes: number;
 }
 
-/** The rows to delete: those within both limits. */
-export interface PurgeRange {
-  readonly firstMax: number;
-  readonly endBytesMax: number;
-}
-
 /** A batch is split into rows of about this many bytes, to limit what one read loads. */
 const ROW_BYTES_MAX = 1024 * 1024;
+/** The limits of one `deleteOldest`. */
+const DELETE_ROWS_MAX = 256;
+const DELETE_BYTES_MAX = 8 * 1024 * 1024;
 const COLUMNS = "first, last, first_term, last_term, commit_index, end_bytes, checksum, data";
 
 /** The log table, with one row for each batch of entries. Each row is verified when it is read. */
@@ -35,9 +32,10 @@ export class LogRows {
   readonly #insert: SqlStatement;
   readonly #at: SqlStatement;
   readonly #next: SqlStatement;
-  readonly #bounds: SqlStatement;
+  readonly #oldest: SqlStatement;
   readonly #deleteFrom: SqlStatement;
-  readonly #deleteRange: SqlStatement;
+  readonly #deleteAll: SqlStatement;
+  readonly #deleteOldest: SqlStatement;
 
   constructor(database: SqlDatabase, salt: number) {
     this.#path = database.path;
@@ -48,12 +46,14 @@ export class LogRows {
     const select = `SELECT ${COLUMNS} FROM log`;
     this.#at = database.prepare(`${select} WHERE first <= ? ORDER BY first DESC LIMIT 1`);
     this.#next = database.prepare(`${select} WHERE first >= ? ORDER BY first LIMIT 1`);
-    this.#bounds = database.prepare(
-      "SELECT first, end_bytes FROM log WHERE first < ? ORDER BY first LIMIT 1 OFFSET ?",
-    );
+    const oldest = "SELECT first, last, end_bytes FROM log ORDER BY first";
+    this.#oldest = database.prepare(`${oldest} LIMIT 1`);
     this.#deleteFrom = database.prepare("DELETE FROM log WHERE first >= ?");
-    this.#deleteRange = database.prepare(
-      "DELETE FROM log WHERE first <= ? AND end_bytes <= ?",
+    // Without a WHERE clause, SQLite frees whole pages instead of single rows.
+    this.#deleteAll = database.prepare("DELETE FROM log");
+    this.#deleteOldest = database.prepare(
+      `DELETE FROM log WHERE first IN (SELECT first FROM (${oldest} LIMIT ${DELETE_ROWS_MAX}) ` +
+        "WHERE last <= ? AND end_bytes <= ?)",
     );
   }
 
@@ -115,26 +115,18 @@ export class LogRows {
 
   /** Deletes the rows that begin at or after `index`. */
   deleteFrom(index: number): void {
-    this.#deleteFrom.run(index);
+    if (index === 0) this.#deleteAll.run();
+    else this.#deleteFrom.run(index);
   }
 
-  /**
-   * The range of the oldest rows for `purge`, among those that begin before `index`. It has at most
-   * `rowsMax` rows and about `bytesMax` bytes, but at least one row. Undefined when there are none.
-   */
-  purgeRange(index: number, rowsMax: number, bytesMax: number): PurgeRange | undefined {
-    const oldest = this.#bounds.get(index, 0);
-    if (oldest === undefined) return undefined;
-    const next = this.#bounds.get(index, rowsMax);
-    // Only one upper limit for `first`: with two, SQLite would use one of them in the index, and
-    // read all rows up to the other.
-    const firstMax = (next === undefined ? index : Number(next.first)) - 1;
-    return { firstMax, endBytesMax: Number(oldest.end_bytes) + bytesMax };
+  /** Whether a row ends at or before `index`. */
+  hasUpTo(index: number): boolean {
+    return Number(this.#oldest.get()?.last ?? Infinity) <= index;
   }
 
-  /** Deletes the rows in a range. */
-  purge({ firstMax, endBytesMax }: PurgeRange): void {
-    this.#deleteRange.run(firstMax, endBytesMax);
+  /** Deletes a limited number of the oldest rows that end at or before `index`. */
+  deleteOldest(index: number): void {
+    this.#deleteOldest.run(index, Number(this.#oldest.get()?.end_bytes ?? 0) + DELETE_BYTES_MAX);
   }
 
   #verified(row: SqlRow): LogRow {

@@ -1,5 +1,8 @@
 import type { Histogram } from "../../base/histogram.ts";
 import type { Entry, HardState, LogReader, SnapshotMeta } from "../../raft/types.ts";
+import type { LogDatabase } from "./database.ts";
+import type { RowMemory } from "./row_memory.ts";
+import type { EncodedRows } from "./rows.ts";
 
 /** The identity of this node. It is written when the node first starts or joins a cluster. */
 export interface Identity {
@@ -52,7 +55,34 @@ export type LogWriterMode = "auto" | "inline" | "worker";
 
 export type AppendOutcome = "durable" | "full";
 
-/** The durable Raft log of one node: log.db. */
+/** The writes of an append, for one transaction. */
+export interface LogJob {
+  readonly rows: EncodedRows["rows"];
+  /** Whether a checkpoint follows the commit. */
+  readonly checkpoints: boolean;
+}
+
+/** Runs jobs on another thread, one at a time. */
+export interface LogWriter {
+  /** Called when a job or the writer has ended. */
+  onDone: () => void;
+  /** Called when the writer was idle for long, and gives up what it holds until the next job. */
+  onRest?: () => void;
+  /** For the rows of the next job. A writer without it gets rows with memory of their own. */
+  readonly memory?: RowMemory;
+  begin(database: LogDatabase, job: LogJob): void;
+  /**
+   * The duration of the job in milliseconds when it is durable. Undefined while it runs. Throws the
+   * job's error, which means that nothing was written.
+   */
+  tookMs(): number | undefined;
+  /** Blocks until the job has ended. */
+  wait(): void;
+  /** Resolves when the file is closed. */
+  close(): Promise<void>;
+}
+
+/** The durable Raft log of one node. */
 export interface LogStore extends LogReader {
   readonly identity: Identity | undefined;
   setIdentity(identity: Identity): void;

@@ -1,8 +1,7 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { type LogWorkerData, runLogJob, type SentLogJob, type SharedData } from "../log/writer.ts";
-import { isFull, openLogDatabase, prepareStatements, rollBack } from "../log/database.ts";
-import { LogRows } from "../log/rows.ts";
+import { LogDatabase } from "../log/database.ts";
+import type { LogWorkerData, SentLogJob, SharedData } from "./log_writer.ts";
 import { fromSent, type SentValue } from "./sent_value.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import type { SqlValue } from "../sqlite/types.ts";
@@ -14,48 +13,41 @@ assert(parentPort !== null, "the log worker is started as a worker");
 void run(parentPort, workerData as LogWorkerData);
 
 async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
-  const { path, driver, memory } = data;
   const received: unknown[] = [];
   const early = (message: unknown) => received.push(message);
   port.on("message", early);
-  const database = openLogDatabase(await loadSqlite(driver), path, false);
-  // Rows arrive with their checksums, so the salt is not needed.
-  const rows = new LogRows(database, 0);
-  const sql = prepareStatements(database);
-  const outcome = new WorkerOutcome(memory);
+  const driver = await loadSqlite(data.driver);
+  const outcome = new WorkerOutcome(data.memory);
+  let database: LogDatabase | undefined;
   port.off("message", early);
   const taken = (value: SentValue | SharedData): SqlValue => {
     const isShared = value !== null && typeof value === "object" && "offset" in value;
     return isShared ? new Uint8Array(data.rows, value.offset, value.length) : fromSent(value);
   };
-  const runJob = (sent: SentLogJob): void => {
-    const job = { ...sent, rows: sent.rows.map((row) => row.map(taken)) };
+  const connect = (path: string): LogDatabase => {
+    if (database?.path === path) return database;
+    database?.close();
+    database = undefined;
+    return database = new LogDatabase(driver, path, { access: "shared" });
+  };
+  const runJob = ({ path, rows, checkpoints }: SentLogJob): void => {
     const startMs = performance.now();
     let isCommitted = false;
     try {
-      runLogJob(rows, sql, job);
+      connect(path).append(rows.map((row) => row.map(taken)));
       outcome.tookMs = performance.now() - startMs;
       isCommitted = true;
     } catch (error) {
-      rollBack(sql);
       outcome.fail(error);
     }
     outcome.advance(isCommitted);
     port.postMessage("done");
-    if (isCommitted && job.checkpoints) checkpoint();
-  };
-  const checkpoint = (): void => {
-    try {
-      sql.checkpoint.get();
-    } catch (error) {
-      // The disk is full: a later checkpoint copies the pages. Any other error ends the worker, and
-      // so the node.
-      if (!isFull(error)) throw error;
-    }
+    // An error of the checkpoint ends the worker, and so the node.
+    if (isCommitted && checkpoints) database?.checkpoint();
   };
   const take = (message: unknown): void => {
     if (message !== "close") return runJob(message as SentLogJob);
-    database.close();
+    database?.close();
     port.postMessage("closed");
   };
   port.on("message", take);

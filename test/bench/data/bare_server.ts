@@ -2,7 +2,7 @@ import { fsyncSync, openSync, writeSync } from "node:fs";
 import { noConnectionLimits } from "../../../src/listeners/connection_limit.ts";
 import { join } from "node:path";
 import { type ClientSocket, createStreamServer } from "../../../src/listeners/stream_server.ts";
-import { openLogDatabase, prepareStatements } from "../../../src/storage/log/database.ts";
+import { openLogConnection } from "../../../src/storage/log/database.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 /*
@@ -41,11 +41,11 @@ function openFile(): (bytes: Uint8Array) => void {
 }
 
 async function openRows(): Promise<(bytes: Uint8Array) => void> {
-  const database = openLogDatabase(await loadSqlite(), path);
+  const database = openLogConnection(await loadSqlite(), path, true);
   database.exec("CREATE TABLE requests(end_bytes INTEGER PRIMARY KEY, data)");
   const insert = database.prepare("INSERT INTO requests VALUES (?, ?)");
   const purge = database.prepare("DELETE FROM requests WHERE end_bytes < ?");
-  const { checkpoint } = prepareStatements(database);
+  const checkpoint = database.prepare("PRAGMA wal_checkpoint(PASSIVE)");
   let [endBytes, walBytes] = [0, 0];
   return (bytes) => {
     insert.run(endBytes += bytes.length, bytes);

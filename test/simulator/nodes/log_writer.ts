@@ -1,12 +1,6 @@
 import { assert } from "../../../src/base/assert.ts";
-import { type LogJob, type LogWriter, runLogJob } from "../../../src/storage/log/writer.ts";
-import {
-  type LogStatements,
-  prepareStatements,
-  rollBack,
-} from "../../../src/storage/log/database.ts";
-import { LogRows } from "../../../src/storage/log/rows.ts";
-import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
+import type { LogDatabase } from "../../../src/storage/log/database.ts";
+import type { LogJob, LogWriter } from "../../../src/storage/log/types.ts";
 import type { Process } from "../process.ts";
 
 const USUAL_MS_MAX = 3;
@@ -23,14 +17,12 @@ export class SimLogWriter implements LogWriter {
   readonly #process: Process;
   readonly #random: () => number;
   readonly #stallMs: () => number;
-  readonly #rows: LogRows;
-  readonly #sql: LogStatements;
+  #database: LogDatabase | undefined;
   #job: LogJob | undefined;
   #failure: unknown;
 
   /** `random`: a number in [0, 1); `stallMs`: how long a write may take when the disk stalls. */
   constructor(
-    database: SqlDatabase,
     process: Process,
     random: () => number,
     stallMs: () => number,
@@ -38,12 +30,11 @@ export class SimLogWriter implements LogWriter {
     this.#process = process;
     this.#random = random;
     this.#stallMs = stallMs;
-    this.#rows = new LogRows(database, 0);
-    this.#sql = prepareStatements(database);
   }
 
-  begin(job: LogJob): void {
+  begin(database: LogDatabase, job: LogJob): void {
     assert(this.#job === undefined, "one job at a time");
+    this.#database = database;
     this.#job = job;
     this.#failure = undefined;
     const msMax = this.#random() < SLOW_SHARE ? SLOW_MS_MAX : USUAL_MS_MAX;
@@ -80,9 +71,8 @@ export class SimLogWriter implements LogWriter {
   #run(job: LogJob): void {
     this.#job = undefined;
     try {
-      runLogJob(this.#rows, this.#sql, job);
+      this.#database!.append(job.rows);
     } catch (error) {
-      rollBack(this.#sql);
       this.#failure = error;
     }
   }

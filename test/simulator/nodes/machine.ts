@@ -2,6 +2,8 @@ import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Clock, sleep } from "../../../src/base/clock.ts";
+import { LogMeta } from "../../../src/storage/log/meta.ts";
+import { databasePath } from "../../../src/storage/log/rotation.ts";
 import type { Entropy } from "../../../src/base/entropy.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { type NodeStorageOptions, type StorageOutside } from "../../../src/server/node_storage.ts";
@@ -23,6 +25,8 @@ import { SimCheckpointer } from "./checkpointer.ts";
 import { SimLogWriter } from "./log_writer.ts";
 import { simDriver } from "./sqlite.ts";
 import { simStateFile } from "./state_file.ts";
+
+const HAS_LOG = "SELECT 1 FROM sqlite_schema WHERE name = 'log'";
 
 /** How often a reading of the clock finds that time has passed, and how much. */
 const WORK_SHARE_MAX = 0.3;
@@ -116,8 +120,7 @@ export class MemoryMachine implements Machine, DiskFaults {
         close: () => {},
       }),
       checkpointer: (sql) => checkpointerOf(sql, process, () => this.random()),
-      logWriter: (log) =>
-        new SimLogWriter(log, process, () => this.random(), () => this.rules.stallMs),
+      logWriter: () => new SimLogWriter(process, () => this.random(), () => this.rules.stallMs),
       stateFile: ({ path }) => simStateFile(this, path, process.clock),
       checkState: () => sleep(process.clock, 1 + this.random() * 30),
       writeRdb: async (task) => {
@@ -133,9 +136,27 @@ export class MemoryMachine implements Machine, DiskFaults {
     return this.disk.names.get(`/${this.#options.host}/state.db`)?.database?.raw;
   }
 
-  /** The committed data of log.db, if there is one. */
-  get log(): SqlDatabase | undefined {
-    return this.disk.names.get(`/${this.#options.host}/log.db`)?.database?.raw;
+  /** The committed data of the log's databases, by number. */
+  get logs(): SqlDatabase[] {
+    const logs: SqlDatabase[] = [];
+    for (;;) {
+      const path = databasePath(`/${this.#options.host}/log.db`, logs.length);
+      const raw = this.disk.names.get(path)?.database?.raw;
+      if (raw?.prepare(HAS_LOG).get() === undefined) return logs;
+      logs.push(raw);
+    }
+  }
+
+  /** The sealed databases and then the active one, each with the last index that counts in it. */
+  get logsInUse(): { readonly raw: SqlDatabase; readonly last: number }[] {
+    const { logs } = this;
+    const turns = logs.map((raw) => ({ raw, ...new LogMeta(raw).turn }));
+    const active = turns.sort((a, b) => b.number - a.number).at(0);
+    if (active === undefined) return [];
+    const { index } = new LogMeta(active.raw).snapshot;
+    const sealed = active.sealed.filter(({ last }) => last > index)
+      .map(({ database, last }) => ({ raw: logs[database], last }));
+    return [...sealed, { raw: active.raw, last: Number.MAX_SAFE_INTEGER }];
   }
 
   checkAlive(generation: number): void {
@@ -156,9 +177,7 @@ export class MemoryMachine implements Machine, DiskFaults {
 
   /** Flips one bit in a row of the log. Returns false if there is none. */
   flipBit(): boolean {
-    const log = this.disk.names.get(`/${this.#options.host}/log.db`)?.database?.raw;
-    const table = log?.prepare("SELECT name FROM sqlite_master WHERE name = 'log'").get();
-    if (table === undefined) return false;
+    const log = this.logsInUse.at(-1)?.raw;
     const row = log?.prepare("SELECT first, data FROM log ORDER BY first DESC LIMIT 1").get();
     if (log === undefined || row === undefined) return false;
     const data = Uint8Array.from(row.data as Uint8Array);
@@ -254,7 +273,7 @@ export class RealMachine implements Machine {
         return directory;
       },
       checkpointer: (sql) => checkpointerOf(sql, process, random),
-      logWriter: (log) => new SimLogWriter(log, process, random, () => this.rules.stallMs),
+      logWriter: () => new SimLogWriter(process, random, () => this.rules.stallMs),
       stateFile: (options) => {
         const file = new SqliteStateFile(options);
         this.#closers.push(() => file.close());

@@ -192,6 +192,7 @@ export class SimNode {
       workLimits: rules.workLimits,
       changesBytes: rules.changesBytes,
       logCacheBytes: rules.logCacheBytes,
+      logBytesMax: rules.logBytesMax,
       logWriter: rules.logWriter,
     });
     this.storage = storage;
@@ -315,6 +316,7 @@ export class SimNode {
       logLevel: "info",
       logFormat: "text",
       sqliteDriver: "auto",
+      logBytesMax: rules.logBytesMax,
       logWriter: rules.logWriter,
       isPeerPortFixed: true,
       peerHost: this.name,

@@ -117,23 +117,6 @@ test("damage far from the end is found when read, and never served", () => {
   damaged.close();
 });
 
-test("verify goes through the log in bounded steps and finds damage", () => {
-  const log = openRaftLog(driver, path);
-  for (let i = 1; i <= 30; i++) log.append([entry(i, 1, 400_000)], TERM_1);
-  const steps: number[] = [];
-  for (let next: number | undefined = 1; next !== undefined;) {
-    steps.push(next);
-    next = log.verify(next, 1_000_000);
-  }
-  expect(steps).toEqual([1, 4, 7, 10, 13, 16, 19, 22, 25, 28]);
-  log.close();
-  edit((database) => database.exec("DELETE FROM log WHERE first = 8"));
-  const damaged = openRaftLog(driver, path);
-  expect(damaged.verify(1, 1_000_000)).toBe(4);
-  expect(() => damaged.verify(7, 1_000_000)).toThrow(/entries 8\.\.8: they are missing/);
-  damaged.close();
-});
-
 test("flipped bytes anywhere in the file are detected or harmless", async () => {
   makeLog();
   const original = await Bun.file(path).bytes();
@@ -179,13 +162,13 @@ describe("what is not a log of Balsa", () => {
   test("is refused when its format version is newer", () => {
     makeLog();
     edit((database) => {
-      const value = JSON.stringify({ version: 2, salt: 1 });
+      const value = JSON.stringify({ version: 3, salt: 1 });
       database.prepare("UPDATE meta SET value = ?, checksum = ? WHERE key = 'format'")
         .run(value, Bun.hash.crc32(`format\0${value}`));
     });
     const error = openError();
     expect(error).toBeInstanceOf(StorageFormatError);
-    expect(error.message).toContain("format version 2, and this program reads up to 1");
+    expect(error.message).toContain("format version 3, and this program reads up to 2");
   });
 
   test("is refused when the meta table was changed", () => {

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { Prng } from "../../../src/base/prng.ts";
+import { CRASH_POINTS } from "../../../src/storage/crash_point.ts";
 import type { LogWriterMode } from "../../../src/storage/log/types.ts";
 import { openRaftLog } from "../../../src/storage/log/raft_log.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { entry, plain, temporaryDirectory } from "./fixture.ts";
+import { entry, plain, stored, temporaryDirectory } from "./fixture.ts";
 import { testWith } from "../../machine.ts";
 
 const driver = await loadSqlite();
@@ -52,7 +53,6 @@ test("every append acknowledged before kill -9 is there after a reopen", async (
       round % 4 < 2 ? "inline" : "worker",
     );
     const log = openRaftLog(driver, path, { cacheBytes: 0 });
-    expect(log.wasClean).toBe(false);
     expect(log.lastIndex).toBeGreaterThanOrEqual(acknowledged);
     expect(log.lastIndex).toBeLessThanOrEqual(acknowledged + 500);
     expect(log.hardState.term).toBe(1);
@@ -63,6 +63,25 @@ test("every append acknowledged before kill -9 is there after a reopen", async (
     log.close();
   }
 }, 180_000);
+
+for (const point of CRASH_POINTS.filter((each) => each.startsWith("switch"))) {
+  test.each(["inline", "worker"])(`kill -9 at ${point} loses nothing (%s)`, (writer) => {
+    // The later passes come after a compaction, when databases are used again.
+    for (const pass of point === "switch_created" ? [1, 1] : [1, 5, 2]) {
+      const run = spawnSync(process.execPath, [WRITER, path, "2000", writer], {
+        encoding: "utf8",
+        env: { ...process.env, BALSA_TEST_CRASH: `${point}:${pass}` },
+      });
+      expect([run.signal, run.stderr]).toEqual(["SIGKILL", ""]);
+      const log = openRaftLog(driver, path, { cacheBytes: 0 });
+      const printed = run.stdout.trim().split("\n").at(-1);
+      if (printed !== "open") expect(log.lastIndex).toBe(Number(printed));
+      expect(log.hardState).toMatchObject({ term: 1, votedFor: 1 });
+      expect(stored(log).length).toBe(log.lastIndex - log.snapshot.index);
+      log.close();
+    }
+  }, 60_000);
+}
 
 describe("each runtime reads what the others wrote", () => {
   test("Bun and Deno in turn", () => {
@@ -75,9 +94,8 @@ describe("each runtime reads what the others wrote", () => {
       });
       expect(run.stderr).toBe("");
       const log = openRaftLog(driver, path, { cacheBytes: 0 });
-      expect(log.wasClean).toBe(true);
       expect(log.lastIndex).toBeGreaterThan(last);
-      expect(log.verify(1, Infinity)).toBeUndefined();
+      expect(stored(log).length).toBe(log.lastIndex);
       last = log.lastIndex;
       log.close();
     }

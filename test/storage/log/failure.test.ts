@@ -1,19 +1,18 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { openRaftLog, RaftLog } from "../../../src/storage/log/raft_log.ts";
-import { openLogDatabase } from "../../../src/storage/log/database.ts";
+import { openRaftLog, type RaftLog } from "../../../src/storage/log/raft_log.ts";
+import { databasePath } from "../../../src/storage/log/rotation.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import {
-  type SqlDatabase,
+  type SqliteDriver,
   SqliteError,
-  type SqlStatement,
   type SqlValue,
 } from "../../../src/storage/sqlite/types.ts";
-import { entriesOf, plain, snapshotAt, temporaryDirectory } from "./fixture.ts";
+import { entriesOf, plain, snapshotAt, stored, temporaryDirectory } from "./fixture.ts";
 import { testWhere } from "../../machine.ts";
 
 const driver = await loadSqlite();
@@ -30,44 +29,31 @@ beforeEach(() => {
 
 afterEach(() => directory.remove());
 
-/** A connection on which the statement number `failAt` fails. */
-class FaultyDatabase implements SqlDatabase {
-  readonly path: string;
-  readonly #database: SqlDatabase;
-  code = "SQLITE_IOERR";
-  failAt = 0;
-
-  constructor(database: SqlDatabase) {
-    this.#database = database;
-    this.path = database.path;
-  }
-
-  exec(sql: string): void {
-    this.#database.exec(sql);
-  }
-
-  prepare(sql: string): SqlStatement {
-    const statement = this.#database.prepare(sql);
-    const faulty = <T>(run: (...params: SqlValue[]) => T) => (...params: SqlValue[]): T => {
-      if (this.failAt > 0 && --this.failAt === 0) throw new SqliteError("injected", this.code);
-      return run(...params);
-    };
+/** Opens a log whose statement number `failAt` fails, counted over all its databases. */
+function openFaulty(
+  databaseBytes?: number,
+): { log: RaftLog; faulty: { code: string; failAt: number } } {
+  const faulty = { code: "SQLITE_IOERR", failAt: 0 };
+  const failing = <A extends unknown[], T>(run: (...params: A) => T) => (...params: A): T => {
+    if (faulty.failAt > 0 && --faulty.failAt === 0) throw new SqliteError("injected", faulty.code);
+    return run(...params);
+  };
+  const open: SqliteDriver["open"] = (at, options) => {
+    const database = driver.open(at, options);
     return {
-      run: faulty((...params) => statement.run(...params)),
-      get: faulty((...params) => statement.get(...params)),
-      all: faulty((...params) => statement.all(...params)),
-      iterate: faulty((...params) => statement.iterate(...params)),
+      path: at,
+      exec: (
+        sql,
+      ) => (sql.startsWith("PRAGMA") ? database.exec(sql) : failing(() => database.exec(sql))()),
+      prepare(sql) {
+        const statement = database.prepare(sql);
+        if (/^(SELECT|PRAGMA)/.test(sql)) return statement;
+        return { ...statement, run: failing((...params: SqlValue[]) => statement.run(...params)) };
+      },
+      close: () => database.close(),
     };
-  }
-
-  close(): void {
-    this.#database.close();
-  }
-}
-
-function openFaulty(): { log: RaftLog; faulty: FaultyDatabase } {
-  const faulty = new FaultyDatabase(openLogDatabase(driver, path));
-  return { log: new RaftLog(faulty), faulty };
+  };
+  return { log: openRaftLog({ ...driver, open }, path, { databaseBytes }), faulty };
 }
 
 const OPERATIONS: Record<string, (log: RaftLog) => void> = {
@@ -110,10 +96,32 @@ for (const [name, operate] of Object.entries(OPERATIONS)) {
     log.close();
     const reopened = openRaftLog(driver, path);
     expect(snapshotOf(reopened)).toEqual(after);
-    expect(reopened.verify(1, Infinity)).toBeUndefined();
     reopened.close();
   });
 }
+
+test("a full disk at any statement of a switch loses nothing, and the switch comes later", () => {
+  for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
+    path = join(directory.path, `${failAt}.db`);
+    const { log, faulty } = openFaulty(30_000);
+    log.append(entriesOf(1, 1, 1, 40_000), TERM_1);
+    Object.assign(faulty, { code: "SQLITE_FULL", failAt });
+    try {
+      log.append(entriesOf(2, 2, 1, 40_000), undefined);
+    } catch (error) {
+      expect((error as SqliteError).code).toBe("SQLITE_FULL");
+    }
+    hasFailed = faulty.failAt === 0;
+    faulty.failAt = 0;
+    log.append(entriesOf(log.lastIndex + 1, 3, 1, 40_000), undefined);
+    log.close();
+    expect(existsSync(databasePath(path, 1))).toBe(true);
+    const reopened = openRaftLog(driver, path);
+    expect(stored(reopened)).toEqual(entriesOf(1, 3, 1, 40_000).map(plain));
+    expect(reopened.hardState).toEqual(TERM_1);
+    reopened.close();
+  }
+});
 
 test("an I/O error is final", () => {
   const { log, faulty } = openFaulty();
@@ -126,7 +134,6 @@ test("an I/O error is final", () => {
   log.close();
   const reopened = openRaftLog(driver, path);
   expect(reopened.lastIndex).toBe(3);
-  expect(reopened.wasClean).toBe(false);
   reopened.close();
 });
 
@@ -144,25 +151,4 @@ describe("a disk that is really full", () => {
       expect(run.stdout).toBe("ok\n");
     },
   );
-});
-
-test("the WAL stays bounded while the log grows", () => {
-  const log = openRaftLog(driver, path);
-  let largest = 0;
-  for (let i = 0; i < 60; i++) {
-    log.append(entriesOf(i * 2 + 1, i * 2 + 2, 1, 250_000), TERM_1);
-    largest = Math.max(largest, statSync(path + "-wal").size);
-  }
-  expect(largest).toBeGreaterThan(2_000_000);
-  expect(largest).toBeLessThan(10_000_000);
-  log.close();
-});
-
-test("a WAL that one large batch made is cut back", () => {
-  const log = openRaftLog(driver, path);
-  log.append(entriesOf(1, 1, 1, 30_000_000), TERM_1);
-  expect(statSync(path + "-wal").size).toBeGreaterThan(30_000_000);
-  for (let i = 2; i <= 4; i++) log.append(entriesOf(i, i), undefined);
-  expect(statSync(path + "-wal").size).toBeLessThanOrEqual(16 * 1024 * 1024);
-  log.close();
 });

@@ -1,8 +1,21 @@
-import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fromUint8Array } from "../../../src/base/bytes.ts";
 import type { Configuration, Entry, EntryKind, SnapshotMeta } from "../../../src/raft/types.ts";
+import type { RaftLog } from "../../../src/storage/log/raft_log.ts";
+import type { LogWriter } from "../../../src/storage/log/types.ts";
+import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
+import { WorkerLogWriter } from "../../../src/storage/workers/log_writer.ts";
 
 export const CONFIGURATION: Configuration = {
   voters: [1, 2, 3],
@@ -37,6 +50,21 @@ export function snapshotAt(index: number, term: number): SnapshotMeta {
 /** Converts an entry to a plain value for comparisons. */
 export function plain(e: Entry): unknown {
   return [e.index, e.term, e.kind, fromUint8Array(e.data)];
+}
+
+/** Returns all entries of a log as plain values. */
+export function stored(log: RaftLog): unknown[] {
+  return (log.entries(log.firstIndex, log.lastIndex + 1, Infinity) ?? []).map(plain);
+}
+
+export function makeWriter(driver: SqliteDriver): LogWriter {
+  return new WorkerLogWriter(driver.name);
+}
+
+/** The size of the files in a directory whose names end with `suffix`, in bytes. */
+export function bytesIn(directory: string, suffix = ""): number {
+  return readdirSync(directory).filter((name) => name.endsWith(suffix))
+    .reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
 }
 
 /** Changes one byte of a file in place. */

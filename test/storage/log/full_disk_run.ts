@@ -4,7 +4,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { openRaftLog } from "../../../src/storage/log/raft_log.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { entry, plain } from "./fixture.ts";
+import { entry, plain, stored } from "./fixture.ts";
 
 // Fills the small file system in the first argument, then frees space again. Prints "ok".
 const directory = process.argv[2];
@@ -14,7 +14,7 @@ const isFull = (error: unknown) => (error as { code?: string }).code === "SQLITE
 const state = { term: 1, votedFor: 1, commit: 0 };
 
 writeFileSync(join(directory, "ballast"), new Uint8Array(6 << 20));
-let log = openRaftLog(driver, path);
+let log = openRaftLog(driver, path, { databaseBytes: 2 << 20 });
 log.append([], state);
 let failures = 0;
 for (let i = 0; i < 200 && failures < 5; i++) {
@@ -46,6 +46,6 @@ log.close();
 log = openRaftLog(driver, path, { cacheBytes: 0 });
 strictEqual(log.lastIndex, last + 5);
 strictEqual(log.hardState.term, 2);
-strictEqual(log.verify(1, Infinity), undefined);
+strictEqual(stored(log).length, last + 5);
 log.close();
 console.log("ok");

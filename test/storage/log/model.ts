@@ -105,6 +105,7 @@ export async function compareWithModel(seed: number, place: LogPlace): Promise<v
   const { driver, path, crash } = place;
   const options: RaftLogOptions = {
     ...place.options,
+    databaseBytes: [4000, 40_000, 400_000][seed % 3],
     cacheBytes: seed % 2 === 1 ? 0 : 30_000,
   };
   let log = openRaftLog(driver, path, options);
@@ -118,7 +119,6 @@ export async function compareWithModel(seed: number, place: LogPlace): Promise<v
     if (isCrash) crash();
     else log.close();
     log = openRaftLog(driver, path, options);
-    expect(log.wasClean).toBe(!isCrash);
     expect(log.snapshot).toEqual(model.snapshot.index === 0 ? log.snapshot : model.snapshot);
     const { commit } = log.hardState;
     const wanted = Math.max(model.state.commit, model.snapshot.index);

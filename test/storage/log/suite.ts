@@ -73,7 +73,6 @@ function suite(makePlace: () => LogPlace): void {
       expect(log.identity).toEqual(identity);
       expect(log.hardState).toEqual({ term: 5_000_000_000, votedFor: 2, commit: 3 });
       expect(contents()).toEqual(entries.map(plain));
-      expect(log.wasClean).toBe(true);
     });
 
     test("takes a vote without entries", () => {
@@ -117,7 +116,6 @@ function suite(makePlace: () => LogPlace): void {
       log.append(entriesOf(1, 1, 2), term2);
       reopen();
       expect(contents()).toEqual(entriesOf(1, 1, 2).map(plain));
-      expect(log.verify(1, Infinity)).toBeUndefined();
     });
 
     test("truncates at the first index inside a row that is half compacted", () => {
@@ -211,19 +209,7 @@ function suite(makePlace: () => LogPlace): void {
       expect(contents()).toEqual(entriesOf(11, 12).map(plain));
     });
 
-    test("deletes the rows bit by bit, with the appends that follow", () => {
-      for (let i = 1; i <= 1000; i++) log.append([entry(i)], TERM_1);
-      log.compact(snapshotAt(900, 1));
-      for (let i = 1001; i <= 1010; i++) log.append([entry(i)], TERM_1);
-      log.close();
-      const database = place.driver.open(place.path, { synchronous: "full" });
-      expect(database.prepare("SELECT min(first) AS m FROM log").get()?.m).toBe(901);
-      database.close();
-      log = openRaftLog(place.driver, place.path, place.options);
-      expect(contents()).toEqual(entriesOf(901, 1010).map(plain));
-    });
-
-    test("deletes them without an append too, where the room is needed", () => {
+    test("deletes the rows in steps when their space is needed", () => {
       for (let i = 1; i <= 1000; i++) log.append([entry(i)], TERM_1);
       log.compact(snapshotAt(900, 1));
       let steps = 0;

@@ -1,12 +1,22 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { CommitPace } from "../../../src/storage/log/commit_pace.ts";
-import { type LogJob, type LogWriter, WorkerLogWriter } from "../../../src/storage/log/writer.ts";
+import { LogCommits } from "../../../src/storage/log/commits.ts";
+import type { LogDatabase } from "../../../src/storage/log/database.ts";
 import { openRaftLog, type RaftLog } from "../../../src/storage/log/raft_log.ts";
-import type { AppendOutcome } from "../../../src/storage/log/types.ts";
+import type { AppendOutcome, LogJob, LogWriter } from "../../../src/storage/log/types.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { SqliteError } from "../../../src/storage/sqlite/types.ts";
-import { entriesOf, entry, plain, snapshotAt, temporaryDirectory } from "./fixture.ts";
+import { WorkerLogWriter } from "../../../src/storage/workers/log_writer.ts";
+import {
+  bytesIn,
+  entriesOf,
+  entry,
+  makeWriter,
+  plain,
+  snapshotAt,
+  stored,
+  temporaryDirectory,
+} from "./fixture.ts";
 
 const driver = await loadSqlite();
 const TERM_1 = { term: 1, votedFor: 1, commit: 0 };
@@ -22,7 +32,7 @@ afterEach(() => directory.remove());
 
 /** Opens a log with a writer thread, in term 1, with the entries 1 to 3. */
 function openBeside(): RaftLog {
-  const log = openRaftLog(driver, path, { writer: "worker" });
+  const log = openRaftLog(driver, path, { writer: "worker", makeWriter, databaseBytes: 4_000_000 });
   log.append(entriesOf(1, 3), TERM_1);
   return log;
 }
@@ -41,10 +51,6 @@ function appended(log: RaftLog, first: number, last: number): Promise<AppendOutc
   });
 }
 
-function stored(log: RaftLog): unknown[] {
-  return (log.entries(log.firstIndex, log.lastIndex + 1, Infinity) ?? []).map(plain);
-}
-
 describe("a log whose appends a worker writes", () => {
   test("shows them when they are durable", async () => {
     const log = openBeside();
@@ -57,7 +63,6 @@ describe("a log whose appends a worker writes", () => {
     log.close();
     const reopened = openRaftLog(driver, path, { cacheBytes: 0 });
     expect(stored(reopened)).toEqual(entriesOf(1, 5).map(plain));
-    expect(reopened.wasClean).toBe(true);
     reopened.close();
   });
 
@@ -79,14 +84,13 @@ describe("a log whose appends a worker writes", () => {
     log.close();
     const reopened = openRaftLog(driver, path, { cacheBytes: 0 });
     const sizes = [20, 20, 20, 3_000_000, 1_500_000, 20, 3_000_000, 1_500_000];
-    expect(reopened.verify(1, Infinity)).toBe(undefined);
     expect(reopened.entries(1, 9, Infinity)?.map(({ data }) => data.length)).toEqual(sizes);
     expect(reopened.entries(8, 9, Infinity)?.map(plain)).toEqual([plain(entry(8, 1, 1_500_000))]);
     reopened.close();
   });
 
   test("goes on with another worker when one was idle", async () => {
-    const writer = new WorkerLogWriter(path, driver.name, 20);
+    const writer = new WorkerLogWriter(driver.name, 20);
     const log = openRaftLog(driver, path, { writer: "worker", makeWriter: () => writer });
     log.append(entriesOf(1, 3), TERM_1);
     for (let index = 4; index < 7; index++) {
@@ -120,11 +124,11 @@ describe("a log whose appends a worker writes", () => {
     const reopened = openRaftLog(driver, path, { cacheBytes: 0 });
     expect([reopened.firstIndex, reopened.lastIndex]).toEqual([35, 39]);
     expect(reopened.hardState).toMatchObject({ term: 2, votedFor: 2 });
-    expect(reopened.verify(1, Infinity)).toBeUndefined();
+    expect(stored(reopened)).toEqual([...entriesOf(35, 38), entry(39, 2)].map(plain));
     reopened.close();
   });
 
-  test("takes rows of many megabytes, and moves the -wal file", async () => {
+  test("follows the log from one database to the next", async () => {
     const log = openBeside();
     let next = 4;
     for (let i = 0; i < 20; i++) {
@@ -134,9 +138,12 @@ describe("a log whose appends a worker writes", () => {
         log.append(entries, undefined, resolve);
       });
       expect(await isDone).toBe("durable");
+      log.compact(snapshotAt(next, 1));
       next += 3;
     }
-    expect(Bun.file(`${path}-wal`).size).toBeLessThan(10_000_000);
+    expect(bytesIn(directory.path)).toBeLessThan(12_000_000);
+    log.rest();
+    expect(stored(log)).toEqual(entriesOf(next - 2, next - 1, 1, 300_000).map(plain));
     await log.stopWriter();
     log.close();
   });
@@ -148,7 +155,7 @@ class FailingWriter implements LogWriter {
   failure: unknown;
   job: LogJob | undefined;
 
-  begin(job: LogJob): void {
+  begin(_: LogDatabase, job: LogJob): void {
     this.job = job;
   }
 
@@ -198,32 +205,35 @@ describe("a writer that fails", () => {
     expect(() => log.compact(snapshotAt(2, 1))).toThrow(/cannot be used any more/);
     log.close();
     const reopened = openRaftLog(driver, path);
-    expect([reopened.lastIndex, reopened.wasClean]).toEqual([3, false]);
+    expect(reopened.lastIndex).toBe(3);
     reopened.close();
   });
 });
 
-test("a worker that cannot go on is an error", async () => {
-  const log = openRaftLog(driver, path, {
-    writer: "worker",
-    makeWriter: () => new WorkerLogWriter(join(directory.path, "missing", "log.db"), driver.name),
-  });
+test("a worker that cannot open its database is an error", async () => {
+  const writer = makeWriter(driver);
+  const begin = writer.begin.bind(writer);
+  const missing = { path: join(directory.path, "missing", "log.db") } as LogDatabase;
+  writer.begin = (_, job) => begin(missing, job);
+  const log = openRaftLog(driver, path, { writer: "worker", makeWriter: () => writer });
   log.append(entriesOf(1, 3), TERM_1);
-  await expect(appended(log, 4, 4)).rejects.toThrow("the worker died");
+  await expect(appended(log, 4, 4)).rejects.toThrow(missing.path);
+  expect(() => log.append(entriesOf(4, 4), undefined)).toThrow(/cannot be used any more/);
+  await log.stopWriter();
   log.close();
 });
 
 describe("auto", () => {
   test("a disk is slow when its commits take more than a millisecond, a spike makes none", () => {
-    const pace = new CommitPace();
-    for (let i = 0; i < 100; i++) pace.took(0.2);
-    pace.took(500);
+    const pace = new LogCommits();
+    for (let i = 0; i < 100; i++) pace.observe(0.2);
+    pace.observe(500);
     expect(pace.isSlow).toBe(false);
-    for (let i = 0; i < 20; i++) pace.took(5);
+    for (let i = 0; i < 20; i++) pace.observe(5);
     expect(pace.isSlow).toBe(true);
-    for (let i = 0; i < 100; i++) pace.took(0.8);
+    for (let i = 0; i < 100; i++) pace.observe(0.8);
     expect(pace.isSlow).toBe(true);
-    for (let i = 0; i < 100; i++) pace.took(0.2);
+    for (let i = 0; i < 100; i++) pace.observe(0.2);
     expect(pace.isSlow).toBe(false);
   });
 

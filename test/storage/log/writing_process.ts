@@ -3,13 +3,17 @@ import process from "node:process";
 import { openRaftLog } from "../../../src/storage/log/raft_log.ts";
 import type { AppendOutcome, LogWriterMode } from "../../../src/storage/log/types.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { entry } from "./fixture.ts";
+import { entry, makeWriter } from "./fixture.ts";
 
 // Appends single entries, and sometimes a batch, to the log in the first argument. Prints the last
 // index of each append when it is durable. The second argument is the number of appends, the third
 // the writer. The data of an entry depends on its index (fixture.ts).
 const [path, count, writer = "inline"] = process.argv.slice(2);
-const log = openRaftLog(await loadSqlite(), path, { writer: writer as LogWriterMode });
+const log = openRaftLog(await loadSqlite(), path, {
+  writer: writer as LogWriterMode,
+  makeWriter,
+  databaseBytes: 200_000,
+});
 const state = { term: 1, votedFor: 1, commit: 0 };
 if (log.lastIndex === 0) log.append([], state);
 writeSync(1, "open\n");

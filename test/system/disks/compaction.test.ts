@@ -1,7 +1,7 @@
 /** The log is compacted while clients write, without interrupting them. */
 
 import { afterAll, expect, test } from "bun:test";
-import { statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { LOG_BYTES_SOFT_MAX } from "../../../src/constants.ts";
 import { cleanupAll, startBalsa } from "../harness.ts";
@@ -34,7 +34,8 @@ test("the log is compacted under sustained writes, and they go on", async () => 
     client.close();
   };
   await Promise.all(Array.from({ length: CLIENTS }, (_, id) => write(id)));
-  const logBytes = statSync(join(server.data, "log.db")).size;
+  const logBytes = readdirSync(server.data).filter((name) => name.startsWith("log"))
+    .reduce((sum, name) => sum + statSync(join(server.data, name)).size, 0);
   expect(logBytes).toBeLessThan(2.2 * LOG_BYTES_SOFT_MAX);
   await server.kill9();
   const again = await startBalsa({ data: server.data, http: false });

@@ -32,7 +32,6 @@ beforeAll(async () => {
     prefix: "",
     lists: true,
     timeoutMs: 5000,
-    // Many small rows in the log: some points are passed only if a purge leaves rows behind.
     pauseMs: 2,
   });
   clients.start();
@@ -95,13 +94,16 @@ async function crash(point: CrashPoint, writer: string): Promise<ClusterNode> {
     if (dead() !== undefined) return true;
     if (point.startsWith("vote")) await ask(other, "RAFT.TRANSFER_LEADER");
     if (/^(flush|snapshot|purge)/.test(point)) await ask(victim, "RAFT.SNAPSHOT");
-    if (point === "append_in_transaction") await fill(other).catch(() => {});
+    if (/^(append_in|switch)/.test(point)) await fill(other).catch(() => {});
     return false;
   }, `a crash at ${point}`);
   return dead()!;
 }
 
-const INLINE = CRASH_POINTS.map((point) => [point, "inline"] as const);
+/** A log that has all its databases creates none: storage/log/crash.test.ts has that point. */
+const INLINE = CRASH_POINTS.filter((point) => point !== "switch_created").map((point) =>
+  [point, "inline"] as const
+);
 const ON_WORKER = CRASH_POINTS.filter((point) => point.startsWith("append"))
   .map((point) => [point, "worker"] as const);
 

@@ -42,7 +42,6 @@ beforeAll(async () => {
     prefix: "",
     lists: true,
     timeoutMs: 5000,
-    // Many small rows in the log: some points are passed only if a purge leaves rows behind.
     pauseMs: 2,
   });
   node.start();
@@ -59,18 +58,23 @@ async function writesGoOn(): Promise<void> {
 async function lead(point: CrashPoint): Promise<void> {
   const client = await RespClient.open(node.port).catch(() => undefined);
   if (client === undefined) return;
-  if (/^(append_in|purge)/.test(point)) {
+  if (/^(append_in|purge|switch)/.test(point)) {
     const commands = Array.from({ length: FILL_WRITES }, (_, i) => ["SET", `fill:${i}`, VALUE]);
     await client.pipeline(commands).catch(() => {});
   }
-  if (/^(flush|snapshot|purge)/.test(point)) {
+  if (/^(flush|snapshot|purge|switch)/.test(point)) {
     await client.command("RAFT.SNAPSHOT").catch(() => {});
   }
   client.close();
 }
 
-/** The points for a single node, which sends and receives no snapshots. */
-const POINTS = CRASH_POINTS.filter((point) => !/^(send|receive|install)/.test(point));
+/**
+ * The points for a single node, which sends and receives no snapshots. A log that has all its
+ * databases creates none: storage/log/crash.test.ts has that point.
+ */
+const POINTS = CRASH_POINTS.filter((point) =>
+  !/^(send|receive|install|switch_created)/.test(point)
+);
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"));
 
 for (

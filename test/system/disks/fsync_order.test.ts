@@ -12,7 +12,7 @@ import { parseStrace, repliesBeforeSync, STRACE_WORDS } from "./strace.ts";
 
 afterAll(cleanupAll);
 
-const LOG = /\/log\.db/;
+const LOG = /\/log(-\d+)?\.db/;
 const COMMANDS = 20;
 
 const CASES = TURNS.flatMap((turn) => [[turn, "inline"], [turn, "worker"]] as const);

@@ -1,0 +1,75 @@
+import { isDiskFull } from "../files.ts";
+import type { LogCommits } from "./commits.ts";
+import type { LogDatabase } from "./database.ts";
+import type { AppendOutcome, LogJob, LogWriter, LogWriterMode } from "./types.ts";
+
+/** What follows an append that a LogWriter is writing. */
+interface PendingAppend {
+  /** Adds the entries to the log in memory, once they are durable. */
+  readonly finish: () => void;
+  readonly written: (outcome: AppendOutcome) => void;
+}
+
+/** The appends of a log that another thread writes, one at a time. */
+export class BackgroundAppends {
+  readonly writer: LogWriter;
+  readonly #commits: LogCommits;
+  readonly #isAlways: boolean;
+  #pending: PendingAppend | undefined;
+  /** Calls `written` for an append that has ended. Undefined when there is none. */
+  #report: (() => void) | undefined;
+
+  constructor(writer: LogWriter, mode: LogWriterMode, commits: LogCommits) {
+    this.writer = writer;
+    this.#commits = commits;
+    this.#isAlways = mode === "worker";
+    if (!this.#isAlways) writer.onRest = () => commits.forgetPace();
+  }
+
+  /**
+   * Whether the other thread should write the next append. False on a full disk, where the append
+   * needs the reserve.
+   */
+  get isWanted(): boolean {
+    return (this.#isAlways || this.#commits.isSlow) && !this.#commits.isFull;
+  }
+
+  begin(database: LogDatabase, job: LogJob, pending: PendingAppend): void {
+    database.share();
+    this.writer.begin(database, job);
+    this.#pending = pending;
+  }
+
+  /** Blocks until no append is in progress. Throws the append's error, unless the disk is full. */
+  settle(): void {
+    if (this.#pending === undefined) return;
+    this.#commits.guard(() => this.writer.wait());
+    this.#collect();
+  }
+
+  /** Reports an append that has ended to its caller. Throws as `settle` does. */
+  poll(): void {
+    this.#collect();
+    const report = this.#report;
+    this.#report = undefined;
+    report?.();
+  }
+
+  #collect(): void {
+    if (this.#pending === undefined) return;
+    const { finish, written } = this.#pending;
+    try {
+      const ms = this.#commits.guard(() => this.writer.tookMs());
+      if (ms === undefined) return;
+      this.#pending = undefined;
+      this.#report = () => written("durable");
+      this.#commits.observe(ms);
+      this.#commits.guard(finish);
+    } catch (error) {
+      this.#pending = undefined;
+      if (!isDiskFull(error)) throw error;
+      this.#commits.isFull = true;
+      this.#report = () => written("full");
+    }
+  }
+}

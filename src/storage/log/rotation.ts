@@ -1,0 +1,303 @@
+import { dirname } from "node:path";
+import { crashPoint } from "../crash_point.ts";
+import type { Disk } from "../disk_interface.ts";
+import { LogCorruptError } from "../errors.ts";
+import { errnoOf, syncFile } from "../files.ts";
+import type { DiskReserve } from "../reserve.ts";
+import type { SqliteDriver } from "../sqlite/types.ts";
+import type { LogCommits } from "./commits.ts";
+import { LogDatabase, readingFile, unlessFull } from "./database.ts";
+import { LOG_FORMAT_VERSION, type Sealed } from "./meta.ts";
+import type { LogRow } from "./rows.ts";
+
+/** With this many databases in use, the active one grows beyond its size. */
+export const DATABASES_MAX = 16;
+/** The share of a database's size at which a -wal file of small appends gets a checkpoint. */
+const CHECKPOINT_SHARE = 1 / 4;
+/** A larger database is emptied in steps, as one statement would block the loop for too long. */
+const CLEAR_BYTES_MAX = 32 * 1024 * 1024;
+/** The least space that `reclaim` gives back: usually, and when the disk is nearly full. */
+const SHRINK_BYTES_MIN = 2 * 1024 * 1024;
+const SHRINK_BYTES_MIN_FULL = 64 * 1024;
+/** The errors of a process that cannot open another file. */
+const CANNOT_OPEN: ReadonlySet<unknown> = new Set(["SQLITE_CANTOPEN", "EMFILE", "ENFILE"]);
+/** The fractions of its multiples are far from each other. */
+const GOLDEN_RATIO = 0.618;
+
+export interface RotationOptions {
+  readonly driver: SqliteDriver;
+  /** The path of log.db. */
+  readonly path: string;
+  readonly disk: Disk;
+  readonly commits: LogCommits;
+  readonly reserve: DiskReserve | undefined;
+  /** The size at which the next database takes over, in bytes. */
+  readonly databaseBytes: number;
+  /** Whether a LogWriter may connect to the databases. */
+  readonly isShareable: boolean;
+}
+
+/** The path of a log's database: log.db for number 0, then log-1.db, log-2.db and so on. */
+export function databasePath(logPath: string, number: number): string {
+  return number === 0 ? logPath : logPath.replace(/(\.db)?$/, `-${number}$1`);
+}
+
+/** The databases of a log, which take the appends in turn. See README.md in this folder. */
+export class LogRotation {
+  /** The database that takes all writes. */
+  active: LogDatabase;
+  readonly #options: RotationOptions;
+  /** All databases, by number. */
+  readonly #databases: LogDatabase[] = [];
+  /** The other databases that have live entries, oldest first. */
+  #sealed: readonly Sealed[] = [];
+  #databaseBytes: number;
+  /** Estimates for the active database: its rows, its -wal file, and the rows in that file. */
+  #usedBytes = 0;
+  #walBytes = 0;
+  #walRowBytes = 0;
+
+  /** Opens all databases, or creates log.db. Throws as `openRaftLog` does. */
+  constructor(options: RotationOptions) {
+    this.#options = options;
+    this.#databaseBytes = options.databaseBytes;
+    const { path, disk } = options;
+    try {
+      const isNew = disk.size(path) === undefined;
+      this.active = this.#open(0, crypto.getRandomValues(new Uint32Array(1))[0]);
+      this.#databases.push(this.active);
+      if (isNew) disk.syncDirectory(dirname(path));
+      readingFile(path, () => this.#load());
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** The last index in a sealed database. Undefined when none has live entries. */
+  get lastSealedIndex(): number | undefined {
+    return this.#sealed.at(-1)?.last;
+  }
+
+  /** The row with the live entry `index`. Throws LogCorruptError when there is none. */
+  holding(index: number): LogRow {
+    const sealed = this.#sealed.find(({ last }) => index <= last);
+    const { path, rows } = sealed === undefined ? this.active : this.#databases[sealed.database];
+    return readingFile(path, () => rows.holding(index));
+  }
+
+  /**
+   * Varies the size of the databases by node. Nodes have the same entries, and if all of them
+   * switched or ran a checkpoint at the same time, every write would wait.
+   */
+  stagger(nodeId: number): void {
+    const share = 7 / 8 + ((nodeId * GOLDEN_RATIO) % 1) / 4;
+    this.#databaseBytes = this.#options.databaseBytes * share;
+  }
+
+  /**
+   * Runs `write` in one transaction that first removes the rows that begin at or after `index`.
+   * Sealed databases are not written: the active one records where their entries end.
+   */
+  truncate(index: number, write: () => void): void {
+    const { meta, rows } = this.active;
+    const cut = this.#sealed.map((each) => ({ ...each, last: Math.min(each.last, index - 1) }));
+    const sealed = withEntries(cut, meta.snapshot.index);
+    this.active.transaction(() => {
+      rows.deleteFrom(index);
+      meta.write("turn", { ...meta.turn, sealed });
+      write();
+    });
+    this.#sealed = sealed;
+  }
+
+  /** Notes that the entries up to `index` are durably compacted. */
+  compacted(index: number): void {
+    this.#sealed = withEntries(this.#sealed, index);
+  }
+
+  /**
+   * Counts an append of `rowBytes` to the active database. Returns true if a checkpoint should
+   * follow: the -wal file is mostly old versions of pages, or no other database could take over.
+   */
+  countAppend(rowBytes: number): boolean {
+    const { path, pageBytes } = this.active;
+    const isOverdue = this.#isActiveFull;
+    this.#usedBytes += rowBytes;
+    this.#walRowBytes += rowBytes;
+    this.#walBytes += (2 + Math.ceil(rowBytes / pageBytes)) * pageBytes;
+    if (this.#walBytes < this.#databaseBytes * CHECKPOINT_SHARE) return false;
+    if (!isOverdue && this.#walRowBytes * 2 >= this.#walBytes) return false;
+    if (this.#options.reserve?.hasRoomToGrow(path, this.active.fileBytes) === false) return false;
+    this.#walBytes = this.#walRowBytes = 0;
+    return true;
+  }
+
+  /**
+   * Switches to an empty database if the active one, which ends at `lastIndex`, is full. Without
+   * one, or on a full disk, the active database stays.
+   */
+  switchIfFull(lastIndex: number): void {
+    if (!this.#isActiveFull) return;
+    unlessFull(() =>
+      this.#options.commits.guard(() => {
+        const next = this.#databases.find((each) => this.#isUnused(each)) ?? this.#add();
+        if (next !== undefined && this.#empty(next)) this.#switchTo(next, lastIndex);
+      })
+    );
+  }
+
+  /**
+   * Deletes some rows up to `index`, which are compacted, and gives their space back to the file
+   * system. Returns false when none is left. `isShort`: the disk is nearly full.
+   */
+  reclaim(index: number, isShort: boolean): boolean {
+    const { commits } = this.#options;
+    // Unused databases come first, as they free the most space with the fewest writes.
+    const unused = this.#databases.filter((each) => this.#isUnused(each));
+    for (const database of new Set([...unused, ...this.#databases])) {
+      const last = unused.includes(database) ? Number.MAX_SAFE_INTEGER : index;
+      if (commits.guard(() => database.rows.hasUpTo(last))) {
+        commits.run(() => this.#purge(database, last));
+        return true;
+      }
+      unlessFull(() => commits.guard(() => this.#shrink(database, isShort)));
+    }
+    return false;
+  }
+
+  close(): void {
+    for (const database of this.#databases) database.close();
+  }
+
+  get #isActiveFull(): boolean {
+    return Math.max(this.#usedBytes, this.#walBytes) >= this.#databaseBytes;
+  }
+
+  #isUnused(database: LogDatabase): boolean {
+    return database !== this.active &&
+      !this.#sealed.some((sealed) => this.#databases[sealed.database] === database);
+  }
+
+  #open(number: number, newSalt?: number): LogDatabase {
+    const { driver, disk, isShareable } = this.#options;
+    const path = databasePath(this.#options.path, number);
+    if (newSalt === undefined && disk.size(path) === undefined) {
+      throw new LogCorruptError(path, "the file", "it is missing");
+    }
+    // A killed process may have left a commit that is not synced. Writes to the other databases
+    // will depend on it.
+    if (disk.size(`${path}-wal`)) syncFile(disk, `${path}-wal`);
+    return new LogDatabase(driver, path, {
+      access: isShareable ? "shareable" : "exclusive",
+      newSalt,
+    });
+  }
+
+  #load(): void {
+    const { salt, databases = 1 } = this.active.meta.format;
+    for (let number = 1; number < databases; number++) {
+      const database = this.#open(number);
+      this.#databases.push(database);
+      if (database.meta.format.salt !== salt) {
+        throw new LogCorruptError(database.path, "the file", "it belongs to another log");
+      }
+      const turn = readingFile(database.path, () => database.meta.turn);
+      if (turn.number > this.active.meta.turn.number) this.active = database;
+    }
+    this.#activate(this.active);
+    // SQLite silently ignores the rest of a -wal file after a damaged page.
+    for (const { last } of this.#sealed) this.holding(last);
+    // The contents of a -wal file that a crash has left are unknown, so it gets a checkpoint.
+    const walBytes = this.#options.disk.size(`${this.active.path}-wal`) ?? 0;
+    this.#walBytes = Math.min(walBytes, this.#databaseBytes * CHECKPOINT_SHARE);
+  }
+
+  #activate(database: LogDatabase): void {
+    this.active = database;
+    this.#sealed = withEntries(database.meta.turn.sealed, database.meta.snapshot.index);
+    this.#usedBytes = database.usedBytes;
+    this.#walBytes = this.#walRowBytes = 0;
+    for (const each of this.#databases) each.setWriting(each === database);
+  }
+
+  /** Creates another database. Undefined when there are enough, or no resources for it. */
+  #add(): LogDatabase | undefined {
+    const { disk, reserve } = this.#options;
+    const number = this.#databases.length;
+    if (number === DATABASES_MAX || reserve?.isSpent) return undefined;
+    const path = databasePath(this.#options.path, number);
+    if (disk.freeBytes(dirname(path)) < 2 * this.#databaseBytes) return undefined;
+    // An earlier attempt may have left the file.
+    for (const suffix of ["-wal", "-shm", ""]) disk.remove(path + suffix);
+    const { meta } = this.#databases[0];
+    const { salt } = meta.format;
+    let database: LogDatabase | undefined;
+    try {
+      database = this.#open(number, salt);
+      disk.syncDirectory(dirname(path));
+      crashPoint("switch_created");
+      meta.write("format", { version: LOG_FORMAT_VERSION, salt, databases: number + 1 });
+    } catch (error) {
+      database?.close();
+      if (CANNOT_OPEN.has(errnoOf(error))) return undefined;
+      throw error;
+    }
+    this.#databases.push(database);
+    return database;
+  }
+
+  /** Empties an unused database and restarts its -wal file. False if it takes another step. */
+  #empty(database: LogDatabase): boolean {
+    this.#purge(database, Number.MAX_SAFE_INTEGER);
+    if (database.rows.hasUpTo(Number.MAX_SAFE_INTEGER)) return false;
+    crashPoint("switch_emptied");
+    database.vacuum();
+    database.checkpoint();
+    return true;
+  }
+
+  /** Deletes rows that end at or before `index`: all of an unused database, or else the oldest. */
+  #purge(database: LogDatabase, index: number): void {
+    const isWhole = this.#isUnused(database) && database.usedBytes <= CLEAR_BYTES_MAX;
+    if (isWhole) database.rows.deleteFrom(0);
+    else database.rows.deleteOldest(index);
+  }
+
+  #switchTo(next: LogDatabase, lastIndex: number): void {
+    const { meta } = this.active;
+    const last = { database: this.#databases.indexOf(this.active), last: lastIndex };
+    next.transaction(() => {
+      meta.copyTo(next.meta);
+      next.meta.write("turn", { number: meta.turn.number + 1, sealed: [...this.#sealed, last] });
+      crashPoint("switch_in_transaction");
+    });
+    crashPoint("switch_after");
+    this.#activate(next);
+  }
+
+  /** Removes the free pages of a database if they are half of it, and truncates its -wal file. */
+  #shrink(database: LogDatabase, isShort: boolean): void {
+    const { commits, disk, reserve } = this.#options;
+    const { path, fileBytes, usedBytes } = database;
+    const isPressing = isShort || reserve?.isSpent === true;
+    const bytesMin = isPressing ? SHRINK_BYTES_MIN_FULL : SHRINK_BYTES_MIN;
+    const isSparse = fileBytes - usedBytes >= Math.max(bytesMin, usedBytes);
+    const hasLongWal = (disk.size(`${path}-wal`) ?? 0) > usedBytes + bytesMin;
+    if (!isSparse && !(hasLongWal && (isPressing || database !== this.active))) return;
+    const hasRoom = () => reserve?.hasRoomToGrow(path, database.fileBytes) !== false;
+    // VACUUM then restarts the -wal file, which need not grow.
+    if (isPressing && usedBytes > 0 && hasRoom()) database.checkpoint();
+    if (isSparse) commits.run(() => database.vacuum(), "flush", usedBytes);
+    if (!hasRoom()) return;
+    database.checkpoint("TRUNCATE");
+    if (database !== this.active) return;
+    this.#usedBytes = usedBytes;
+    this.#walBytes = this.#walRowBytes = 0;
+  }
+}
+
+/** The sealed databases that have entries after `snapshotIndex`. */
+function withEntries(sealed: readonly Sealed[], snapshotIndex: number): Sealed[] {
+  return sealed.filter(({ last }, at) => last > Math.max(snapshotIndex, sealed[at - 1]?.last ?? 0));
+}
