@@ -74,12 +74,10 @@ export function unfinished(node: SimNode): string | undefined {
 }
 
 /** Has a node reclaim the space of its log. Returns the number of purged rows that are left. */
-export function purgedRows({ storage, machine, process }: SimNode): number {
+export function purgedRows({ storage, machine }: SimNode): number {
   if (storage === undefined || !(machine instanceof MemoryMachine)) return 0;
   const { log } = storage;
-  process?.enter(() => {
-    while (log.reclaim());
-  });
+  while (log.reclaim());
   const counts = machine.logs.map((raw) => Number(raw.prepare(PURGED).get(log.firstIndex)?.rows));
   return counts.reduce((sum, count) => sum + count, 0);
 }

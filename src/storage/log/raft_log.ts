@@ -29,8 +29,8 @@ const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024;
 /** The end of the log that is verified when it is opened, as a crash could have damaged it. */
 const OPEN_VERIFY_BYTES = 4 * 1024 * 1024;
 const OPEN_VERIFY_ROWS = 1024;
-/** The data that stay in memory, in bytes. An idle node needs none of them. */
-const OPEN_CACHE_BYTES = 256 * 1024;
+/** The recent entries that an idle node keeps in memory, in bytes. */
+const IDLE_CACHE_BYTES = 256 * 1024;
 /** The memory for the rows that the loop itself writes. Only the used pages take memory. */
 const OWN_ROWS_BYTES = 1.25 * 1024 * 1024;
 
@@ -172,7 +172,7 @@ export class RaftLog implements LogStore {
 
   /** Keeps only the last few entries in memory. Call it when nothing was appended for a while. */
   rest(): void {
-    this.#cache.trim(OPEN_CACHE_BYTES);
+    this.#cache.trim(IDLE_CACHE_BYTES);
   }
 
   /** The bytes of memory that recent entries take. */
@@ -368,19 +368,14 @@ export class RaftLog implements LogStore {
     return { ...state, commit: Math.min(state.commit, this.#lastIndex) };
   }
 
-  /** Reads rows backwards from the last one, and caches the entries of the last few. */
-  #verifyEnd(last: LogRow): void {
-    const cached = [last];
-    let { first, dataBytes: bytes } = last;
+  /** Reads rows backwards from the last one, which verifies them. */
+  #verifyEnd({ first, dataBytes: bytes }: LogRow): void {
     for (let rows = 1; first > this.firstIndex && rows < OPEN_VERIFY_ROWS; rows++) {
       const row = this.#rotation.holding(first - 1);
       bytes += row.dataBytes;
       if (bytes > OPEN_VERIFY_BYTES) break;
-      if (bytes <= OPEN_CACHE_BYTES) cached.push(row);
       first = row.first;
     }
-    for (const row of cached.reverse()) this.#cache.push(row.entries);
-    this.#cache.compact(this.#snapshot.index);
   }
 
   /** Asserts that these entries may follow the present log, given the state written with them. */
