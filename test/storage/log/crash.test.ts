@@ -64,10 +64,10 @@ test("every append acknowledged before kill -9 is there after a reopen", async (
   }
 }, 180_000);
 
-for (const point of CRASH_POINTS.filter((each) => each.startsWith("switch"))) {
+for (const point of CRASH_POINTS.filter((each) => /^(switch|append_in)/.test(each))) {
   test.each(["inline", "worker"])(`kill -9 at ${point} loses nothing (%s)`, (writer) => {
     // The later passes come after a compaction, when databases are used again.
-    for (const pass of point === "switch_created" ? [1, 1] : [1, 5, 2]) {
+    for (const pass of /created|append/.test(point) ? [1, 1] : [1, 5, 2]) {
       const run = spawnSync(process.execPath, [WRITER, path, "2000", writer], {
         encoding: "utf8",
         env: { ...process.env, BALSA_TEST_CRASH: `${point}:${pass}` },

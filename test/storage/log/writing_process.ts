@@ -19,7 +19,8 @@ if (log.lastIndex === 0) log.append([], state);
 writeSync(1, "open\n");
 for (let i = 0; i < Number(count); i++) {
   const next = log.lastIndex + 1;
-  const size = i % 7 === 3 ? 20_000 : 50;
+  // A batch of more than a megabyte is a transaction of several rows.
+  const size = i % 200 === 149 ? 400_000 : i % 7 === 3 ? 20_000 : 50;
   const length = i % 5 === 4 ? 3 : 1;
   const entries = Array.from({ length }, (_, at) => entry(next + at, 1, size));
   const committed = { ...state, commit: log.lastIndex };

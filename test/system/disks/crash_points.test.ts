@@ -94,17 +94,16 @@ async function crash(point: CrashPoint, writer: string): Promise<ClusterNode> {
     if (dead() !== undefined) return true;
     if (point.startsWith("vote")) await ask(other, "RAFT.TRANSFER_LEADER");
     if (/^(flush|snapshot|purge)/.test(point)) await ask(victim, "RAFT.SNAPSHOT");
-    if (/^(append_in|switch)/.test(point)) await fill(other).catch(() => {});
+    if (point.startsWith("switch")) await fill(other).catch(() => {});
     return false;
   }, `a crash at ${point}`);
   return dead()!;
 }
 
-/** A log that has all its databases creates none: storage/log/crash.test.ts has that point. */
-const INLINE = CRASH_POINTS.filter((point) => point !== "switch_created").map((point) =>
-  [point, "inline"] as const
-);
-const ON_WORKER = CRASH_POINTS.filter((point) => point.startsWith("append"))
+/** storage/log/crash.test.ts has the points that ordinary load need not reach. */
+const POINTS = CRASH_POINTS.filter((point) => !/^(switch_created|append_in)/.test(point));
+const INLINE = POINTS.map((point) => [point, "inline"] as const);
+const ON_WORKER = POINTS.filter((point) => point.startsWith("append"))
   .map((point) => [point, "worker"] as const);
 
 for (const [point, writer] of [...INLINE, ...ON_WORKER]) {

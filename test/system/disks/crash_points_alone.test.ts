@@ -58,7 +58,7 @@ async function writesGoOn(): Promise<void> {
 async function lead(point: CrashPoint): Promise<void> {
   const client = await RespClient.open(node.port).catch(() => undefined);
   if (client === undefined) return;
-  if (/^(append_in|purge|switch)/.test(point)) {
+  if (/^(purge|switch)/.test(point)) {
     const commands = Array.from({ length: FILL_WRITES }, (_, i) => ["SET", `fill:${i}`, VALUE]);
     await client.pipeline(commands).catch(() => {});
   }
@@ -69,11 +69,11 @@ async function lead(point: CrashPoint): Promise<void> {
 }
 
 /**
- * The points for a single node, which sends and receives no snapshots. A log that has all its
- * databases creates none: storage/log/crash.test.ts has that point.
+ * The points for a single node, which sends and receives no snapshots. storage/log/crash.test.ts
+ * has those that ordinary load need not reach.
  */
 const POINTS = CRASH_POINTS.filter((point) =>
-  !/^(send|receive|install|switch_created)/.test(point)
+  !/^(send|receive|install|switch_created|append_in)/.test(point)
 );
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"));
 
