@@ -316,7 +316,6 @@ export class SimNode {
       logLevel: "info",
       logFormat: "text",
       sqliteDriver: "auto",
-      logBytesMax: rules.logBytesMax,
       logWriter: rules.logWriter,
       isPeerPortFixed: true,
       peerHost: this.name,
