@@ -192,6 +192,7 @@ export class SimNode {
       workLimits: rules.workLimits,
       changesBytes: rules.changesBytes,
       logCacheBytes: rules.logCacheBytes,
+      logBytesMax: rules.logBytesMax,
       logWriter: rules.logWriter,
     });
     this.storage = storage;
