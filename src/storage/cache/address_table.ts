@@ -1,3 +1,4 @@
+import { maxOf } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 
 const SHARD_BITS = 6;
@@ -11,6 +12,7 @@ export class AddressTable {
   /** Pairs of a hash and an address. A free slot has the hash 0. */
   readonly #shards = Array.from({ length: 1 << SHARD_BITS }, () => new Int32Array(2 * SLOTS_MIN));
   readonly #sizes = new Int32Array(1 << SHARD_BITS);
+  #lengthMax = 2 * SLOTS_MIN;
 
   /** The pairs among which a hash is. Probing begins at `firstIndex` and goes on by `nextIndex`. */
   shardOf(hash: number): Int32Array {
@@ -49,13 +51,15 @@ export class AddressTable {
   /** The address in a random slot. Undefined if that slot is free. */
   draw(random: () => number): number | undefined {
     const pairs = this.#shards[Math.floor(random() * this.#shards.length)];
-    const at = Math.floor(random() * pairs.length) & ~1;
-    return pairs[at] === 0 ? undefined : pairs[at + 1];
+    // The slots of all shards have the same probability, whatever the size of the shard.
+    const at = Math.floor(random() * this.#lengthMax) & ~1;
+    return at >= pairs.length || pairs[at] === 0 ? undefined : pairs[at + 1];
   }
 
   #resize(shard: number, length: number): void {
     const old = this.#shards[shard];
     const pairs = this.#shards[shard] = new Int32Array(length);
+    this.#lengthMax = maxOf(this.#shards.map((each) => each.length));
     for (let at = 0; at < old.length; at += 2) {
       if (old[at] !== 0) insert(pairs, old[at], old[at + 1]);
     }

@@ -37,10 +37,11 @@ function seen(ops: SqlRedisOperations, key: Bytes): unknown {
   ];
 }
 
-test("combinations do not depend on where the members are", () => {
+test.each([2, 6])("combinations do not depend on what is in memory, version %d", (version) => {
   const prng = new Prng(3);
   const small = open(prng, 0);
   const whole = open(prng, 1e9);
+  for (const ops of [small, whole]) ops.setApplied({ ...ops.applied, version });
   for (let index = 1; index <= 500; index++) {
     const [key, isAdded] = [SETS[prng.below(3)], prng.below(3) > 0];
     const names = Array.from({ length: prng.below(12) }, () => {
@@ -69,7 +70,7 @@ test("combinations do not depend on where the members are", () => {
       ops.del(0, target);
       if (rows.length > 0) ops.edit(0, target, type).assign(rows);
       const early = prng.below(2) === 0 ? seen(ops, target) : undefined;
-      ops.setApplied({ ...ops.applied, index, version: index < 250 ? 2 : 6 });
+      ops.setApplied({ ...ops.applied, index, version });
       if (prng.below(3) === 0) ops.flushStep(prng.below(8));
       if (prng.below(20) === 0) ops.flushAll();
       expect(early ?? seen(ops, target)).toEqual(seen(ops, target));

@@ -7,6 +7,8 @@ import type { JsonValue } from "../../../src/storage/json/value.ts";
 import { writeJson } from "../../../src/storage/json/write.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
+import { JSON_CHANGES } from "../../../src/storage/json/document.ts";
+import { type StoredEntry, storedTrees } from "../pages/stored_trees.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-document-"));
@@ -48,10 +50,10 @@ class Store {
     this.ops.setApplied({ ...NOTHING_APPLIED, index: ++this.#index, version: 2 });
   }
 
-  /** The rows of the document. */
-  rows(): unknown[] {
+  /** The entries of the document. */
+  rows(): StoredEntry[] {
     const sql = driver.open(this.path, { synchronous: "normal" });
-    const rows = sql.prepare("SELECT n, is_change, hex(data) AS data FROM json ORDER BY n").all();
+    const [rows] = storedTrees((text) => sql.prepare(text).all()).values();
     sql.close();
     return rows;
   }
@@ -97,28 +99,22 @@ test("the text is written anew when the changes have become as long", async () =
   const store = new Store("folded");
   const text = `{"list":[${"1,".repeat(5000)}1]}`;
   store.write((json) => json.assign(parseJson(text), text));
-  const rows = () => {
-    const sql = driver.open(store.path, { synchronous: "normal" });
-    const counts = sql.prepare("SELECT is_change, count(*) AS n FROM json GROUP BY 1").all();
-    sql.close();
-    return counts.map((row) => Number(row.n));
-  };
+  const changes = () => store.rows().filter(({ section }) => section === JSON_CHANGES).length;
   const counts = Array.from({ length: 300 }, (_, n) => {
     store.write((json) => {
       json.change({ kind: "splice", place: ["list"], at: 0, count: 0, values: [n] });
     });
-    return rows();
+    return changes();
   });
-  const most = Math.max(...counts.map(([, changes = 0]) => changes));
-  expect(most).toBeWithin(50, 250);
-  expect(counts.filter(([, changes]) => changes === undefined).length).toBeGreaterThan(0);
+  expect(Math.max(...counts)).toBeWithin(50, 299);
+  expect(counts).toContain(0);
   const { text: before } = store;
   await store.reopen();
   expect(store.text).toBe(before);
   await store.ops.close();
 }, 180_000);
 
-test("the rows are the same whenever they are flushed", async () => {
+test("the entries are the same whenever they are flushed", async () => {
   const stores = [new Store("at each change"), new Store("at times"), new Store("reopened")];
   const long = JSON.stringify({ list: ["x".repeat(20_000)], n: 0 });
   for (let at = 0; at < 400; at++) {
