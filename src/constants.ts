@@ -165,14 +165,19 @@ export const SCRIPT_INSTANCE_BYTES_KEPT = 8 * 1024 * 1024;
 
 // --- HTTP --------------------------------------------------------------------------------------
 export const HTTP_BODY_BYTES_MAX = 64 * 1024 * 1024;
-/** The bodies that are being received at a time take at most as much as this many of the largest. */
+/**
+ * The bodies that are being received at a time take at most as much as this many of the largest.
+ */
 export const HTTP_BODIES_MAX = 4;
 /** How long a body may take, and how fast what goes beyond that must come. */
 export const HTTP_BODY_TIMEOUT_MS = 30_000;
 export const HTTP_BODY_BYTES_PER_S_MIN = 64 * 1024;
 /** The first line of a request and its headers. */
 export const HTTP_HEAD_BYTES_MAX = 64 * 1024;
-/** What is left of a body that was not asked for is read up to this, longer ones end their connection. */
+/**
+ * What is left of a body that was not asked for is read up to this, longer ones end their
+ * connection.
+ */
 export const HTTP_SKIPPED_BYTES_MAX = 1024 * 1024;
 /** For more, the connections that are idle longest are closed. */
 export const HTTP_CONNECTIONS_MAX = 10_000;
@@ -183,7 +188,9 @@ export const HTTP_CONNECTIONS_MAX = 10_000;
 export const HTTP_IDLE_TIMEOUT_MS = 65 * 60_000;
 /** How long the head of a request may take … */
 export const HTTP_HEAD_TIMEOUT_MS = 60_000;
-/** … how long a client may take nothing of its answer, with the system's buffers of 10 MB ahead … */
+/**
+ * … how long a client may take nothing of its answer, with the system's buffers of 10 MB ahead …
+ */
 export const HTTP_UNREAD_TIMEOUT_MS = 300_000;
 /** … and how long it has to close its side after ours. */
 export const HTTP_LINGER_MS = 5_000;

@@ -14,8 +14,8 @@ const ECONOMY_CHECK_MS = 1000;
 const QUIET_BYTES = 256 * 1024;
 const QUIET_MS = 5000;
 /**
- * A period in which keys are used fewer than USES times is quiet. After GIVE_BACK_AFTER such periods
- * in a row, memory is given back to the system.
+ * A period in which keys are used fewer than USES times is quiet. After GIVE_BACK_AFTER such
+ * periods in a row, memory is given back to the system.
  */
 const USES = 50;
 const GIVE_BACK_AFTER = 8;

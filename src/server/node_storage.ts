@@ -155,10 +155,10 @@ function open(
     const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = beside;
     const ops = new SqlRedisOperations(state, {
       cacheBytes: options.cacheBytes,
+      spill: new SpillFile(disk, `${directory.statePath}-spill`),
       ...options.workLimits,
       checkpointer: outside.checkpointer(state, driver),
       now: () => clock.monotonicMs(),
-      spill: new SpillFile(disk, `${directory.statePath}-spill`),
       hashSeed: randomUint32(outside.entropy),
       sideTables: [idempotency, changes, waiters, scripts, libraries, pieces, users, settings],
       changes: changes.recorder,

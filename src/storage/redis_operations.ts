@@ -135,9 +135,10 @@ export interface RedisOperations {
   set(db: number, key: Bytes, value: Bytes, expireAtMs: number, encoding?: StringEncoding): void;
   /**
    * Writes `patch` into the string at `key`, from byte `offset` on. A missing key is created, and a
-   * gap is filled with zero bytes. Returns the new length.
+   * gap is filled with zero bytes. With `replaces`, a stored key counts as missing, as it has
+   * expired. Returns the new length.
    */
-  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number;
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes, replaces?: boolean): number;
 
   /** Calls `set` for each pair, without expiry. */
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void;

@@ -137,10 +137,9 @@ export interface FuzzOptions {
 }
 
 /**
- * Applies the same random entries to the model and to two databases: one that is never flushed, and one with
- * a small cache. It, and compares all results.
- * After simulated crashes, the cache replays entries from its durable index. Throws on a
- * difference.
+ * Applies the same random entries to the model and to two databases: one that is never flushed, and
+ * one with a small cache. It, and compares all results. After simulated crashes, the cache replays
+ * entries from its durable index. Throws on a difference.
  */
 export function fuzzRedisOperations(options: FuzzOptions): void {
   new Fuzz(options).run();

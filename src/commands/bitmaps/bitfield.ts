@@ -15,7 +15,7 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { type FoundKey, READS, READS_AND_WRITES } from "../found_key.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { readPart } from "../strings/parts.ts";
+import { readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
 const INVALID_TYPE = err(
@@ -77,7 +77,7 @@ function inParts(
     const end = Math.ceil((offset + bits) / 8);
     const bytes = toBuffer(readPart(record, start, end).padEnd(end - start, "\0"));
     const reply = runOperation(bytes, { ...operation, offset: offset - start * 8 });
-    if (name !== "get") context.ops.setRange(context.db, key, start, fromUint8Array(bytes));
+    if (name !== "get") writePart(context, key, record, start, fromUint8Array(bytes));
     return reply;
   });
   if (writes) context.notify("string", "setbit", key);

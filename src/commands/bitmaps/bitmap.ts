@@ -17,7 +17,7 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
-import { lengthOf, readPart } from "../strings/parts.ts";
+import { lengthOf, readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 
 const OFFSET_RANGE = err("bit offset is not an integer or out of range");
@@ -56,7 +56,7 @@ function setbit(context: DataContext, argv: readonly Bytes[]): Reply {
   const mask = 0x80 >> (offset % 8);
   const changed = bit === 1 ? byte | mask : byte & ~mask;
   if (changed !== byte || found === "") {
-    context.ops.setRange(context.db, argv[1], index, String.fromCharCode(changed));
+    writePart(context, argv[1], record, index, String.fromCharCode(changed));
     context.notify("string", "setbit", argv[1]);
   }
   return (byte & mask) === 0 ? 0 : 1;

@@ -68,7 +68,9 @@ export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes[] {
   return parts;
 }
 
-/** Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most. */
+/**
+ * Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most.
+ */
 export function* streamParts(contents: StreamSource): Generator<Bytes> {
   const { lastId, maxDeletedId, entriesAdded, groups } = contents;
   const form = contents.target === "redis-8.8" || contents.target === "valkey-9.1"

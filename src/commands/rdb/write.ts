@@ -22,7 +22,9 @@ const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 const JOINED_AT_ONCE = 1024;
 
-/** A value to write. The elements of a list and the entries of a stream may come a few at a time. */
+/**
+ * A value to write. The elements of a list and the entries of a stream may come a few at a time.
+ */
 export type WrittenValue =
   | DumpedValue
   | {

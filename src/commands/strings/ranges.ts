@@ -6,7 +6,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, quick, readCommand, writeCommand } from "../define.ts";
 import { parseOffset } from "../parse.ts";
-import { lengthOf, readPart } from "./parts.ts";
+import { lengthOf, readPart, writePart } from "./parts.ts";
 
 /**
  * The longest string value. Redis allows 64 bytes more. The longest string in V8 is 24 bytes
@@ -36,7 +36,7 @@ function append(context: DataContext, argv: readonly Bytes[]): Reply {
   const before = lengthOf(record);
   const length = before + argv[2].length;
   if (length > STRING_BYTES_MAX) return TOO_LONG;
-  context.ops.setRange(context.db, argv[1], before, argv[2]);
+  writePart(context, argv[1], record, before, argv[2]);
   context.notify("string", "append", argv[1]);
   return length;
 }
@@ -51,7 +51,7 @@ function setrange(context: DataContext, argv: readonly Bytes[]): Reply {
   const patch = argv[3];
   if (patch.length === 0) return record === undefined ? 0 : lengthOf(record);
   if (offset + patch.length > STRING_BYTES_MAX) return TOO_LONG;
-  const length = context.ops.setRange(context.db, argv[1], offset, patch);
+  const length = writePart(context, argv[1], record, offset, patch);
   context.notify("string", "setrange", argv[1]);
   return length;
 }

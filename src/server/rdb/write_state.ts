@@ -45,7 +45,9 @@ export interface WriteOptions {
   readonly progress?: (done: number, total: number) => void;
 }
 
-/** Writes all keys and functions of a state as an RDB file. Expired keys and fields are left out. */
+/**
+ * Writes all keys and functions of a state as an RDB file. Expired keys and fields are left out.
+ */
 export function writeState(
   view: StateView,
   output: RdbOutput,

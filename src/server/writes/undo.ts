@@ -23,7 +23,9 @@ export const TOO_MUCH: ErrorReply = err(
   "The command was stopped, as it takes too long: nothing of it was written",
 );
 
-/** Thrown by a command of the log that must have no effect after all. It is undone on every node. */
+/**
+ * Thrown by a command of the log that must have no effect after all. It is undone on every node.
+ */
 export class Aborted extends Error {
   readonly reply: ErrorReply;
 

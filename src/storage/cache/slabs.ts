@@ -64,7 +64,9 @@ export class Slabs {
     record.flags = FREE;
   }
 
-  /** The oldest record, which may be free. The caller must move or remove it, then call `passed`. */
+  /**
+   * The oldest record, which may be free. The caller must move or remove it, then call `passed`.
+   */
   get oldest(): CacheRecord | undefined {
     const segment = this.queue[0];
     if (segment === undefined) return undefined;

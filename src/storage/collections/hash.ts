@@ -56,7 +56,7 @@ export class PagedHash extends NamedCollection implements HashOperations {
   #setExpiry(name: Bytes, place: number, expireAtMs: number): void {
     const before = this.#expiryOf(name);
     if (before === expireAtMs) return;
-    const placed = packNumbers(place) + name;
+    const placed = packNumbers([place]) + name;
     if (before !== NO_EXPIRY) this.delete(BY_EXPIRY, before, placed);
     if (expireAtMs === NO_EXPIRY) this.delete(FIELD_EXPIRIES, keyOfName(name), name);
     else {

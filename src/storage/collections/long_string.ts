@@ -12,7 +12,9 @@ export const STRING_PARTS = 0;
 
 const ZEROS = "\0".repeat(PART_BYTES);
 
-/** A long string. A part of zeros is not stored, and a stored one may be shorter than the others. */
+/**
+ * A long string. A part of zeros is not stored, and a stored one may be shorter than the others.
+ */
 export class PagedString extends PagedValue implements LongString {
   readonly type = "string";
   protected readonly firstEncoding = "raw";

@@ -35,7 +35,9 @@ const FRAMES_INLINE_MAX = 512;
 /** Smaller flushes take only a millisecond or two, so they need no other thread. */
 const FLUSH_ROWS_MIN = 1000;
 
-/** When the worker writes more than this between two checkpoints, the files are synced meanwhile. */
+/**
+ * When the worker writes more than this between two checkpoints, the files are synced meanwhile.
+ */
 const PACED_BYTES_MIN = 24 * 1024 * 1024;
 
 /** The worker's answer to "checkpoint" and "close". */

@@ -8,7 +8,9 @@ import type { SqlRow } from "../sqlite/types.ts";
 export interface StoredDetails {
   /** The encoding of a collection, or "raw" for a string that was not made by SET. */
   readonly encoding: Bytes;
-  /** Identifies the pages of a tree. 0 for a string that is not one. The others: see CacheRecord. */
+  /**
+   * Identifies the pages of a tree. 0 for a string that is not one. The others: see CacheRecord.
+   */
   readonly owner: number;
   readonly size: number;
   readonly nextExpiryMs: number;

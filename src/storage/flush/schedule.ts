@@ -9,8 +9,8 @@ const UNFINISHED_AGES = 4;
  */
 const DIRTY_SHARE = 0.55;
 /**
- * The same for the bytes of new data, which are limited in absolute terms too. A larger flush may not
- * fit on the disk at once, and the log cannot be purged before the flush is complete.
+ * The same for the bytes of new data, which are limited in absolute terms too. A larger flush may
+ * not fit on the disk at once, and the log cannot be purged before the flush is complete.
  */
 const WRITTEN_SHARE = 0.25;
 const WRITTEN_BYTES_MAX = 16 * 1024 * 1024;

@@ -56,7 +56,8 @@ const PAGE_ENTRIES = `
   SELECT db, leaf.key, leaf.type, owner, kind.value >> 2 AS section, bits.value AS bits,
     kind.value & 3 AS tag_size, substr(data, name_at.value, name_length.value) AS name,
     substr(data, ${TAG_AT}, ${TAG_BYTES}) AS tag,
-    substr(data, ${TAG_AT} + ${TAG_BYTES}, finish.value - (${TAG_AT}) - ${TAG_BYTES}) AS value, all_bytes
+    substr(data, ${TAG_AT} + ${TAG_BYTES}, finish.value - (${TAG_AT}) - ${TAG_BYTES}) AS value,
+    all_bytes
   FROM (
     SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
     FROM database AS d JOIN keys AS k ON k.slot = d.slot

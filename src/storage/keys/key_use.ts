@@ -11,7 +11,9 @@ const ENTRIES_MIN = 4096;
 const ENTRIES_MAX = 2 ** 22;
 /** The entries where one key may be. The one that was unused for longest is given up. */
 const WAYS = 4;
-/** An entry has the seconds of the last use in its upper bits, and the counter in the lower ones. */
+/**
+ * An entry has the seconds of the last use in its upper bits, and the counter in the lower ones.
+ */
 const COUNTER_BITS = 8;
 const TIME_MASK = 2 ** 24 - 1;
 

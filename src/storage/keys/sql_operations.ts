@@ -152,9 +152,9 @@ export class SqlRedisOperations implements RedisOperations {
     return length >= LONG_STRING_BYTES_MIN && this.applied.version >= 2;
   }
 
-  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number {
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes, replaces = false): number {
     const keyspace = this.#keyspace(db);
-    const record = keyspace.recordOf(key);
+    const record = replaces ? undefined : keyspace.recordOf(key);
     const long = new PagedString(keyspace, key);
     if (record?.has(TREE)) {
       this.work.copyBytes(Math.max(0, offset - long.length) + patch.length);

@@ -110,7 +110,9 @@ export class MemoryMeter {
     this.need(0);
   }
 
-  /** Checks that `bytes` fit besides all that is counted. Throws TooMuchMemory, as all others do. */
+  /**
+   * Checks that `bytes` fit besides all that is counted. Throws TooMuchMemory, as all others do.
+   */
   need(bytes: number): void {
     const total = this.kept + this.held + this.#scriptBytes + bytes;
     if (total <= this.peak || !this.#isCounting) return;

@@ -9,7 +9,7 @@ import type { Uint64 } from "../../base/uint64.ts";
 const SCRATCH = Buffer.alloc(256);
 const VIEW = new DataView(SCRATCH.buffer, SCRATCH.byteOffset, SCRATCH.length);
 
-export function packNumbers(...numbers: Uint64[]): Bytes {
+export function packNumbers(numbers: readonly Uint64[]): Bytes {
   let at = 0;
   for (const number of numbers) {
     if (typeof number === "number") VIEW.setFloat64(at, number);

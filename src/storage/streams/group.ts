@@ -60,7 +60,7 @@ export class PagedGroup implements StreamGroup {
   }
 
   setPosition({ ms, seq }: StreamId, entriesRead: Int64): void {
-    const value = packNumbers(ms, seq, entriesRead);
+    const value = packNumbers([ms, seq, entriesRead]);
     const isNew = this.#stream.put(GROUPS, 0, this.name, this.#number, value);
     this.#changed(isNew ? GROUP_ITEM_BYTES + this.name.length : 0);
   }
@@ -107,7 +107,7 @@ export class PagedGroup implements StreamGroup {
     activeAtMs ??= before === undefined
       ? NEVER_ACTIVE
       : unpackNumbers(before, 2).numbers[1] as number;
-    const value = packNumbers(seenAtMs, activeAtMs);
+    const value = packNumbers([seenAtMs, activeAtMs]);
     if (value === before) return false;
     stream.put(CONSUMERS, this.#number, name, number ?? ++stream.edit().lastPlace, value);
     this.#changed(number === undefined ? GROUP_ITEM_BYTES + name.length : 0);

@@ -10,19 +10,19 @@ import type { PendingEntry } from "./types.ts";
  * The sections of a stream. Groups and consumers have numbers, which are the keys of what belongs
  * to them. Numbers in values are packed by `packNumbers`.
  *
- *   section           key       name                     tag       value
- *   COUNTERS          0                                            last id, greatest deleted id, added
- *   GROUPS            0         group                    group     last id, entries read
- *   CONSUMERS         group     consumer                 consumer  seen at, active at
- *   PENDING           group     idName                             delivered at, deliveries, "c" consumer
+ *   section           key       name              tag       value
+ *   COUNTERS          0                                     last id, greatest deleted id, added
+ *   GROUPS            0         group             group     last id, entries read
+ *   CONSUMERS         group     consumer          consumer  seen at, active at
+ *   PENDING           group     idName                      delivered at, deliveries, "c" consumer
  *   CONSUMER_PENDING  consumer  idName
  *   DELIVERIES        group     deliveryName
- *   PRODUCER_LIMITS   0                                            duration, size, added, duplicates
- *   PRODUCED          0         producer, iid            number    id
- *   PRODUCED_IN_TURN  0         producer, number                   iid
+ *   PRODUCER_LIMITS   0                                     duration, size, added, duplicates
+ *   PRODUCED          0         producer, iid     number    id
+ *   PRODUCED_IN_TURN  0         producer, number            iid
  *   PRODUCERS         newest    producer
- *   NODES             idKey     idRest                             live, deleted, bytes, last id, fields
- *   ENTRIES           idKey     idRest                             fields and values as JSON
+ *   NODES             idKey     idRest                      live, deleted, bytes, last id, fields
+ *   ENTRIES           idKey     idRest                      fields and values as JSON
  */
 export const COUNTERS = 0;
 export const GROUPS = 1;
@@ -87,7 +87,7 @@ export function deliveryName(entry: PendingEntry): Bytes {
   // The bytes of a negative f64 sort in reverse, and after those of the others.
   const flip = (byte: Bytes, at: number) =>
     String.fromCharCode(byte.charCodeAt(0) ^ (deliveredAtMs < 0 ? 0xff : at === 0 ? 0x80 : 0));
-  const time = packNumbers(deliveredAtMs + 0);
+  const time = packNumbers([deliveredAtMs + 0]);
   const ordered = deliveredAtMs < 0
     ? Array.from(time, flip).join("")
     : flip(time, 0) + time.slice(1);
@@ -113,7 +113,7 @@ export function unpackWords(text: Bytes): readonly Bytes[] {
 }
 
 export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): Bytes {
-  return packNumbers(live, deleted, bytes, lastId.ms, lastId.seq) + packWords(fields);
+  return packNumbers([live, deleted, bytes, lastId.ms, lastId.seq]) + packWords(fields);
 }
 
 export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {
@@ -124,7 +124,7 @@ export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {
 }
 
 export function packPending({ deliveredAtMs, deliveries, consumer }: PendingEntry): Bytes {
-  return packNumbers(deliveredAtMs, deliveries) + (consumer === undefined ? "" : "c" + consumer);
+  return packNumbers([deliveredAtMs, deliveries]) + (consumer === undefined ? "" : "c" + consumer);
 }
 
 export function unpackPending({ ms, seq }: StreamId, value: Bytes): PendingEntry {

@@ -91,7 +91,13 @@ export class PagedProducedIds implements ProducedIds {
   /** Stores limits or counts, and reports the change. */
   #update(change: Partial<ProducedLimits & ProducedCounts>): void {
     const { durationS, sizeMax, added, duplicates } = { ...this.#totals, ...change };
-    this.#stream.put(PRODUCER_LIMITS, 0, "", 0, packNumbers(durationS, sizeMax, added, duplicates));
+    this.#stream.put(
+      PRODUCER_LIMITS,
+      0,
+      "",
+      0,
+      packNumbers([durationS, sizeMax, added, duplicates]),
+    );
     this.#stream.changed(0, 0, 1, "aside");
   }
 
@@ -200,15 +206,15 @@ export class PagedProducedIds implements ProducedIds {
     const stream = this.#stream;
     const before = this.#newestOf(producer);
     if (before !== undefined) stream.delete(PRODUCERS, before.place, producer);
-    stream.put(PRODUCED, 0, prefixOf(producer) + iid, place, packNumbers(ms, seq));
-    stream.put(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers(place), 0, iid);
+    stream.put(PRODUCED, 0, prefixOf(producer) + iid, place, packNumbers([ms, seq]));
+    stream.put(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers([place]), 0, iid);
     stream.put(PRODUCERS, place, producer, 0, "");
   }
 
   #forget({ producer, iid, place }: ProducedId): void {
     const stream = this.#stream;
     stream.delete(PRODUCED, 0, prefixOf(producer) + iid);
-    stream.delete(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers(place));
+    stream.delete(PRODUCED_IN_TURN, 0, prefixOf(producer) + packNumbers([place]));
     if (!stream.delete(PRODUCERS, place, producer)) return;
     const newest = this.#newestOf(producer);
     if (newest !== undefined) stream.put(PRODUCERS, newest.place, producer, 0, "");

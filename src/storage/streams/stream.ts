@@ -67,7 +67,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   #putCounters({ lastId, maxDeletedId: deleted, entriesAdded }: StreamCounters): void {
-    const value = packNumbers(lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded);
+    const value = packNumbers([lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded]);
     this.put(COUNTERS, 0, "", 0, value);
   }
 

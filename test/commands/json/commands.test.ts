@@ -16,7 +16,10 @@ type Row = readonly [line: string, reply: unknown];
 
 let files = 0;
 
-/** Compares the replies on a model of storage and without a cache, which parses the document each time. */
+/**
+ * Compares the replies on a model of storage and without a cache, which parses the document each
+ * time.
+ */
 function check(name: string, rows: readonly Row[], protocol: 2 | 3 = 2): void {
   test(name, () => {
     const path = join(directory, String(files++));

@@ -61,7 +61,10 @@ function value(): DumpedValue {
   }
 }
 
-/** Makes a state.db of a file, and returns its values in the order of the keys, or why there is none. */
+/**
+ * Makes a state.db of a file, and returns its values in the order of the keys, or why there is
+ * none.
+ */
 async function load(file: Buffer, pieceBytes: number, wholeBytesMax?: number) {
   const statePath = join(directory, "state.db");
   rmSync(statePath, { force: true });

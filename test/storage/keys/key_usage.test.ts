@@ -107,6 +107,7 @@ test("draw finds all keys about equally often, in memory or not", () => {
     for (let i = 0; i < 4 * keys; i++) if (i % 4 > 1 || i % 8 > 3) ops.del(0, `key${i}`);
     applied();
     ops.flushAll();
+    while (ops.flushStep(1));
     const prng = new Prng(1);
     const random = () => prng.next();
     for (const expires of [false, true]) {

@@ -102,8 +102,9 @@ export class ModelRedisOperations implements RedisOperations {
     this.#put(db, key, { type: "string", value, expireAtMs, encoding, size: 0 });
   }
 
-  setRange(db: number, key: Bytes, offset: number, patch: Bytes): number {
-    const { value = "", expireAtMs = NO_EXPIRY } = this.find(db, key) ?? {};
+  setRange(db: number, key: Bytes, offset: number, patch: Bytes, replaces = false): number {
+    const { value = "", expireAtMs = NO_EXPIRY } = (replaces ? undefined : this.find(db, key)) ??
+      {};
     const after = value.slice(0, offset).padEnd(offset, "\0") + patch +
       value.slice(offset + patch.length);
     this.set(db, key, after, expireAtMs, "raw");

@@ -389,7 +389,10 @@ function dataTables(database: Database): string[] {
   return names.filter((name) => !/^(meta|sqlite_)/.test(name)).sort();
 }
 
-/** The rows of a table, with the entries of trees in place of their pages, which differ between nodes. */
+/**
+ * The rows of a table, with the entries of trees in place of their pages, which differ between
+ * nodes.
+ */
 function rowsOf(database: Database, table: string): (readonly unknown[])[] {
   const select = (name: string, columns = "*") =>
     database.query(`SELECT ${columns} FROM "${name}"`).values();

@@ -27,7 +27,9 @@ const VISIT_UNITS = 4;
 /** Paths such as `$..*..*..*` have more matches than values. */
 const MATCHES_MAX = 2 ** 22;
 
-/** Returns the values at a path, in the document's order. Throws PathError if there are too many. */
+/**
+ * Returns the values at a path, in the document's order. Throws PathError if there are too many.
+ */
 export function select(root: JsonValue, path: JsonPath, options: SelectOptions = {}): Match[] {
   return new Selection(root, options).from(root, path.segments);
 }
