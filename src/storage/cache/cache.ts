@@ -35,8 +35,8 @@ export interface CacheOptions {
   /** The memory for records. Changes that are not flushed yet may exceed it. */
   readonly limitBytes: number;
   readonly spill?: SpillFile;
-  /** Whether a keyspace still belongs to a database. */
-  readonly isLive: (space: number) => boolean;
+  /** Whether a record still belongs to a key of a database, or may. */
+  readonly isLive: (record: CacheRecord) => boolean;
   /** Called before a key that exists is evicted. */
   readonly onEvict: (record: CacheRecord) => void;
 }
@@ -317,7 +317,7 @@ export class Cache {
     const { limitBytes, isLive, onEvict, spill } = this.#options;
     const isClean = this.isClean(record);
     this.#copyIfFrozen(record);
-    if (!isLive(record.space)) return this.remove(record);
+    if (!isLive(record)) return this.remove(record);
     // Evicting begins below the limit, so that the hand finds enough that is free.
     const isShort = this.heldBytes > limitBytes * 0.875 || this.#slabs.isCrowded;
     const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !this.#isKept(record));

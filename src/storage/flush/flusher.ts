@@ -1,9 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
 import { Cache } from "../cache/cache.ts";
-import { PAGE } from "../cache/record.ts";
-import { rollBack } from "../sqlite/read_transaction.ts";
+import { CacheRecord, PAGE } from "../cache/record.ts";
 import { type AppliedState, readTogether } from "../redis_operations.ts";
+import { rollBack } from "../sqlite/read_transaction.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { FlushRetry } from "./retry.ts";
 import { StateTables, type StoredDatabase } from "./tables.ts";
@@ -30,8 +30,17 @@ export interface FrozenState {
   readonly spaces: ReadonlySet<number>;
   /** Slots of flushed databases and owners of deleted values: their rows are to be deleted. */
   readonly purges: readonly number[];
-  readonly ownerPurges: readonly number[];
+  readonly ownerPurges: ReadonlySet<number>;
   committed(): void;
+}
+
+/** Whether a record belongs to one of these keyspaces, and not to a deleted value. */
+export function isLive(
+  record: CacheRecord,
+  spaces: { has(space: number): boolean },
+  deletedOwners: ReadonlySet<number>,
+): boolean {
+  return spaces.has(record.space) && !(record.has(PAGE) && deletedOwners.has(record.pageOwner));
 }
 
 export interface StateFlusherOptions {
@@ -127,8 +136,7 @@ export class StateFlusher {
     assert(!this.isActive, "one flush at a time");
     const cache = this.#cache;
     const purges = frozen.purges.concat(this.#frozen?.purges ?? []);
-    const ownerPurges = frozen.ownerPurges.concat(this.#frozen?.ownerPurges ?? []);
-    const deleted = new Set(ownerPurges);
+    const ownerPurges = new Set([...frozen.ownerPurges, ...this.#frozen?.ownerPurges ?? []]);
     this.#frozen = { ...frozen, purges, ownerPurges };
     let bytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
     for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;
@@ -136,9 +144,7 @@ export class StateFlusher {
       cache.dirtyCount >= (this.#remote?.writer.rowsMin ?? 0);
     this.#phase = "records";
     this.hasFailed = false;
-    cache.freeze((record) =>
-      frozen.spaces.has(record.space) && !(record.has(PAGE) && deleted.has(record.pageOwner))
-    );
+    cache.freeze((record) => isLive(record, frozen.spaces, ownerPurges));
   }
 
   /**
@@ -265,7 +271,7 @@ export class StateFlusher {
     frozen.committed();
     for (const table of this.#sideTables) table.committed();
     for (const slot of frozen.purges) this.purges.add(slot);
-    if (frozen.ownerPurges.length > 0) this.#hasOwnerPurges = true;
+    if (frozen.ownerPurges.size > 0) this.#hasOwnerPurges = true;
     this.isSparse = this.#tables.isSparse;
   }
 

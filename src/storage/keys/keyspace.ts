@@ -278,7 +278,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     if (!purges || !record.has(TREE)) return;
     const { ledger } = this.context;
     if (record.size > LAZY_ELEMENTS_MIN) ledger.freedObjects++;
-    if (hasChildren(record)) ledger.purges.push(record.owner);
+    if (hasChildren(record)) ledger.purges.add(record.owner);
   }
 
   /** Deletes a key. Returns false when it does not exist. */

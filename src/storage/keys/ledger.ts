@@ -5,7 +5,7 @@ export class Ledger {
   /** The latest version that was given to a change. It also numbers the owners of trees. */
   version: number;
   /** The owners whose pages are to be deleted, since the last freeze. */
-  purges: number[] = [];
+  purges = new Set<number>();
   /** The size of the strings and elements that were added since the last freeze. */
   addedBytes = 0;
   /** The number of lookups of keys, and of those that were not answered from memory. */

@@ -5,7 +5,7 @@ import type { ChangeRecorder, TouchKind } from "../beside_keys/change_recorder.t
 import type { SideTable } from "../beside_keys/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
-import { StateFlusher } from "../flush/flusher.ts";
+import { isLive, StateFlusher } from "../flush/flusher.ts";
 import { FlushSchedule, type FlushScheduleOptions } from "../flush/schedule.ts";
 import { SLOT_COUNT } from "../flush/schema.ts";
 import { EMPTY_DATABASE, freeSlot, StateTables, type StoredDatabase } from "../flush/tables.ts";
@@ -69,7 +69,7 @@ export class OpenState implements KeyspaceContext {
     this.cache = new Cache({
       limitBytes: cacheBytes,
       spill,
-      isLive: (space) => this.#spaces.has(space),
+      isLive: (record) => isLive(record, this.#spaces, this.ledger.purges),
       onEvict: (record) => this.#spaces.get(record.space)?.evicted(record),
     });
     if (former !== undefined) this.cache.nowS = former.cache.nowS;
@@ -153,7 +153,7 @@ export class OpenState implements KeyspaceContext {
       committed: () => keyspaces.forEach((keyspace, db) => keyspace.committed(databases[db].due)),
     });
     this.#pendingPurges = [];
-    this.ledger.purges = [];
+    this.ledger.purges = new Set();
     this.ledger.addedBytes = 0;
     this.isChanged = false;
     this.schedule.started();

@@ -7,13 +7,16 @@ import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 import type { KeyType } from "../types.ts";
+import { copyTree } from "./copy_tree.ts";
 import type { EntryValue } from "./page.ts";
+import type { PageStore } from "./page_store.ts";
 import type { TreeCursor } from "./tree.ts";
-import { ANY_SECTION, Walk } from "./walk.ts";
+import { Walk } from "./walk.ts";
 
 /** What all values of one state share. */
 export interface ValueContext {
   readonly cache: Cache;
+  readonly pages: PageStore;
   readonly cursor: TreeCursor;
   readonly work: WorkMeter;
   /** The version of the state machine. */
@@ -186,10 +189,7 @@ export abstract class PagedValue {
   /** Gives a missing key a copy of this value. */
   copyTo(other: this): void {
     const { size, elementBytes, lastPlace, nextExpiryMs, encoding } = this.record as CacheRecord;
-    for (const walk = this.walk(ANY_SECTION, 0); walk.next();) {
-      other.put(walk.section, walk.key, walk.name, walk.tag, walk.value);
-      this.work.step();
-    }
+    copyTree(this.context.pages, () => this.record as CacheRecord, () => other.edit(), this.work);
     const record = other.edit();
     record.lastPlace = lastPlace;
     record.encoding = encoding;

@@ -4,9 +4,6 @@ import { CacheRecord } from "../cache/record.ts";
 import { PackedPage } from "./page.ts";
 import type { TreeCursor } from "./tree.ts";
 
-/** Stands for all sections of a tree. */
-export const ANY_SECTION = -1;
-
 /** The tree that a Walk reads. */
 interface Walked {
   readonly context: { readonly cache: Cache };
@@ -22,7 +19,6 @@ interface Walked {
  * right after `next`.
  */
 export class Walk {
-  section = 0;
   key = 0;
   name: Bytes = "";
   readonly #tree: Walked;
@@ -53,8 +49,8 @@ export class Walk {
     if (isChanged) {
       // No name comes between a name and itself with a zero byte.
       this.#rank = this.#step === 1
-        ? this.#tree.rankOf(this.section, this.key, this.name + "\0")
-        : this.#tree.rankOf(this.section, this.key, this.name) - 1;
+        ? this.#tree.rankOf(this.#section, this.key, this.name + "\0")
+        : this.#tree.rankOf(this.#section, this.key, this.name) - 1;
     }
     if (
       page === undefined || isChanged || cache.moves !== this.#moves || this.#index < 0 ||
@@ -67,8 +63,7 @@ export class Walk {
       this.#moves = cache.moves;
       this.#changes = cursor.changes;
     }
-    this.section = page.section(this.#index);
-    if (this.section !== this.#section && this.#section !== ANY_SECTION) return false;
+    if (page.section(this.#index) !== this.#section) return false;
     this.key = page.key(this.#index);
     this.name = page.name(this.#index);
     return true;

@@ -43,7 +43,7 @@ function open(node: number, limits: WorkLimits & { cacheBytes?: number }): Apply
 function openTwo(commandUnitsMax: number): readonly [ApplyingNode, ApplyingNode] {
   return [
     open(1, { cacheBytes: 1e9, commandUnitsMax }),
-    open(2, { cacheBytes: 20_000, commandUnitsMax }),
+    open(2, { cacheBytes: 100_000, commandUnitsMax }),
   ];
 }
 
