@@ -21,7 +21,7 @@ import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
 import { BackupWriter } from "./backups/writer.ts";
 import { HealthMonitor } from "./health/monitor.ts";
-import type { CertificateFacts } from "./health/report.ts";
+import type { CertificateFacts, ConsolePorts } from "./health/report.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
@@ -53,6 +53,8 @@ export interface NodeCoreOptions {
   readonly pieceBytes?: number;
   /** The state of the TLS certificate; undefined without TLS. */
   readonly certificate?: () => CertificateFacts | undefined;
+  /** Where the console is served; undefined without one. */
+  readonly consolePorts?: () => ConsolePorts | undefined;
 }
 
 /** A node without its listeners: storage, Raft core, server, and its part in the cluster. */
@@ -181,7 +183,7 @@ export class NodeCore {
   }
 
   #makeHealth(server: Server): HealthMonitor {
-    const { storage, certificate = () => undefined } = this.#options;
+    const { storage, certificate = () => undefined, consolePorts } = this.#options;
     return new HealthMonitor({
       server,
       services: this.services,
@@ -196,6 +198,7 @@ export class NodeCore {
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
       certificate,
+      consolePorts,
       apart: () => this.cluster.apart,
     });
   }

@@ -22,6 +22,7 @@ import type { NodeStorage } from "../server/node_storage.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import { History } from "../server/monitoring/history.ts";
 import { readHistorySource } from "../server/monitoring/history_source.ts";
+import { PeerCommands } from "../server/monitoring/peer_commands.ts";
 import { SentinelNames } from "../server/cluster/sentinel_names.ts";
 import { Dumps } from "../server/rdb/dumps.ts";
 import { ServerNodeView } from "../server/node_view.ts";
@@ -35,7 +36,7 @@ import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
 import { DescriptorBudget } from "./descriptor_budget.ts";
 import { HeavyEntry } from "./heavy_entry.ts";
-import { readiness } from "./http/executor.ts";
+import { executeOn, readiness } from "./http/executor.ts";
 import { HttpGateway, type HttpPort } from "./http/gateway.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
 import type { TlsConfig } from "../server/config.ts";
@@ -98,6 +99,7 @@ export class Node implements RunningServer {
   /** The longest delay of a tick since the last row of the history. */
   #lateMs = 0;
   readonly #history = new History();
+  #peerCommands: PeerCommands | undefined;
   #stopping: Promise<void> | undefined;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
@@ -154,6 +156,10 @@ export class Node implements RunningServer {
     const outside = { ...SYSTEM, net: this.#net(), names };
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
     const certificate = () => this.#certificates?.facts;
+    const consolePorts = () =>
+      config.hasConsole
+        ? { httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }
+        : undefined;
     const { ops, directory } = storage;
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops.durable.index, logger);
     const { memory } = ops.work;
@@ -162,7 +168,7 @@ export class Node implements RunningServer {
       const isLong = clock.monotonicMs() - this.#tickedMs > HEAVY_ENTRY_MS;
       if (isLong && memory.isWriting) memory.onLarge();
     };
-    const around = { onWork, outside, fatal, beginAnew, backups, certificate };
+    const around = { onWork, outside, fatal, beginAnew, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, ...around });
   }
 
@@ -282,6 +288,7 @@ export class Node implements RunningServer {
       loopDelayMs: this.#loopDelayMs,
       turns: this.#turns,
       history: this.#history,
+      peers: () => this.#peerCommands,
       connections: this.#descriptors.forHttp(),
     }, httpPorts);
   }
@@ -387,6 +394,13 @@ export class Node implements RunningServer {
     const { services } = this.#core;
     server.features.pubsubPeers.onFigures = (from, row) =>
       services.run(HISTORY, () => this.#history.received(from, row));
+    const peerCommands = this.#peerCommands = new PeerCommands({
+      clock,
+      send: (to, words) => server.features.pubsubPeers.send(to, words),
+      run: async (argv) => (await executeOn(this.#core)([argv])).replies[0],
+    });
+    server.features.pubsubPeers.onCommand = (from, words) =>
+      void services.runAsync("console", () => peerCommands.receive(from, words));
     access.nodePassword = () => this.#limits.password;
     access.listeners.add(() => this.#http?.usersChanged());
     access.logMax = () => this.#parameters.number("acllog-max-len");

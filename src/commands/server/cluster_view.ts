@@ -32,6 +32,10 @@ export interface MemberView {
   readonly clientTlsPort?: number;
   /** Whether the member has reported that its disk is nearly full. */
   readonly isDiskFull?: boolean;
+  /** The member's version of Balsa; absent unless it is connected and has reported it. */
+  readonly release?: string;
+  /** Where the member serves the console; absent unless it has reported that. */
+  readonly consolePorts?: { readonly httpPort?: number; readonly httpsPort?: number };
 }
 
 /** The continuous backup of a cluster. Without a report from the leader, only `place` is known. */

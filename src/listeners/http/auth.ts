@@ -66,7 +66,8 @@ export class Authorizer {
   }
 }
 
-function bearerToken(header: string): string {
+/** The token in an Authorization header. */
+export function bearerToken(header: string): string {
   return BEARER.test(header) ? header.slice("Bearer ".length).trimStart() : header;
 }
 

@@ -3,7 +3,7 @@ import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "../../http/response.ts";
 import { ErrorReply, TransactionReply } from "../../resp/reply.ts";
 import type { Access } from "./auth.ts";
-import type { Manner } from "./manner.ts";
+import type { Manner, ReplyFormat } from "./manner.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
@@ -72,8 +72,8 @@ export class HttpCommands {
   async transaction(
     commands: readonly (readonly Bytes[])[],
     { manner, access, accessNow }: Sender,
+    format: ReplyFormat = manner.format === "resp2" ? "json" : manner.format,
   ): Promise<HttpResponse> {
-    const format = manner.format === "resp2" ? "json" : manner.format;
     for (const argv of commands) {
       const refused = refusal(argv, access);
       if (refused !== undefined) return this.#responses.reply(refused, format);

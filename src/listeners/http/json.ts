@@ -139,7 +139,7 @@ function pipelineOfStrings(value: unknown): Bytes[][] | undefined {
  * Checks the nesting and the number of items of a JSON text before it is parsed, as engines take
  * seconds for deep nesting or millions of items. The parser finds all other errors.
  */
-function boundsProblem(text: string): string | undefined {
+export function boundsProblem(text: string): string | undefined {
   let depth = 0;
   let items = 1;
   for (let at = 0; at < text.length; at++) {

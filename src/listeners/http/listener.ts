@@ -16,6 +16,7 @@ import {
   withoutTrailingSlash,
 } from "./arguments.ts";
 import { type Access, Authorizer } from "./auth.ts";
+import { API_PAGES, ConsoleApi } from "../console/api.ts";
 import { ClusterPage } from "../console/cluster_page.ts";
 import { RESTORE_PAGES, restoreMethods, RestorePage } from "../console/restore_page.ts";
 import { backupBody } from "./reply_body.ts";
@@ -86,11 +87,13 @@ class HttpListener {
     .on(POST_PAGES, (asked, page) => this.#jsonForm(asked, page))
     .on(GET_PAGES, (asked, page) => this.#page(asked, page))
     .on(RESTORE_PAGES, (asked, page) => this.#restore(asked, page))
+    .on(API_PAGES, (asked, page) => this.#consoleApi(asked, page))
     .on([STREAM], (asked) => this.#subscribe(asked))
     .on([COMMAND], (asked) => this.#pathForm(asked));
   readonly #cluster: ClusterPage;
   readonly #restores: RestorePage;
   readonly #console: ConsoleFiles | undefined;
+  readonly #api: ConsoleApi | undefined;
   /** Set during a stop. Called when no request is left. */
   #onQuiet: (() => void) | undefined;
 
@@ -113,8 +116,15 @@ class HttpListener {
       streamsMax: options.streamsMax ?? HTTP_STREAMS_MAX,
       heartbeatMs: options.heartbeatMs ?? HTTP_HEARTBEAT_MS,
     }, this.counts);
-    this.#console = options.console;
+    this.#console = options.console?.files;
     this.#authorizer = new Authorizer(options, executor.users);
+    this.#api = options.console && new ConsoleApi({
+      executor,
+      commands: this.#commands,
+      responses: this.responses,
+      authorizer: this.#authorizer,
+      services: options.console,
+    });
     this.#cors = new CorsPolicy(options.corsOrigin);
     this.#hostNames = new HostNames(this.#cors.allowsAll ? ["*"] : options.hostNames ?? []);
   }
@@ -160,7 +170,7 @@ class HttpListener {
     if (target instanceof HttpProblem) return this.#problem(target);
     const { method, headers } = request;
     const page = withoutTrailingSlash(target.path);
-    if (this.#console !== undefined && isOfConsole(page)) {
+    if (this.#console !== undefined && isOfConsole(page) && !PAGES.has(page)) {
       return this.#console.answer(request, page);
     }
     if (page === "/health" || page === "/ready") return this.#probe(page, method);
@@ -316,6 +326,18 @@ class HttpListener {
     return this.#restores.post(page, `${target.query}&${fromUint8Array(body)}`, restoreAccess);
   }
 
+  /** Answers the console's own requests. */
+  async #consoleApi(asked: Asked, page: string): Promise<HttpResponse> {
+    const api = this.#api;
+    if (api === undefined) return this.#problem(NO_CONSOLE);
+    const { method, headers } = asked.request;
+    if (method !== "POST") return this.#problem(methodNotAllowed(method, METHODS_OF_POST_PATHS));
+    const body = await this.#bodies.read(asked.request.body);
+    if (body instanceof HttpProblem) return this.#problem(body);
+    const authorization = headers.get("authorization");
+    return this.#resume(asked, (current) => api.answer(page, body, current, authorization));
+  }
+
   #backupRefusal(access: Access): ErrorReply | undefined {
     return access === "read" ? noPermission("raft.backup") : this.#refusal(access, ["raft.backup"]);
   }
@@ -441,7 +463,7 @@ function seesChanges(access: Access): boolean {
 }
 
 function methodsOf(path: string): string {
-  if (POST_PAGES.includes(path)) return METHODS_OF_POST_PATHS;
+  if (POST_PAGES.includes(path) || API_PAGES.includes(path)) return METHODS_OF_POST_PATHS;
   if (RESTORE_PAGES.includes(path)) return restoreMethods(path);
   return GET_PAGES.includes(path) ? METHODS_OF_GET_PATHS : METHODS_OF_PATHS;
 }
@@ -489,7 +511,12 @@ const GET_PAGES: readonly string[] = [
   "/backup",
   "/backups",
 ];
-const PAGES: ReadonlySet<string> = new Set([...POST_PAGES, ...GET_PAGES, ...RESTORE_PAGES]);
+const PAGES: ReadonlySet<string> = new Set([
+  ...POST_PAGES,
+  ...GET_PAGES,
+  ...RESTORE_PAGES,
+  ...API_PAGES,
+]);
 const STREAM = "/stream";
 const COMMAND = "/command";
 
@@ -508,5 +535,6 @@ const NO_COMMAND = new HttpProblem(
   "ERR no command: use GET /get/KEY, POST / with a JSON array, or GET /health",
 );
 const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
+const NO_CONSOLE = new HttpProblem(404, "ERR this node has no console: see --console");
 const WRONG_SINCE = new HttpProblem(400, "ERR since is not a time in milliseconds");
 const INTERNAL_ERROR = new HttpProblem(500, "ERR internal error");

@@ -1,3 +1,4 @@
+import type { ConsoleServices } from "../console/api.ts";
 import type { ConsoleFiles } from "../console/files.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
@@ -115,7 +116,7 @@ export interface HttpOptions {
   /** Restores of single keys; absent where they cannot run. */
   readonly restores?: KeyRestores;
   /** Serves /console; absent without a console. */
-  readonly console?: ConsoleFiles;
+  readonly console?: ConsoleServices & { readonly files: ConsoleFiles };
 }
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 500 | 503;

@@ -4,7 +4,7 @@ import { commands } from "../../commands/table.ts";
 import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import type { Entry } from "../../raft/types.ts";
 import { Waiters } from "../../server/blocked_clients/waiters.ts";
-import { Touches } from "../../server/clients/touches.ts";
+import { Touches, type TouchListener } from "../../server/clients/touches.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { type LocalReplies, StateMachine } from "../../server/writes/state_machine.ts";
 import { BackupError } from "./copy_file.ts";
@@ -17,10 +17,17 @@ const FLUSH_BYTES = 32 * 1024 * 1024;
 /** Where the replay ends: with the last entry up to an index, or up to a time of day. */
 export type Moment = { readonly index: number } | { readonly timeMs: number } | "latest";
 
+/** Is told of each entry before it is applied, and of the keys that it changes. */
+export interface ReplayObserver extends TouchListener {
+  begins(entry: Entry, storage: NodeStorage): void;
+}
+
 /** Applies the log of a backup to restored data, by the state machine of the server. */
 export class Replay {
   readonly #storage: NodeStorage;
   readonly #machine: StateMachine;
+  readonly #touches: Touches;
+  #observer: ReplayObserver | undefined;
   /** The entries that state.db may lack. */
   #recent: Entry[] = [];
   #recentBytes = 0;
@@ -30,7 +37,7 @@ export class Replay {
     const { ops, beside } = storage;
     this.#storage = storage;
     this.#flushBytes = flushBytes;
-    const touches = new Touches(beside.changes.recorder);
+    const touches = this.#touches = new Touches(beside.changes.recorder);
     const waiters = new Waiters(() => touches.update(), beside.waiters);
     touches.add(waiters);
     this.#machine = new StateMachine(ops, beside, waiters, NOBODY, {
@@ -51,6 +58,11 @@ export class Replay {
     return new Replay(storage, logger, Math.min(FLUSH_BYTES, cacheBytes));
   }
 
+  observe(observer: ReplayObserver): void {
+    this.#observer = observer;
+    this.#touches.add(observer);
+  }
+
   /**
    * Applies the entries of a segment up to a moment. Returns false if that is reached. Throws
    * BackupError if the data differ from those of the cluster.
@@ -66,6 +78,7 @@ export class Replay {
     for (const entry of segment.entries) {
       if (entry.index <= ops.applied.index) continue;
       if (isAfter(entry, until)) return false;
+      this.#observer?.begins(entry, this.#storage);
       this.#recent.push(entry);
       this.#recentBytes += entry.data.length;
       this.#machine.apply(entry);

@@ -6,7 +6,7 @@ import { BackupError } from "./copy_file.ts";
 import { wholeMs } from "./layout.ts";
 import { endLog, installCopy, NewDirectory } from "./new_directory.ts";
 import { type BackupObjects, DamagedObject } from "./objects.ts";
-import { Replay } from "./replay.ts";
+import { Replay, type ReplayObserver } from "./replay.ts";
 import { type Plan, plans, type Selection } from "./selection.ts";
 
 /** Memory for values when only some keys are wanted: it is needed beside a running node. */
@@ -28,6 +28,7 @@ export interface RestoreOptions extends Selection {
   readonly copied?: (bytes: number, total: number) => void;
   /** Told of the index that is reached, and of the last one in the backup. */
   readonly progress?: (index: number, last: number) => void;
+  readonly observer?: ReplayObserver;
   /** Looks at the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
 }
@@ -92,10 +93,11 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
 async function replayLog(
   { storage }: NewDirectory,
   { archive, log, span }: Plan,
-  { until, logger, cacheBytes, progress }: RestoreOptions,
+  { until, logger, cacheBytes, progress, observer }: RestoreOptions,
 ): Promise<void> {
   const { ops } = storage;
   const replay = await Replay.start(storage, logger, cacheBytes);
+  if (observer !== undefined) replay.observe(observer);
   let uncollectedBytes = 0;
   try {
     for await (const segment of archive.segments(log, span)) {

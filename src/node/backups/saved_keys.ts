@@ -1,3 +1,4 @@
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { DataContext } from "../../commands/data_context.ts";
@@ -7,7 +8,7 @@ import type { RdbKey } from "../../commands/rdb/file_reader.ts";
 import { versionOf, writeValue } from "../../commands/rdb/write.ts";
 import { resolve } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import { ErrorReply } from "../../resp/reply.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 
@@ -66,8 +67,22 @@ export class SavedKeys {
     context.db = db;
     const value = valueOf(context, key, context.find(key)!);
     const content = writeValue(value);
-    const expireAtMs = expiryOf(context, key);
+    const timeMs = Number(this.reply(db, ["PEXPIRETIME", key]));
+    const expireAtMs = timeMs > 0 ? timeMs : undefined;
     return { kind: "key", db, key, type, content, version: versionOf(value), expireAtMs };
+  }
+
+  /** As TYPE returns it. */
+  typeOf(db: number, key: Bytes): string {
+    return this.#context.findInDatabase(db, key)?.type ?? "none";
+  }
+
+  /** Runs a command that reads. */
+  reply(db: number, argv: readonly Bytes[]): Reply {
+    const command = resolve(argv);
+    assert(!(command instanceof ErrorReply) && command.path === "read", "a command that reads");
+    this.#context.db = db;
+    return command.run(this.#context, argv);
   }
 }
 
@@ -81,13 +96,4 @@ export function* savedKeys(
   for (const page of saved.pages(pattern, database)) {
     for (const name of page) yield saved.read(name);
   }
-}
-
-/** Unix time in milliseconds; undefined if the key never expires. */
-function expiryOf(context: DataContext, key: Bytes): number | undefined {
-  const argv = ["PEXPIRETIME", key];
-  const command = resolve(argv);
-  if (command instanceof ErrorReply || command.path !== "read") return undefined;
-  const timeMs = Number(command.run(context, argv));
-  return timeMs > 0 ? timeMs : undefined;
 }

@@ -11,6 +11,11 @@ import { type Span, StoredLog } from "./stored_log.ts";
 /** What to restore. */
 export interface Selection {
   readonly until: Moment;
+  /**
+   * With "latest": the log is wanted from this Unix time on. If the backup does not reach back so
+   * far without a gap, the oldest snapshot after the gap is used.
+   */
+  readonly sinceMs?: number;
   /** The beginning of a cluster's id. */
   readonly cluster?: string;
   /** The cluster into which keys are restored. It is the default if the location has several. */
@@ -31,7 +36,7 @@ export interface Plan {
 
 /** The ways to restore a moment, fastest first. Throws BackupError if there is none. */
 export async function* plans(objects: BackupObjects, selection: Selection): AsyncGenerator<Plan> {
-  const { until } = selection;
+  const { until, sinceMs } = selection;
   const chains = await selectChains(objects.store, selection);
   let locked: KeyError | undefined;
   for (const chain of until === "latest" ? chains.slice(-1) : chains.toReversed()) {
@@ -40,11 +45,12 @@ export async function* plans(objects: BackupObjects, selection: Selection): Asyn
       locked ??= error;
     });
     let isFound = false;
-    for (const snapshot of archive?.snapshots.toReversed() ?? []) {
+    for (const snapshot of inOrderOfUse(archive?.snapshots ?? [], sinceMs)) {
       if (isAfter(snapshot, until)) continue;
       const plan = await planFrom(archive!, snapshot, until);
       // After the wall clock was set back, the log of an older snapshot may reach a later time.
       if (plan === undefined && until !== "latest" && "timeMs" in until) continue;
+      if (plan === undefined && sinceMs !== undefined) continue;
       if (plan === undefined) break;
       if (until === "latest") await checkLatest(objects.store, plan, chains);
       isFound = true;
@@ -53,6 +59,12 @@ export async function* plans(objects: BackupObjects, selection: Selection): Asyn
     if (isFound) return;
   }
   throw locked ?? await notInBackup(objects, chains, until);
+}
+
+/** The snapshots up to a time, newest first, and then the later ones, oldest first. */
+function inOrderOfUse(snapshots: readonly Snapshot[], sinceMs = Infinity): Snapshot[] {
+  const earlier = snapshots.filter(({ timeMs }) => timeMs <= sinceMs);
+  return [...earlier.toReversed(), ...snapshots.filter((each) => !earlier.includes(each))];
 }
 
 /** The chains of one cluster, oldest first. Throws BackupError unless exactly one is selected. */

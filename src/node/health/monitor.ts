@@ -1,12 +1,14 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
 import type { BackupStatus, ClusterStatus } from "../../commands/server/cluster_view.ts";
+import { BALSA_VERSION } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { hostPort } from "../../runtime/listen_error.ts";
 import type { Server } from "../../server/server.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
   type CertificateFacts,
+  type ConsolePorts,
   type HealthReport,
   type NodeFacts,
   parseReport,
@@ -36,6 +38,7 @@ export interface HealthMonitorOptions {
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
   readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
   readonly certificate: () => CertificateFacts | undefined;
+  readonly consolePorts?: () => ConsolePorts | undefined;
   readonly apart: () => string | undefined;
 }
 
@@ -58,10 +61,16 @@ export class HealthMonitor {
   }
 
   /**
-   * Adds the backup and the problems to a status. A node shows the leader's verdict while it has a
-   * recent one, so that all nodes show the same. Otherwise it evaluates its own facts.
+   * Adds the backup, the problems and what members report of themselves to a status. A node shows
+   * the leader's verdict while it has a recent one, so that all nodes show the same. Otherwise it
+   * evaluates its own facts.
    */
-  complete(status: ClusterStatus): ClusterStatus {
+  complete(bare: ClusterStatus): ClusterStatus {
+    const members = bare.members.map((member) => {
+      const facts = member.id === bare.nodeId ? this.#about() : this.#reports.get(member.id)?.facts;
+      return { ...member, release: facts?.release, consolePorts: facts?.consolePorts };
+    });
+    const status = { ...bare, members };
     const leader = status.members.find(({ isLeader }) => isLeader);
     const verdict = leader?.isConnected ? this.#recent(leader.id)?.verdict : undefined;
     const backup = this.#options.backup();
@@ -145,6 +154,10 @@ export class HealthMonitor {
     return ageMs <= REPORT_AGE_MS_MAX ? report : undefined;
   }
 
+  #about(): Pick<NodeFacts, "release" | "consolePorts"> {
+    return { release: BALSA_VERSION, consolePorts: this.#options.consolePorts?.() };
+  }
+
   #ownFacts(): NodeFacts {
     const { server: { ops, features }, services, backup, certificate } = this.#options;
     const { dataLimits, replicaLimit, replicas: { problem } } = features;
@@ -158,6 +171,7 @@ export class HealthMonitor {
         ),
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
+      ...this.#about(),
       backupPlace: backup()?.place,
       commandMemoryBytes: features.memoryBudget.ownBytes,
       stoppedServices: [

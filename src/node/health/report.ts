@@ -33,6 +33,9 @@ const NodeFactsSchema = v.object({
   backupPlace: v.optional(v.string()),
   /** The memory that the node can give a command, in bytes. */
   commandMemoryBytes: v.optional(v.pipe(number, v.minValue(1))),
+  /** The version of Balsa. */
+  release: v.optional(v.string()),
+  consolePorts: v.optional(v.object({ httpPort: optionalNumber, httpsPort: optionalNumber })),
   stoppedServices: v.array(v.object({ name: v.string(), error: v.string() })),
 });
 
@@ -62,6 +65,7 @@ const ReportSchema = v.object({ facts: NodeFactsSchema, verdict: v.optional(Verd
 
 export type NodeFacts = v.InferOutput<typeof NodeFactsSchema>;
 export type CertificateFacts = Pick<NodeFacts, keyof NodeFacts & `certificate${string}`>;
+export type ConsolePorts = NonNullable<NodeFacts["consolePorts"]>;
 /** What a node sends to all others, as JSON. Only the leader adds a verdict. */
 export type HealthReport = v.InferOutput<typeof ReportSchema>;
 

@@ -76,7 +76,7 @@ export function makeHttpExecutor(
 const NEVER = () => false;
 
 /** Runs commands in a session of their own. */
-function executeOn(core: NodeCore): HttpExecutor["execute"] {
+export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
     const { server } = core;
     if (server === undefined) {

@@ -6,6 +6,7 @@ import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
 import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
+import type { ConsoleServices } from "../../listeners/console/api.ts";
 import { ConsoleFiles } from "../../listeners/console/files.ts";
 import { type HttpApp, makeHttpApp } from "../../listeners/http/listener.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
@@ -16,7 +17,8 @@ import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { BackupOverview } from "../backups/overview.ts";
-import { KeyRestorer } from "../restores/key_restorer.ts";
+import { EarlierValuesReader } from "../restores/earlier_values.ts";
+import { KeyRestorer, type KeyRestorerOptions } from "../restores/key_restorer.ts";
 import { makeHttpExecutor } from "./executor.ts";
 import { MetricsPage } from "../metrics_page.ts";
 import type { MetricSources } from "../metric_families.ts";
@@ -35,6 +37,7 @@ export interface HttpGatewayOptions {
   readonly loopDelayMs: Histogram;
   readonly turns: OutputTurns;
   readonly history: History;
+  readonly peers: ConsoleServices["peers"];
   readonly connections: ConnectionLimits;
 }
 
@@ -44,20 +47,23 @@ export interface HttpPort {
   readonly tls?: TlsMaterial;
 }
 
+type BackupReader = KeyRestorer | EarlierValuesReader | undefined;
+
 /** A node's HTTP server, connected to its core. */
 export class HttpGateway {
   readonly #servers: readonly HttpServer[];
   readonly #app: HttpApp;
-  readonly #restores: KeyRestorer | undefined;
+  /** What reads backups in processes of its own. */
+  readonly #readers: readonly BackupReader[];
 
   private constructor(
     servers: readonly HttpServer[],
     app: HttpApp,
-    restores: KeyRestorer | undefined,
+    readers: readonly BackupReader[],
   ) {
     this.#servers = servers;
     this.#app = app;
-    this.#restores = restores;
+    this.#readers = readers;
   }
 
   /** Listens. Rejects with a ListenError. */
@@ -77,7 +83,9 @@ export class HttpGateway {
       backups: backupsOf(options),
       nodePassword: utf8Encode(password),
     });
-    const restores = restoresOf(options, executor);
+    const restoring = restoreOptionsOf(options, executor);
+    const restores = restoring && new KeyRestorer(restoring);
+    const earlierValues = restoring && new EarlierValuesReader(restoring);
     const app: HttpApp = makeHttpApp(executor, {
       // A token that equals the password belongs to the default user, for as long as it has that
       // password.
@@ -88,7 +96,9 @@ export class HttpGateway {
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
       turns: options.turns,
       restores,
-      console: config.hasConsole ? new ConsoleFiles(core.services) : undefined,
+      console: config.hasConsole
+        ? { files: new ConsoleFiles(core.services), peers: options.peers, earlierValues }
+        : undefined,
     });
     const { turns, connections } = options;
     const servers: HttpServer[] = [];
@@ -97,7 +107,7 @@ export class HttpGateway {
         await HttpServer.listen({ host, port, tls, turns, connections, answer: app.answer }),
       );
     }
-    return new HttpGateway(servers, app, restores);
+    return new HttpGateway(servers, app, [restores, earlierValues]);
   }
 
   /** The rules or passwords of users have changed. */
@@ -121,8 +131,8 @@ export class HttpGateway {
    */
   stop(): Promise<void> {
     const sent = this.#app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
-    const restored = this.#restores?.stop();
-    return Promise.all([restored, ...this.#servers.map((server) => server.stop(sent))])
+    const restored = this.#readers.map((reader) => reader?.stop());
+    return Promise.all([...restored, ...this.#servers.map((server) => server.stop(sent))])
       .then(() => {});
   }
 }
@@ -132,14 +142,14 @@ function backupsOf({ config, core }: HttpGatewayOptions): BackupOverview | undef
   return new BackupOverview(config.backup, core.backups, () => SYSTEM_CLOCK.monotonicMs());
 }
 
-function restoresOf(
+function restoreOptionsOf(
   { config, storage, logger, core }: HttpGatewayOptions,
   { execute, users }: HttpExecutor,
-): KeyRestorer | undefined {
+): KeyRestorerOptions | undefined {
   const { backup, program, sqliteDriver: driver } = config;
   if (backup === undefined || program === undefined) return undefined;
   const data = storage.directory.path;
-  return new KeyRestorer({
+  return {
     program,
     place: backup,
     clusterId: () => storage.log.identity?.clusterId,
@@ -149,7 +159,7 @@ function restoresOf(
     services: core.services,
     execute,
     users,
-  });
+  };
 }
 
 function metricSources(options: HttpGatewayOptions, app: HttpApp): MetricSources | undefined {

@@ -19,7 +19,7 @@ import type { RestoreTask } from "./task.ts";
 
 const SERVICE = "key restores";
 /** The beginning of the names of directories for the data that are read. */
-const DIRECTORY = "restored-keys-";
+export const DIRECTORY = "restored-keys-";
 /** Is there while keys are written. */
 const WRITING = "writing.json";
 /** The data are given up if nobody wants them written for so long. */
@@ -69,16 +69,13 @@ export class KeyRestorer implements KeyRestores {
     const begun = new Date(SYSTEM_CLOCK.wallMs()).toISOString();
     this.#state = { id, phase: "reading", begun, key: utf8Decode(key), db, at, cluster, share: 0 };
     this.#access = access;
-    const { place: { keys = [], ...place }, data, driver, clusterId } = this.#options;
+    const { data, clusterId } = this.#options;
     void services.runAsync(SERVICE, () =>
       this.#run({
-        place,
-        secrets: keys.map((each) => Buffer.from(each).toString("hex")),
+        ...taskOf(this.#options, join(data, DIRECTORY + id)),
         selection: { until, cluster, chain, target: clusterId() },
         pattern: key,
         db,
-        path: join(data, DIRECTORY + id),
-        driver,
       }));
     return undefined;
   }
@@ -217,6 +214,14 @@ export class KeyRestorer implements KeyRestores {
     }
     return state;
   }
+}
+
+/** The part of a task that tells where the backup is, and where its data go. */
+export function taskOf(
+  { place: { keys = [], ...place }, driver }: KeyRestorerOptions,
+  path: string,
+): Pick<RestoreTask, "place" | "secrets" | "path" | "driver"> {
+  return { place, secrets: keys.map((each) => Buffer.from(each).toString("hex")), path, driver };
 }
 
 const PROBLEMS_MAX = 10;

@@ -13,6 +13,7 @@ import type { NewDirectory } from "../backups/new_directory.ts";
 import { openBackups } from "../backups/open_store.ts";
 import { KEYS_CACHE_BYTES, restoreMoment } from "../backups/restore.ts";
 import { SavedKeys, type SavedName } from "../backups/saved_keys.ts";
+import { KeyVersions } from "./key_versions.ts";
 import type { RestoreOrder, RestoreTask } from "./task.ts";
 
 /** Values that are sent together: so many, or fewer when they are large. */
@@ -50,6 +51,10 @@ export async function readForNode(): Promise<number> {
 async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   const { secrets, path, selection, driver } = task;
   const keys = secrets.map((secret) => Buffer.from(secret, "hex"));
+  const { sinceMs } = selection;
+  const versions = sinceMs === undefined
+    ? undefined
+    : new KeyVersions(task.db ?? 0, task.pattern, sinceMs);
   let copied = 0;
   await restoreMoment({
     ...selection,
@@ -67,7 +72,11 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
       checkRoom(path, 0);
       send("reading", String(Math.max(copied, 0.5 + index / last / 2)));
     },
-    look: (made) => tell(made, task, orders),
+    observer: versions,
+    look: (made) =>
+      versions === undefined
+        ? tell(made, task, orders)
+        : orders.after("versions", JSON.stringify(versions.finish(made.storage))),
   });
 }
 

@@ -12,6 +12,7 @@ export interface RestoreTask {
   /** The keys of encrypted backups, in hex. */
   readonly secrets: readonly string[];
   readonly selection: Selection;
+  /** With `selection.sinceMs`, the name of the key whose versions are wanted. */
   readonly pattern: Bytes;
   /** Absent: all databases. */
   readonly db?: number;
@@ -27,6 +28,7 @@ export interface RestoreTask {
  *   names DB (KEY TYPE)…                     keys that match; waits for "next"
  *   found INDEX TIME EXPIRED                 that were all; waits for "write"
  *   values DB (KEY EXPIRY PAYLOAD)…          what RESTORE takes; waits for "next"
+ *   versions JSON                            the versions of a key, in place of the three above
  *   end                                      that were all
  *   failed REASON
  */

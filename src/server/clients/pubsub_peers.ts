@@ -31,8 +31,8 @@ interface Announcement {
  * message goes only to nodes with subscribers. Words between nodes: `reset` (a new connection: only
  * the subscriptions that follow count), `counts ID space name count …` (answered by `known ID`),
  * `publish space channel payload`. Each node also tells the others its figures for GET /history:
- * `figures value …`, and its health report: `health JSON`. Earlier releases ignore words that
- * they do not know.
+ * `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
+ * `PeerCommands`. Earlier releases ignore words that they do not know.
  */
 export class PubSubPeers implements PubSubRelay {
   readonly #hub: PubSub;
@@ -45,6 +45,8 @@ export class PubSubPeers implements PubSubRelay {
   onFigures: (from: NodeId, row: readonly number[]) => void = () => {};
   /** Called with the health report of another node. */
   onHealth: (from: NodeId, json: Bytes) => void = () => {};
+  /** Called with the words of `PeerCommands`. */
+  onCommand: (from: NodeId, words: readonly Bytes[]) => void = () => {};
 
   constructor(hub: PubSub, link: PeerLink, clock: Clock) {
     this.#hub = hub;
@@ -77,6 +79,11 @@ export class PubSubPeers implements PubSubRelay {
     this.#broadcast(["health", json]);
   }
 
+  /** Sends words to one node. Returns false if it is not connected. */
+  send(to: NodeId, words: readonly Bytes[]): boolean {
+    return this.#link.sendPubSub(to, encodeArguments(words));
+  }
+
   #broadcast(argv: readonly Bytes[]): void {
     if (this.#nodes.size === 0) return;
     const words = encodeArguments(argv);
@@ -107,6 +114,8 @@ export class PubSubPeers implements PubSubRelay {
       this.onFigures(from, words.slice(1).map(Number));
     } else if (verb === "health") {
       this.onHealth(from, second ?? "");
+    } else if (verb === "run" || verb === "ran") {
+      this.onCommand(from, words);
     }
   }
 

@@ -67,6 +67,8 @@ class Rows {
   readonly #times = new Float64Array(ROWS_MAX);
   readonly #values = new Float32Array(ROWS_MAX * FIGURES.length);
   #count = 0;
+  /** When the last row came, on the monotonic clock. */
+  receivedMs = 0;
 
   add(time: number, row: readonly number[]): void {
     const at = this.#count++ % ROWS_MAX;
@@ -90,6 +92,8 @@ class Rows {
 /** The figures of the last hour, of this node and those that tell it theirs. */
 export class History {
   readonly #nodes = new Map<NodeId, Rows>();
+  /** The monotonic clock at the last tick. */
+  #nowMs = 0;
   #before: { readonly atMs: number; readonly source: HistorySource } | undefined;
 
   /** Takes a row if it is time. Returns it for the other nodes. Both times are milliseconds. */
@@ -99,6 +103,7 @@ export class History {
     wallMs: number,
     read: () => HistorySource,
   ): readonly number[] | undefined {
+    this.#nowMs = nowMs;
     const before = this.#before;
     if (before !== undefined && nowMs - before.atMs < HISTORY_STEP_MS) return undefined;
     const source = read();
@@ -120,12 +125,21 @@ export class History {
       this.#nodes.set(node, rows);
     }
     rows.add(time, row);
+    rows.receivedMs = this.#nowMs;
   }
 
-  /** The rows behind a time, as JSON. */
+  /** The rows behind a time, and the age of each node's last row, as JSON. */
   json(time: number): string {
     const nodes = Object.fromEntries([...this.#nodes].map(([id, rows]) => [id, rows.behind(time)]));
-    return JSON.stringify({ stepMs: HISTORY_STEP_MS, figures: ["time", ...FIGURES], nodes });
+    const agesMs = Object.fromEntries(
+      [...this.#nodes].map(([id, { receivedMs }]) => [id, Math.round(this.#nowMs - receivedMs)]),
+    );
+    return JSON.stringify({
+      stepMs: HISTORY_STEP_MS,
+      figures: ["time", ...FIGURES],
+      nodes,
+      agesMs,
+    });
   }
 }
 

@@ -1,0 +1,75 @@
+// What the console and its node say to each other. Strings hold one byte in each character.
+
+export type Argv = readonly string[];
+
+/** A read whose reply must be the expected one. */
+export interface Condition {
+  readonly read: Argv;
+  /** Indexes that select a part of a nested reply. */
+  readonly path?: readonly number[];
+  /**
+   * The reply in canonical form: `_` for nil, `:N;` for an integer, `$LENGTH:BYTES` for a string or
+   * a status, `*LENGTH:` and the items for an array.
+   */
+  readonly reply: string;
+  /** The reply must be any other. */
+  readonly isNegated?: boolean;
+}
+
+/**
+ * The body of POST /console/api/edit. The answer is an error, nil for a conflict, or an array with
+ * the replies of `before`, `writes` and `after`. All of it happens at one position of the log.
+ */
+export interface EditRequest {
+  readonly conditions: readonly Condition[];
+  readonly writes: readonly Argv[];
+  /** Reads around the writes. One that the user may not run gets an error as its reply. */
+  readonly before: readonly Argv[];
+  readonly after: readonly Argv[];
+}
+
+/** The answer of POST /console/api/session. */
+export interface SessionInfo {
+  /** How the request was authenticated: by an ACL user's credentials, by a flag's token, or not. */
+  readonly kind: "user" | "token" | "readonly_token" | "anonymous";
+  /** The ACL user; "" for the token of a flag. */
+  readonly user: string;
+  /** For each command of the request, why the user may not run it; null if the user may. */
+  readonly refusals: readonly (string | null)[];
+}
+
+/** The body of POST /console/api/earlier-values. It is repeated until the search has ended. */
+export interface EarlierValuesRequest {
+  /** Names the page. Its new search replaces its earlier one. */
+  readonly client: string;
+  readonly search: string;
+  readonly key: string;
+  readonly spanMs: number;
+}
+
+/** A value that a key had. */
+export interface KeyVersion {
+  /** The log entry with which the key had this value. */
+  readonly index: number;
+  /** The time of that entry, in Unix milliseconds. */
+  readonly timeMs: number;
+  /** The entries that changed the key since the version before; 0: the value at the start. */
+  readonly changes: number;
+  /** As TYPE returns it. */
+  readonly type: string;
+  /** The bytes of a string or the number of elements. */
+  readonly length: number;
+  /** Unix time in milliseconds; -1 without a TTL. */
+  readonly expireAtMs: number;
+  /** The beginning of the value: one string, or the cells of each element. */
+  readonly preview: readonly Argv[];
+  /** What RESTORE takes; absent for a large value. */
+  readonly payload?: string;
+}
+
+/** The answer of POST /console/api/earlier-values. */
+export type EarlierValuesState =
+  | { readonly phase: "reading"; readonly share: number }
+  /** The oldest version is first. */
+  | { readonly phase: "done"; readonly versions: readonly KeyVersion[] }
+  | { readonly phase: "failed"; readonly error: string };

@@ -1,0 +1,110 @@
+import { pushAll } from "../../base/arrays.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import type { HttpExecutor } from "../http/types.ts";
+import type { Argv, EditRequest } from "./api_types.ts";
+
+/** The script runs without ACL rules, so it takes only commands whose arguments name their keys. */
+const READS: ReadonlySet<Bytes> = new Set(
+  ("TYPE EXISTS PTTL PEXPIRETIME DUMP STRLEN GETRANGE JSON.GET LLEN LRANGE LPOS HLEN HGET " +
+    "HEXISTS HPEXPIRETIME SCARD SISMEMBER ZCARD ZSCORE ZRANGE XLEN XRANGE XREVRANGE XPENDING")
+    .split(" "),
+);
+const WRITES: ReadonlySet<Bytes> = new Set(
+  ("UNLINK RENAMENX RESTORE EXPIRE PEXPIREAT PERSIST SET JSON.SET LPUSH RPUSH LPOP RPOP LSET " +
+    "LINSERT LREM HSET HSETEX HDEL HPEXPIREAT SADD SREM ZADD ZREM XADD XDEL XACK XCLAIM").split(
+      " ",
+    ),
+);
+
+/**
+ * ARGV: the number of conditions; for each its read, its path, its reply and whether it is negated;
+ * then the writes. Each list is preceded by its length.
+ */
+const COMPARE_AND_SET = `-- Compare-and-set of the Balsa console
+local at = 0
+local function word() at = at + 1 return ARGV[at] end
+local function list()
+  local words = {}
+  for i = 1, tonumber(word()) do words[i] = word() end
+  return words
+end
+local function canonical(reply)
+  if not reply then return '_' end
+  if type(reply) == 'number' then return string.format(':%.0f;', reply) end
+  if type(reply) == 'string' then return '$' .. #reply .. ':' .. reply end
+  if reply.ok then return canonical(reply.ok) end
+  local items = {}
+  for i = 1, #reply do items[i] = canonical(reply[i]) end
+  return '*' .. #reply .. ':' .. table.concat(items)
+end
+for _ = 1, tonumber(word()) do
+  local reply = redis.pcall(unpack(list()))
+  if type(reply) == 'table' and reply.err then
+    if reply.err:find('^WRONGTYPE') or reply.err:find('^NOGROUP') then return false end
+    return reply
+  end
+  for _, index in ipairs(list()) do reply = type(reply) == 'table' and reply[index + 1] end
+  local isEqual = canonical(reply) == word()
+  if isEqual == (word() == '1') then return false end
+end
+local replies = {}
+while at < #ARGV do
+  local reply = redis.pcall(unpack(list()))
+  if type(reply) == 'table' and reply.err then return reply end
+  replies[#replies + 1] = reply
+end
+return replies`;
+
+export interface EditOptions {
+  readonly execute: HttpExecutor["execute"];
+  readonly db: number;
+  /** Why the user may not run a command. */
+  readonly refusal: (argv: Argv) => ErrorReply | undefined;
+}
+
+/**
+ * Runs the writes if all conditions hold. The user needs the permissions for these commands, but
+ * none for scripts or transactions. For the reply, see `EditRequest`.
+ */
+export async function edit(
+  request: EditRequest,
+  { execute, db, refusal }: EditOptions,
+): Promise<Reply> {
+  const { conditions, writes, before, after } = request;
+  const compared = conditions.map(({ read }) => read);
+  const foreign = [...compared, ...before, ...after].find(([name]) => !READS.has(name)) ??
+    writes.find(([name]) => !WRITES.has(name));
+  if (foreign !== undefined) return err("an edit cannot have this command");
+  for (const argv of [...writes, ...compared]) {
+    const refused = refusal(argv);
+    if (refused !== undefined) return refused;
+  }
+  // Reads in a transaction run on this node alone. So their replies, such as DUMP's, need not be
+  // the same on all nodes, as those of a script must be.
+  const steps = [...before, scriptOf(request), ...after];
+  const refusals = steps.map((argv, i) => i === before.length ? undefined : refusal(argv));
+  const allowed = steps.filter((_, i) => refusals[i] === undefined);
+  const { replies } = await execute([["MULTI"], ...allowed, ["EXEC"]], { db });
+  const executed = replies[replies.length - 1];
+  if (!(executed instanceof TransactionReply)) {
+    return replies.find((reply) => reply instanceof ErrorReply) ?? executed;
+  }
+  let next = 0;
+  const all = refusals.map((refused) => refused ?? executed.replies[next++]);
+  const written = all[before.length];
+  if (!Array.isArray(written)) return written;
+  return [all.slice(0, before.length), written, all.slice(before.length + 1)];
+}
+
+function scriptOf({ conditions, writes }: EditRequest): Argv {
+  const words = ["EVAL", COMPARE_AND_SET, "1", writes[0][1], `${conditions.length}`];
+  const addList = (list: Argv) => pushAll(words, [`${list.length}`, ...list]);
+  for (const { read, path = [], reply, isNegated } of conditions) {
+    addList(read);
+    addList(path.map(String));
+    words.push(reply, isNegated ? "1" : "0");
+  }
+  writes.forEach(addList);
+  return words;
+}

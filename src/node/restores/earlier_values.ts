@@ -1,0 +1,99 @@
+import { mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { utf8Decode } from "../../base/bytes.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
+import type { EarlierValues } from "../../listeners/console/api.ts";
+import type {
+  EarlierValuesRequest,
+  EarlierValuesState,
+} from "../../listeners/console/api_types.ts";
+import { HttpProblem } from "../../listeners/http/types.ts";
+import { DIRECTORY, type KeyRestorerOptions, taskOf } from "./key_restorer.ts";
+import { ReaderProcess } from "./reader_process.ts";
+
+const SERVICE = "earlier values";
+/** A search ends when its page has not asked for this long. Hidden pages ask once a minute. */
+const ABANDONED_MS = 90_000;
+/** After this time without a request, another page may replace a search. */
+const RESERVED_MS = 5000;
+const BUSY = new HttpProblem(409, "ERR this node is reading the earlier values of another key");
+const STOPPED = new HttpProblem(
+  503,
+  "ERR earlier values have stopped after an error: restart the node",
+);
+
+interface Search {
+  readonly request: EarlierValuesRequest;
+  readonly db: number;
+  state: EarlierValuesState;
+  askedMs: number;
+  reader?: ReaderProcess;
+}
+
+/** Lists the earlier values of a key by a replay of the backup, one key at a time. */
+export class EarlierValuesReader implements EarlierValues {
+  readonly #options: KeyRestorerOptions;
+  #search: Search | undefined;
+
+  constructor(options: KeyRestorerOptions) {
+    this.#options = options;
+  }
+
+  find(request: EarlierValuesRequest, db: number): EarlierValuesState | HttpProblem {
+    const { services } = this.#options;
+    if (services.isStopped(SERVICE)) return STOPPED;
+    const nowMs = SYSTEM_CLOCK.monotonicMs();
+    const old = this.#search;
+    if (
+      old?.request.search === request.search && old.request.key === request.key && old.db === db
+    ) {
+      old.askedMs = nowMs;
+      if (old.state.phase !== "reading") this.#search = undefined;
+      return old.state;
+    }
+    const isForeign = old !== undefined && old.request.client !== request.client;
+    if (isForeign && nowMs - old.askedMs < RESERVED_MS) return BUSY;
+    void this.stop();
+    const search: Search = { request, db, state: { phase: "reading", share: 0 }, askedMs: nowMs };
+    this.#search = search;
+    void services.runAsync(SERVICE, () => this.#run(search));
+    return search.state;
+  }
+
+  async stop(): Promise<void> {
+    await this.#search?.reader?.end();
+  }
+
+  async #run(search: Search): Promise<void> {
+    const { program, data, clusterId } = this.#options;
+    const { db, request: { key, spanMs } } = search;
+    const path = join(data, DIRECTORY + randomHex(SYSTEM_ENTROPY, 4));
+    const sinceMs = SYSTEM_CLOCK.wallMs() - spanMs;
+    try {
+      mkdirSync(path, { mode: 0o700 });
+      search.reader = new ReaderProcess(program, {
+        ...taskOf(this.#options, join(path, "data")),
+        selection: { until: "latest", sinceMs, target: clusterId() },
+        pattern: key,
+        db,
+      });
+      for await (const [word, value] of search.reader.messages()) {
+        if (SYSTEM_CLOCK.monotonicMs() - search.askedMs > ABANDONED_MS) {
+          throw new Error("the page has stopped asking for the result");
+        }
+        if (word === "failed") throw new Error(utf8Decode(value));
+        if (word === "versions") {
+          search.state = { phase: "done", versions: JSON.parse(value) };
+          break;
+        }
+        search.state = { phase: "reading", share: Number(value) };
+      }
+    } catch (error) {
+      const text = error instanceof Error ? error.message : String(error);
+      search.state = { phase: "failed", error: text };
+    }
+    await search.reader?.end();
+    rmSync(path, { recursive: true, force: true, maxRetries: 10 });
+  }
+}

@@ -1,0 +1,145 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { KeyVersion } from "../../listeners/console/api_types.ts";
+import type { Entry } from "../../raft/types.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
+import type { ReplayObserver } from "../backups/replay.ts";
+import { SavedKeys } from "../backups/saved_keys.ts";
+import { entryTimeMs } from "../backups/source.ts";
+
+/** With more versions, only the last one of each interval is kept. */
+export const VERSIONS_MAX = 200;
+const INTERVAL_MS_MIN = 1000;
+/** Larger values are restored by a restore of keys. */
+const PAYLOAD_BYTES_MAX = 64 * 1024;
+
+/** Records the values that one key has while a log is replayed. */
+export class KeyVersions implements ReplayObserver {
+  readonly isIdle = false;
+  readonly #db: number;
+  readonly #key: Bytes;
+  readonly #sinceMs: number;
+  #versions: KeyVersion[] = [];
+  /** The length of an interval; 0 while every version is kept. */
+  #intervalMs = 0;
+  /** The entry that is being applied. */
+  #entry = { index: 0, timeMs: 0 };
+  /** The latest change, while its value is not read yet. */
+  #unread: Pick<KeyVersion, "index" | "timeMs" | "changes"> | undefined;
+
+  /** Of the values up to `sinceMs`, only the last is recorded. */
+  constructor(db: number, key: Bytes, sinceMs: number) {
+    this.#db = db;
+    this.#key = key;
+    this.#sinceMs = sinceMs;
+  }
+
+  begins(entry: Entry, storage: NodeStorage): void {
+    this.#start(storage);
+    const timeMs = entryTimeMs(entry) ?? this.#entry.timeMs;
+    const unread = this.#unread;
+    if (unread !== undefined && !this.#isSameInterval(unread.timeMs, timeMs)) this.#read(storage);
+    this.#entry = { index: entry.index, timeMs };
+  }
+
+  touched(kind: TouchKind, db: number, key: Bytes): void {
+    const isOurs = kind === "swap"
+      ? db === this.#db || Number(key) === this.#db
+      : db === this.#db && (kind === "flush" || (key === this.#key && !isAside(kind)));
+    if (!isOurs || this.#unread?.index === this.#entry.index) return;
+    this.#unread = { ...this.#entry, changes: (this.#unread?.changes ?? 0) + 1 };
+  }
+
+  /** Returns the versions, oldest first, once the replay has ended. */
+  finish(storage: NodeStorage): readonly KeyVersion[] {
+    this.#start(storage);
+    if (this.#unread !== undefined) this.#read(storage);
+    return this.#versions;
+  }
+
+  /** The value in the snapshot is the first version. */
+  #start({ ops: { applied } }: NodeStorage): void {
+    if (this.#versions.length > 0 || this.#unread !== undefined) return;
+    const timeMs = Math.floor(applied.logTimeMs + applied.wall.offsetMs);
+    this.#entry = { index: applied.index, timeMs };
+    this.#unread = { ...this.#entry, changes: 0 };
+  }
+
+  #isSameInterval(earlierMs: number, laterMs: number): boolean {
+    if (earlierMs <= this.#sinceMs) return laterMs <= this.#sinceMs;
+    if (this.#intervalMs === 0) return false;
+    return Math.floor(earlierMs / this.#intervalMs) === Math.floor(laterMs / this.#intervalMs);
+  }
+
+  #read(storage: NodeStorage): void {
+    const version = { ...this.#unread!, ...describe(new SavedKeys(storage), this.#db, this.#key) };
+    this.#unread = undefined;
+    // FLUSHDB touches keys that do not exist, too.
+    if (version.type === "none" && this.#versions.at(-1)?.type === "none") return;
+    this.#versions.push(version);
+    while (this.#versions.length > VERSIONS_MAX) this.#thin();
+  }
+
+  #thin(): void {
+    this.#intervalMs = Math.max(INTERVAL_MS_MIN, 2 * this.#intervalMs);
+    const [first, ...others] = this.#versions;
+    const kept = [first];
+    for (const version of others) {
+      const last = kept[kept.length - 1];
+      if (last === first || !this.#isSameInterval(last.timeMs, version.timeMs)) kept.push(version);
+      else kept[kept.length - 1] = { ...version, changes: last.changes + version.changes };
+    }
+    this.#versions = kept;
+  }
+}
+
+const PREVIEW_BYTES = 8 * 1024;
+const PREVIEW_ELEMENTS = 50;
+const CELL_BYTES = 256;
+const LAST = `${PREVIEW_ELEMENTS - 1}`;
+const COUNT = ["COUNT", `${PREVIEW_ELEMENTS}`];
+
+/** For each collection: the command for its length, one for its first elements, and their width. */
+const COLLECTIONS: Readonly<Record<string, readonly [Bytes, readonly Bytes[], number]>> = {
+  list: ["LLEN", ["LRANGE", "0", LAST], 1],
+  hash: ["HLEN", ["HSCAN", "0", ...COUNT], 2],
+  set: ["SCARD", ["SSCAN", "0", ...COUNT], 1],
+  zset: ["ZCARD", ["ZSCAN", "0", ...COUNT], 2],
+  stream: ["XLEN", ["XREVRANGE", "+", "-", ...COUNT], 1],
+};
+
+function describe(
+  saved: SavedKeys,
+  db: number,
+  key: Bytes,
+): Omit<KeyVersion, "index" | "timeMs" | "changes"> {
+  const run = ([name, ...more]: readonly Bytes[]) => saved.reply(db, [name, key, ...more]);
+  const type = saved.typeOf(db, key);
+  if (type === "none") return { type, length: 0, expireAtMs: -1, preview: [] };
+  const isSmall = Number(saved.reply(db, ["MEMORY", "USAGE", key])) <= 4 * PAYLOAD_BYTES_MAX;
+  const dump = isSmall ? run(["DUMP"]) : null;
+  const payload = typeof dump === "string" && dump.length <= PAYLOAD_BYTES_MAX ? dump : undefined;
+  const common = { type, expireAtMs: Number(run(["PEXPIRETIME"])), payload };
+  if (type === "string") {
+    const text = String(run(["GETRANGE", "0", `${PREVIEW_BYTES - 1}`]));
+    return { ...common, length: Number(run(["STRLEN"])), preview: [[text]] };
+  }
+  if (type === "ReJSON-RL") {
+    const text = String(run(["JSON.GET"]));
+    return { ...common, length: text.length, preview: [[text.slice(0, PREVIEW_BYTES)]] };
+  }
+  if (!Object.hasOwn(COLLECTIONS, type)) return { ...common, length: 0, preview: [] };
+  const [length, first, width] = COLLECTIONS[type];
+  const reply = run(first) as readonly unknown[];
+  const items = first[0].endsWith("SCAN") ? reply[1] as readonly unknown[] : reply;
+  const preview: Bytes[][] = [];
+  for (let at = 0; at < items.length && preview.length < PREVIEW_ELEMENTS; at += width) {
+    const cells = items.slice(at, at + width).flat(2).slice(0, PREVIEW_ELEMENTS);
+    preview.push(cells.map((cell) => shortened(String(cell))));
+  }
+  return { ...common, length: Number(run([length])), preview };
+}
+
+function shortened(cell: Bytes): Bytes {
+  return cell.length > CELL_BYTES ? `${cell.slice(0, CELL_BYTES)}...` : cell;
+}
