@@ -1,37 +1,46 @@
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { shown } from "./bytes.ts";
+import { consoleOf, useCluster, useClusterWatch } from "./cluster_status.ts";
 import { Dialogs } from "./dialogs.tsx";
-import { useCluster } from "./cluster_status.ts";
-import { attempt, connection, useRoute } from "./hooks.ts";
+import { timeOfDay } from "./format.ts";
+import { usePolled, useRoute } from "./hooks.ts";
+import { Undo } from "./keys/commit.tsx";
 import { Backups } from "./pages/backups.tsx";
 import { Cluster } from "./pages/cluster.tsx";
 import { Data } from "./pages/data.tsx";
-import { Live } from "./pages/live.tsx";
-import { Now } from "./pages/now.tsx";
+import { Diagnostics } from "./pages/diagnostics.tsx";
+import { Metrics } from "./pages/metrics.tsx";
 import { Prompt } from "./pages/prompt.tsx";
-import { showRights } from "./rights.ts";
+import { Settings } from "./pages/settings.tsx";
+import { Storage } from "./pages/storage.tsx";
+import { Users } from "./pages/users.tsx";
+import { Pending } from "./parts.tsx";
+import { needsToken, offlineSince } from "./server.ts";
+import { readSession, type Session, session, signOut } from "./session.ts";
+import { useShared } from "./shared.ts";
 import { SignIn } from "./sign_in.tsx";
-import { Undo } from "./undo.tsx";
 
 const PAGES: readonly (readonly [path: string, title: string, page: ComponentType])[] = [
   ["/cluster", "Cluster", Cluster],
-  ["/now", "Now", Now],
+  ["/metrics", "Metrics", Metrics],
+  ["/live", "Diagnostics", Diagnostics],
   ["/data", "Data", Data],
+  ["/storage", "Storage", Storage],
   ["/prompt", "Prompt", Prompt],
-  ["/live", "Live", Live],
   ["/backups", "Backups", Backups],
+  ["/users", "Users", Users],
+  ["/settings", "Settings", Settings],
 ];
+/** An administrator may change the user's rules at any time. */
+const SESSION_EVERY_MS = 30_000;
 
 /** The console: navigation, and the page that the address names. */
 export function App() {
-  const route = useRoute();
-  const [problem, setProblem] = useState<"token" | "offline" | undefined>();
-  useEffect(() => {
-    connection.tell = setProblem;
-  }, []);
-  useEffect(() => {
-    if (problem === undefined) attempt(showRights).catch(() => {});
-  }, [problem]);
+  // Bookmarks may have the earlier address of Metrics.
+  const route = useRoute().replace(/^\/now/, "/metrics");
+  const isSigningIn = useShared(needsToken);
+  const user = useShared(session);
   const [path, title, Page] = PAGES.find(([each]) => route.startsWith(each)) ?? PAGES[0];
   useEffect(() => {
     document.title = `${title} · Balsa`;
@@ -46,29 +55,20 @@ export function App() {
           <img src="/console/icon.svg" alt="" width="24" height="24" />
           <span>Balsa</span>
         </a>
-        {PAGES.map(([each, name]) => (
-          <a key={each} href={`#${each}`} aria-current={each === path ? "page" : undefined}>
-            {name === "Live"
-              ? (
-                <>
-                  <span class="long">Slow and live</span>
-                  <span class="short">Live</span>
-                </>
-              )
-              : name}
-          </a>
-        ))}
-        <Theme />
+        <div class="links">
+          {PAGES.map(([each, name]) => (
+            <a key={each} href={`#${each}`} aria-current={each === path ? "page" : undefined}>
+              {name}
+            </a>
+          ))}
+        </div>
+        <div class="account">
+          {user !== undefined && !isSigningIn && <Account user={user} />}
+          <Theme />
+        </div>
       </nav>
       <main id="main" tabIndex={-1}>
-        {problem === "offline" && (
-          <p class="banner bad" role="alert">
-            This node does not answer. The page goes on when it is back; another node has a console
-            too.
-          </p>
-        )}
-        {problem === undefined && path !== "/cluster" && <HealthWatch />}
-        {problem === "token" ? <SignIn onDone={() => setProblem(undefined)} /> : <Page />}
+        {isSigningIn ? <SignIn /> : <SignedIn Page={Page} />}
       </main>
       <Undo />
       <Dialogs />
@@ -76,14 +76,77 @@ export function App() {
   );
 }
 
-/** Shows the worst problem on the other pages, if it is critical. */
-function HealthWatch() {
-  const worst = useCluster(30_000).value?.problems[0];
-  if (worst?.severity !== "critical") return null;
+function SignedIn({ Page }: { readonly Page: ComponentType }) {
+  useClusterWatch();
+  const { error } = usePolled(async () => session.set(await readSession()), SESSION_EVERY_MS);
+  const user = useShared(session);
+  const sinceMs = useShared(offlineSince);
   return (
-    <p class="banner bad" role="alert">
-      {`Critical: ${worst.message}. `}
-      <a href="#/cluster">See the cluster</a>
+    <>
+      {sinceMs !== undefined ? <Offline sinceMs={sinceMs} /> : Page !== Cluster && <HealthWatch />}
+      <div class={`${sinceMs === undefined ? "" : "stale"} ${user?.mayWrite ? "" : "reads-only"}`}>
+        {user === undefined ? <Pending error={error} /> : <Page />}
+      </div>
+    </>
+  );
+}
+
+function Account({ user: { kind, user, mayWrite } }: { readonly user: Session }) {
+  const name = {
+    user: shown(user),
+    anonymous: user,
+    token: "admin token",
+    readonly_token: "token",
+  };
+  return (
+    <>
+      <p class="who">
+        <span class="dim">{kind === "anonymous" ? "Not signed in:" : "Signed in:"}</span>{" "}
+        <b>{name[kind]}</b>
+        {!mayWrite && " (read-only)"}
+      </p>
+      {kind === "anonymous"
+        ? <button type="button" class="quiet" onClick={() => needsToken.set(true)}>Sign in</button>
+        : <button type="button" class="quiet" onClick={signOut}>Sign out</button>}
+    </>
+  );
+}
+
+/** Says that the page is stale, and where the other nodes have their consoles. */
+function Offline({ sinceMs }: { readonly sinceMs: number }) {
+  const { value: status } = useCluster();
+  const others = (status?.members ?? []).flatMap((member) => {
+    const href = member.id === status?.nodeId ? undefined : consoleOf(member);
+    return href === undefined ? [] : [{ href, member }];
+  });
+  return (
+    <div class="banner bad offline" role="alert">
+      <p>
+        <b>{status === undefined ? "This node" : `Node ${status.nodeId}`} does not answer.</b>{" "}
+        Everything on this page is stale: it is from {timeOfDay(sinceMs)} or earlier.
+      </p>
+      {others.length > 0 && (
+        <p class="row">
+          Open the console of
+          {others.map(({ href, member }) => (
+            <a key={member.id} href={href}>node {member.id} ({new URL(href).host})</a>
+          ))}
+        </p>
+      )}
+    </div>
+  );
+}
+
+/** Shows the worst problem on the other pages. */
+function HealthWatch() {
+  const { value, error } = useCluster();
+  const [worst, ...more] = error === "" ? value?.problems ?? [] : [];
+  if (worst === undefined) return null;
+  const isCritical = worst.severity === "critical";
+  return (
+    <p class={`banner ${isCritical ? "bad" : "warn"}`} role={isCritical ? "alert" : "status"}>
+      {`${isCritical ? "Critical" : "Warning"}: ${worst.message}. `}
+      <a href="#/cluster">{more.length === 0 ? "Details" : `All ${more.length + 1} problems`}</a>
     </p>
   );
 }
@@ -110,8 +173,8 @@ function Theme() {
       type="button"
       class="quiet theme"
       onClick={() => setTheme(next)}
-      title={`Colours: ${theme}`}
-      aria-label={`Colours: ${theme}`}
+      title={`Theme: ${theme}`}
+      aria-label={`Theme: ${theme}`}
     >
       {theme === "auto" ? "◐" : theme === "light" ? "○" : "●"}
       <span>{theme === "auto" ? " Auto" : theme === "light" ? " Light" : " Dark"}</span>

@@ -1,7 +1,7 @@
 /** A byte string: one char per byte, as the server sends it. Keys and values need not be text. */
 export type Bytes = string;
 
-const decoder = new TextDecoder("utf-8", { fatal: true });
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
 export function arrayOf(bytes: Bytes): Uint8Array<ArrayBuffer> {
@@ -38,6 +38,16 @@ export function shown(bytes: Bytes): string {
     /[^\x20-\x7e]/g,
     (char) => `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`,
   );
+}
+
+const SHORT_BYTES = 2000;
+
+/** As `shown`, for the beginning of a long value. */
+export function shortened(bytes: Bytes): string {
+  if (bytes.length <= SHORT_BYTES) return shown(bytes);
+  // The cut may be within a character.
+  const start = bytes.slice(0, SHORT_BYTES).replace(/[\xc0-\xff][\x80-\xbf]*$/, "");
+  return `${shown(start)} … (${bytes.length.toLocaleString("en")} bytes)`;
 }
 
 /** A name that nobody else uses. Pages without HTTPS have no crypto.randomUUID. */

@@ -4,6 +4,8 @@ import { useEffect, useRef } from "preact/hooks";
 export interface Series {
   readonly label: string;
   readonly values: readonly (number | null)[];
+  /** The present value; undefined if the node does not report. */
+  readonly current: number | null | undefined;
 }
 
 export interface ChartProps {
@@ -40,6 +42,8 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
     times.map((time) => time / 1000),
     ...series.map(({ values }) => [...values]),
   ];
+  const newest = useRef(data);
+  newest.current = data;
   const names = series.map(({ label }) => label).join("\n");
   useEffect(() => {
     const element = place.current;
@@ -90,7 +94,7 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
             })),
           ],
         },
-        data,
+        newest.current,
         element,
       );
     };
@@ -114,11 +118,15 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
       <figcaption>
         <h2>{title}</h2>
         <ul>
-          {series.map(({ label, values }, i) => {
-            const last = values.findLast((value) => value !== null);
+          {series.map(({ label, current }, i) => {
+            const text = current === undefined
+              ? "no data"
+              : current === null
+              ? "–"
+              : format(current);
             return (
               <li key={label} class={`key line-${i % COLOURS.length + 1}`}>
-                {label} <b>{last === undefined || last === null ? "–" : format(last)}</b>
+                {label} <b>{text}</b>
               </li>
             );
           })}

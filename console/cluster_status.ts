@@ -3,9 +3,10 @@ import type {
   MemberView,
   Problem,
 } from "../src/commands/server/cluster_view.ts";
-import { useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { type Polled, usePolled } from "./hooks.ts";
 import { askJson } from "./server.ts";
+import { Shared, useShared } from "./shared.ts";
 
 export type { BackupStatus, Problem } from "../src/commands/server/cluster_view.ts";
 export type Member = MemberView;
@@ -19,6 +20,10 @@ export type ClusterStatus = ClusterView & {
 
 /** A proxy may ask another node each time, and none of them waits then. */
 const PAUSE_MS = 500;
+/** The node answers at once when the state changes, and else after this time. */
+const WAIT_MS = 4000;
+/** A node that has not answered by then hangs, or cannot be reached. */
+const TIMEOUT_MS = WAIT_MS + 3000;
 
 const NOT_REPORTED: Problem = {
   code: "health_unknown",
@@ -27,22 +32,41 @@ const NOT_REPORTED: Problem = {
   remedy: "Upgrade it, or open the console of another node.",
 };
 
-/**
- * The state of the cluster. The node answers at once when another node leads or one goes away, and
- * else every `everyMs`, so that figures follow.
- */
-export function useCluster(everyMs: number): Polled<ClusterStatus> {
+const cluster = new Shared<Polled<ClusterStatus>>({ value: undefined, error: "", again() {} });
+
+/** Follows the state of the cluster for all pages, and so notices a node that stops answering. */
+export function useClusterWatch(): void {
   const state = useRef("");
-  const polled = usePolled(async (signal) => {
-    const path = `/cluster?state=${state.current}&wait=${everyMs}`;
-    const status = await askJson<ClusterStatus>(path, signal);
+  const { value, error, again } = usePolled(async (signal) => {
+    const path = `/cluster?state=${state.current}&wait=${WAIT_MS}`;
+    state.current = "";
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
+    const status = await askJson<ClusterStatus>(path, limited);
     state.current = status.state;
     // A proxy may pass the request to a node of an earlier release.
     return { ...status, problems: status.problems ?? [NOT_REPORTED] };
   }, PAUSE_MS);
-  const again = () => {
-    state.current = "";
-    polled.again();
-  };
-  return { ...polled, again };
+  useLayoutEffect(() => {
+    const atOnce = () => {
+      state.current = "";
+      again();
+    };
+    cluster.set({ value, error, again: atOnce });
+  }, [value, error]);
+}
+
+/** The last known state of the cluster. With an error, it is stale. */
+export function useCluster(): Polled<ClusterStatus> {
+  return useShared(cluster);
+}
+
+/** The address of a member's console, at the present page; undefined if it has none. */
+export function consoleOf({ address, consolePorts }: Member): string | undefined {
+  const { httpPort, httpsPort } = consolePorts ?? {};
+  const isSecure = httpsPort !== undefined &&
+    (httpPort === undefined || location.protocol === "https:");
+  const port = isSecure ? httpsPort : httpPort;
+  if (port === undefined) return undefined;
+  const host = address.replace(/:\d+$/, "");
+  return `${isSecure ? "https" : "http"}://${host}:${port}/console${location.hash}`;
 }

@@ -1,5 +1,5 @@
 import { shown } from "./bytes.ts";
-import type { Reply } from "./reply.ts";
+import { fieldsOf, type Reply } from "./reply.ts";
 import { run } from "./server.ts";
 
 export interface CommandHelp {
@@ -13,7 +13,7 @@ let loaded: Promise<readonly CommandHelp[]> | undefined;
 /** The help of all commands, from the server's own table. */
 export function loadCommands(): Promise<readonly CommandHelp[]> {
   loaded ??= run(["COMMAND", "DOCS"]).then((reply) =>
-    pairs(reply).flatMap(([name, docs]) => helpOf(name, docs)).sort((a, b) =>
+    [...fieldsOf(reply)].flatMap(([name, docs]) => helpOf(name, docs)).sort((a, b) =>
       a.name < b.name ? -1 : 1
     )
   );
@@ -21,28 +21,24 @@ export function loadCommands(): Promise<readonly CommandHelp[]> {
   return loaded;
 }
 
-function pairs(reply: Reply | undefined): [string, Reply][] {
-  const result: [string, Reply][] = [];
-  if (!Array.isArray(reply)) return result;
-  for (let at = 0; at + 1 < reply.length; at += 2) result.push([String(reply[at]), reply[at + 1]]);
-  return result;
-}
-
 function helpOf(name: string, docs: Reply): CommandHelp[] {
-  const facts = new Map(pairs(docs));
+  const facts = fieldsOf(docs);
   const own = {
     name: name.replace("|", " "),
     summary: shown(String(facts.get("summary") ?? "")),
     syntax: syntaxOf(facts.get("arguments")),
   };
-  return [own, ...pairs(facts.get("subcommands")).flatMap(([sub, more]) => helpOf(sub, more))];
+  return [
+    own,
+    ...[...fieldsOf(facts.get("subcommands"))].flatMap(([sub, more]) => helpOf(sub, more)),
+  ];
 }
 
 /** Arguments as in `key value [EX seconds | PX milliseconds] [NX]`. */
 function syntaxOf(list: Reply | undefined): string {
   if (!Array.isArray(list)) return "";
   return list.map((each) => {
-    const facts = new Map(pairs(each));
+    const facts = fieldsOf(each);
     const flags = (facts.get("flags") ?? []) as readonly Reply[];
     const token = facts.get("token");
     const type = facts.get("type");

@@ -1,73 +1,124 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import type { Bytes } from "./bytes.ts";
+import { BytesField } from "./bytes_field.tsx";
+import { messageOf } from "./hooks.ts";
+import { Shared, useShared } from "./shared.ts";
 
 /** A question, with fields to fill in if there are any. */
 export interface Question {
   readonly title: string;
   readonly text?: string;
-  readonly confirm: string;
+  readonly details?: ComponentChildren;
+  /** Absent if there is nothing to confirm. */
+  readonly confirm?: string;
+  readonly cancel?: string;
   readonly isDangerous?: boolean;
   readonly fields?: readonly Field[];
+  /** Returns what is wrong with the values. The dialog then stays open. */
+  readonly check?: (values: Values) => string | undefined;
 }
 
 export interface Field {
   readonly name: string;
   readonly label: string;
   readonly value?: string;
+  /** The value and the answer are bytes, not text. */
+  readonly isBytes?: boolean;
   readonly placeholder?: string;
   readonly isLong?: boolean;
   readonly isOptional?: boolean;
+  readonly isReadOnly?: boolean;
   /** What there is to choose from. */
   readonly options?: readonly string[];
 }
 
-type Answer = Readonly<Record<string, string>> | undefined;
+export type Values = Readonly<Record<string, string | Bytes>>;
 
-let open: (question: Question) => Promise<Answer> = () => Promise.resolve(undefined);
+interface Asked {
+  readonly id: number;
+  readonly question: Question;
+  readonly answer: (values: Values | undefined) => void;
+  readonly problem?: string;
+}
+
+/** The first one is shown. */
+const queue = new Shared<readonly Asked[]>([]);
+let lastId = 0;
 
 /** Asks a question. Resolves to the values of its fields, or to undefined for "cancel". */
-export function askUser(question: Question): Promise<Answer> {
-  return open(question);
+export function askUser(question: Question): Promise<Values | undefined> {
+  return new Promise((answer) => queue.set([...queue.value, { id: ++lastId, question, answer }]));
+}
+
+/** Runs an action of the user, and shows its error if it fails. */
+export async function reporting(title: string, action: () => Promise<unknown>): Promise<void> {
+  try {
+    await action();
+  } catch (error) {
+    await askUser({ title, text: messageOf(error) });
+  }
 }
 
 /** Where questions appear. */
 export function Dialogs() {
-  const [asked, setAsked] = useState<{ question: Question; answer: (answer: Answer) => void }>();
+  const [asked] = useShared(queue);
+  return asked === undefined ? null : <Dialog key={asked.id} asked={asked} />;
+}
+
+function Dialog({ asked }: { readonly asked: Asked }) {
+  const { id, question, answer, problem } = asked;
+  const { title, text, details, confirm, isDangerous, fields = [], check } = question;
   const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
-    open = (question) => new Promise((answer) => setAsked({ question, answer }));
-  }, []);
-  useEffect(() => {
-    if (asked === undefined) return;
+  const values = useRef(Object.fromEntries(
+    fields.map(({ name, value, options }) => [name, value ?? options?.[0] ?? ""]),
+  ));
+  useLayoutEffect(() => {
     const before = document.activeElement;
-    dialog.current?.showModal();
-    return () => focusOn(before);
-  }, [asked]);
-  if (asked === undefined) return null;
-  const { question, answer } = asked;
-  const close = (value: Answer) => {
-    setAsked(undefined);
-    answer(value);
+    const element = dialog.current!;
+    element.showModal();
+    const first = fields.length > 0
+      ? "input:not([readonly], [type=checkbox]), textarea:not([readonly]), select"
+      : confirm !== undefined && !isDangerous
+      ? "[type=submit]"
+      : ".cancel";
+    element.querySelector<HTMLElement>(first)?.focus();
+    return () => {
+      element.close();
+      focusOn(before);
+    };
+  }, []);
+  const close = (result: Values | undefined) => {
+    queue.set(queue.value.filter((each) => each.id !== id));
+    answer(result);
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    const values = new FormData(event.target as HTMLFormElement);
-    close(Object.fromEntries([...values].map(([name, value]) => [name, String(value)])));
+    const wrong = check?.(values.current);
+    if (wrong === undefined) close(values.current);
+    else queue.set([{ ...asked, problem: wrong }, ...queue.value.slice(1)]);
   };
   return (
     <dialog ref={dialog} onClose={() => close(undefined)} aria-labelledby="question">
       <form onSubmit={submit}>
-        <h2 id="question">{question.title}</h2>
-        {question.text !== undefined && <p>{question.text}</p>}
-        {question.fields?.map((field) => <FieldRow key={field.name} field={field} />)}
+        <h2 id="question">{title}</h2>
+        {text !== undefined && <p>{text}</p>}
+        {details}
+        {fields.map((field) => (
+          <FieldRow
+            key={field.name}
+            field={field}
+            onChange={(value) => values.current[field.name] = value}
+          />
+        ))}
+        {problem !== undefined && <p class="error" role="alert">{problem}</p>}
         <div class="row end">
-          <button type="button" class="quiet" onClick={() => close(undefined)}>Cancel</button>
-          <button
-            type="submit"
-            class={question.isDangerous ? "danger" : ""}
-            autofocus={!question.isDangerous && question.fields === undefined}
-          >
-            {question.confirm}
+          <button type="button" class="quiet cancel" onClick={() => close(undefined)}>
+            {question.cancel ?? (confirm === undefined ? "Close" : "Cancel")}
           </button>
+          {confirm !== undefined && (
+            <button type="submit" class={isDangerous ? "danger" : ""}>{confirm}</button>
+          )}
         </div>
       </form>
     </dialog>
@@ -80,25 +131,43 @@ function focusOn(element: Element | null): void {
   else document.getElementById("main")?.focus();
 }
 
-function FieldRow({ field }: { readonly field: Field }) {
+function FieldRow(
+  { field, onChange }: { readonly field: Field; readonly onChange: (value: string) => void },
+) {
+  const { label, value = "", options, isLong, isOptional, isReadOnly } = field;
+  if (field.isBytes) {
+    return (
+      <BytesField
+        label={label}
+        initial={value}
+        rows={isLong ? 6 : undefined}
+        isRequired={!isOptional}
+        isReadOnly={isReadOnly}
+        onChange={onChange}
+      />
+    );
+  }
+  const onInput = ({ currentTarget }: Event) => onChange((currentTarget as HTMLInputElement).value);
   const common = {
-    name: field.name,
+    defaultValue: value,
     placeholder: field.placeholder,
-    required: !field.isOptional,
+    required: !isOptional,
     spellcheck: false,
-  };
+    autocapitalize: "off",
+    onInput,
+  } as const;
   return (
     <label>
-      {field.label}
-      {field.options !== undefined
+      {label}
+      {options !== undefined
         ? (
-          <select name={field.name} value={field.value}>
-            {field.options.map((each) => <option key={each}>{each}</option>)}
+          <select onChange={onInput}>
+            {options.map((each) => <option key={each} selected={each === value}>{each}</option>)}
           </select>
         )
-        : field.isLong
-        ? <textarea {...common} rows={6}>{field.value ?? ""}</textarea>
-        : <input {...common} value={field.value ?? ""} autocomplete="off" />}
+        : isLong
+        ? <textarea {...common} rows={4} />
+        : <input {...common} autocomplete="off" />}
     </label>
   );
 }

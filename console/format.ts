@@ -15,6 +15,23 @@ export function count(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
 
+/** A number with its noun, as "1 key" or "2 keys". */
+export function counted(value: number, one: string, many = `${one}s`): string {
+  return `${count(value)} ${Math.round(value) === 1 ? one : many}`;
+}
+
+export function percent(share: number): string {
+  return share > 0 && share < 0.005 ? "< 1 %" : `${Math.round(share * 100)} %`;
+}
+
+export function timeOfDay(unixMs: number): string {
+  return new Date(unixMs).toLocaleTimeString([], { timeStyle: "medium" });
+}
+
+export function dateAndTime(unixMs: number): string {
+  return new Date(unixMs).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+}
+
 /** A length of time as "3 h 20 min". */
 export function duration(ms: number): string {
   const seconds = ms / 1000;

@@ -1,5 +1,6 @@
-import { usePolled } from "./hooks.ts";
-import { askJson } from "./server.ts";
+import { type Polled, usePolled } from "./hooks.ts";
+import { askJson, offlineSince } from "./server.ts";
+import { useShared } from "./shared.ts";
 
 export type FigureName =
   | "reads"
@@ -22,48 +23,65 @@ export type FigureName =
   | "loopLateMs"
   | "freeBytes";
 export type Row = Readonly<Record<FigureName | "time", number>>;
-/** The rows of each node, oldest first. */
-export type History = ReadonlyMap<number, readonly Row[]>;
+
+interface NodeHistory {
+  /** Oldest first. */
+  readonly rows: readonly Row[];
+  /** Whether the last row tells how the node is now. */
+  readonly isCurrent: boolean;
+}
+
+export type History = ReadonlyMap<number, NodeHistory>;
 
 interface Answer {
   readonly stepMs: number;
   readonly figures: readonly string[];
   readonly nodes: Readonly<Record<string, readonly (readonly number[])[]>>;
+  readonly agesMs?: Readonly<Record<string, number>>;
 }
 
 const HOUR_MS = 3_600_000;
 const SKEW_MS = 30_000;
 /** The nodes have new figures every two seconds. */
 const EVERY_MS = 5000;
-let known: Map<number, Row[]> = new Map();
+/** A node that has missed two rows is down, or cut off. */
+const CURRENT_MS = 5000;
+let known: History = new Map();
 
 /** Fetches what is new since the last time. */
 async function more(signal: AbortSignal): Promise<History> {
   // Rows have the times of their nodes, whose clocks may differ a little.
-  const newestKnown = Math.max(0, ...[...known.values()].map((rows) => rows.at(-1)?.time ?? 0));
+  const newestKnown = Math.max(0, ...[...known.values()].map(({ rows }) => rows.at(-1)?.time ?? 0));
   const from = Math.max(0, Math.floor(newestKnown) - SKEW_MS);
-  const { figures, nodes } = await askJson<Answer>(`/history?since=${from}`, signal);
-  const next = new Map<number, Row[]>();
+  const { figures, nodes, agesMs } = await askJson<Answer>(`/history?since=${from}`, signal);
+  const next = new Map<number, NodeHistory>();
   for (const [id, rows] of Object.entries(nodes)) {
-    const old = known.get(Number(id)) ?? [];
+    const old = known.get(Number(id))?.rows ?? [];
     const last = old.at(-1)?.time ?? 0;
     const added = rows.filter(([time]) => time > last)
       .map((row) => Object.fromEntries(figures.map((name, i) => [name, row[i]])) as Row);
     const all = [...old, ...added];
     const newest = all.at(-1)?.time ?? 0;
-    next.set(Number(id), all.filter(({ time }) => time > newest - HOUR_MS));
+    next.set(Number(id), {
+      rows: all.filter(({ time }) => time > newest - HOUR_MS),
+      isCurrent: (agesMs?.[id] ?? 0) <= CURRENT_MS,
+    });
   }
   known = next;
   return known;
 }
 
 /** The figures of the last hour, which grow while the page can be seen. */
-export function useHistory(): History | undefined {
-  const { value } = usePolled(more, EVERY_MS);
-  return value ?? (known.size > 0 ? known : undefined);
+export function useHistory(): Polled<History> {
+  const polled = usePolled(more, EVERY_MS);
+  const isOffline = useShared(offlineSince) !== undefined;
+  if (polled.value !== undefined && polled.error === "" && !isOffline) return polled;
+  const stale = new Map([...known].map(([id, { rows }]) => [id, { rows, isCurrent: false }]));
+  return { ...polled, value: known.size > 0 ? stale : undefined };
 }
 
-/** The latest figures of a node. */
+/** The present figures of a node; undefined if it has not reported lately. */
 export function latest(history: History | undefined, node: number): Row | undefined {
-  return history?.get(node)?.at(-1);
+  const own = history?.get(node);
+  return own?.isCurrent ? own.rows.at(-1) : undefined;
 }

@@ -1,5 +1,5 @@
-import { useEffect, useRef, useState } from "preact/hooks";
-import { OfflineError, TokenError } from "./server.ts";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { OfflineError } from "./server.ts";
 
 /** The part of the address behind "#", such as "/data/user:1", and a way to change it. */
 export function useRoute(): string {
@@ -12,25 +12,6 @@ export function useRoute(): string {
   return route;
 }
 
-/** What the whole console knows of its connection. */
-export const connection = {
-  /** Called with the reason why the server cannot be used; undefined: it can again. */
-  tell: (_problem: "token" | "offline" | undefined): void => {},
-};
-
-/** Runs a request of a page, and tells the console if the server cannot be used. */
-export async function attempt<Value>(request: () => Promise<Value>): Promise<Value> {
-  try {
-    const value = await request();
-    connection.tell(undefined);
-    return value;
-  } catch (error) {
-    if (error instanceof TokenError) connection.tell("token");
-    if (error instanceof OfflineError) connection.tell("offline");
-    throw error;
-  }
-}
-
 /** Resolves when somebody can see the page. */
 function seen(): Promise<void> {
   if (!document.hidden) return Promise.resolve();
@@ -39,8 +20,9 @@ function seen(): Promise<void> {
   );
 }
 
-/** The pause behind a request that has failed. */
-const RETRY_MS = 1000;
+/** The pause after a request that got no answer, and the least after one that was refused. */
+const OFFLINE_RETRY_MS = 1000;
+const REFUSED_RETRY_MS = 3000;
 
 /**
  * Calls `request` again and again while somebody can see the page, until the returned function is
@@ -56,8 +38,10 @@ function repeat(request: (signal: AbortSignal) => Promise<void>, everyMs: number
       let pauseMs = everyMs;
       try {
         await request(signal);
-      } catch {
-        pauseMs = Math.max(everyMs, RETRY_MS);
+      } catch (error) {
+        pauseMs = error instanceof OfflineError
+          ? OFFLINE_RETRY_MS
+          : Math.max(everyMs, REFUSED_RETRY_MS);
       }
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
@@ -84,7 +68,7 @@ export function usePolled<Value>(
   useEffect(() =>
     repeat(async (signal) => {
       try {
-        const value = await attempt(() => latest.current(signal));
+        const value = await latest.current(signal);
         if (!signal.aborted) setState({ value, error: "" });
       } catch (error) {
         if (!signal.aborted) setState((old) => ({ ...old, error: messageOf(error) }));
@@ -94,9 +78,47 @@ export function usePolled<Value>(
   return { value: state.value, error: state.error, again: () => setTurn((old) => old + 1) };
 }
 
-/** The text of an error. A refused command is told without the server's code for it. */
+export interface Read<Value> {
+  /** The last value that was read. It stays while the next one is read. */
+  readonly value: Value | undefined;
+  readonly error: string;
+  readonly isReading: boolean;
+}
+
+/** Reads once, and again when one of the inputs changes. */
+export function useRead<Value>(
+  read: () => Promise<Value>,
+  inputs: readonly unknown[],
+): Read<Value> {
+  const turn = useMemo(() => ({}), inputs);
+  const [state, setState] = useState<{ value?: Value; error: string; turn?: object }>({
+    error: "",
+  });
+  useLayoutEffect(() => {
+    let isOver = false;
+    read().then(
+      (value) => isOver || setState({ value, error: "", turn }),
+      (error) => isOver || setState(({ value }) => ({ value, error: messageOf(error), turn })),
+    );
+    return () => {
+      isOver = true;
+    };
+  }, [turn]);
+  return { value: state.value, error: state.error, isReading: state.turn !== turn };
+}
+
+const REFUSED = "This user may not";
+
+/** The text of an error. A refusal is told without the server's code for it. */
 export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
-  const refused = /^NOPERM .* run the '([^']+)' command/.exec(text);
-  return refused === null ? text : `This user may not run ${refused[1].toUpperCase()}.`;
+  const command = /^NOPERM .* run the '([^']+)' command/.exec(text)?.[1];
+  if (command !== undefined) return `${REFUSED} run ${command.replace("|", " ").toUpperCase()}.`;
+  const object = /^NOPERM .* access one of the (key|channel)s/.exec(text)?.[1];
+  return object === undefined ? text : `${REFUSED} access this ${object}.`;
+}
+
+/** Whether a text of `messageOf` is about a missing permission. */
+export function isRefusal(message: string): boolean {
+  return message.startsWith(REFUSED);
 }

@@ -2,7 +2,7 @@ import type { Problem } from "./cluster_status.ts";
 
 /** The number of problems, in the color of the worst. */
 export function HealthPill({ problems }: { readonly problems: readonly Problem[] }) {
-  if (problems.length === 0) return <span class="pill good">All is well</span>;
+  if (problems.length === 0) return <span class="pill good">Healthy</span>;
   const text = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
   return <span class={`pill ${classOf(problems[0])}`}>{text}</span>;
 }

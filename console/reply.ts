@@ -14,6 +14,14 @@ export class Status {
 
 export type Reply = null | number | Bytes | Status | ReplyError | readonly Reply[];
 
+/** The names and values of a map, which RESP2 sends as a flat array. */
+export function fieldsOf(reply: Reply | undefined): ReadonlyMap<Bytes, Reply> {
+  const fields = new Map<Bytes, Reply>();
+  if (!Array.isArray(reply)) return fields;
+  for (let at = 0; at + 1 < reply.length; at += 2) fields.set(String(reply[at]), reply[at + 1]);
+  return fields;
+}
+
 /** Parses replies in RESP2, one after the other. */
 export function parseReplies(data: Bytes): Reply[] {
   const replies: Reply[] = [];

@@ -1,12 +1,23 @@
-import { arrayOf, type Bytes, bytesOf, textOf } from "./bytes.ts";
+import type { Argv } from "../src/listeners/console/api_types.ts";
+import { type Bytes, bytesOf, textOf } from "./bytes.ts";
 import { parseReplies, type Reply, ReplyError } from "./reply.ts";
+import { Shared } from "./shared.ts";
+
+export type { Argv };
 
 const TOKEN = "balsa.token";
+/** What a proxy answers when its node does not. */
+const GATEWAY_ERRORS = [502, 504];
 
 /** The server wants another token. */
 export class TokenError extends Error {}
 /** The server does not answer. */
 export class OfflineError extends Error {}
+
+export const needsToken = new Shared(false);
+/** While the node does not answer: the time of its last answer, in Unix milliseconds. */
+export const offlineSince = new Shared<number | undefined>(undefined);
+let answeredMs = Date.now();
 
 /** The token is kept for the tab. */
 export function setToken(token: string): void {
@@ -18,7 +29,12 @@ function headers(more: Record<string, string> = {}): Record<string, string> {
   return token === "" ? more : { ...more, "Authorization": `Bearer ${token}` };
 }
 
-/** Sends a request with the token. */
+function offline(): OfflineError {
+  offlineSince.set(answeredMs);
+  return new OfflineError("The node does not answer.");
+}
+
+/** Sends a request with the token. A signal that times out means that the node is offline. */
 export async function ask(path: string, init: RequestInit = {}): Promise<Response> {
   let response;
   try {
@@ -27,19 +43,32 @@ export async function ask(path: string, init: RequestInit = {}): Promise<Respons
       headers: headers(init.headers as Record<string, string>),
     });
   } catch (error) {
-    if (init.signal?.aborted) throw error;
-    throw new OfflineError("The node does not answer");
+    if (init.signal?.aborted && init.signal.reason?.name !== "TimeoutError") throw error;
+    throw offline();
   }
-  if (response.status === 401) throw new TokenError("Sign in");
-  return response;
+  const isOfProxy = response.status === 503 && !isJson(response) &&
+    !response.headers.has("balsa-node");
+  if (isOfProxy || GATEWAY_ERRORS.includes(response.status)) throw offline();
+  answeredMs = Date.now();
+  offlineSince.set(undefined);
+  if (response.status !== 401) return response;
+  needsToken.set(true);
+  throw new TokenError("Sign in");
+}
+
+function isJson(response: Response): boolean {
+  return response.headers.get("content-type")?.startsWith("application/json") ?? false;
+}
+
+async function jsonOf<Value>(response: Response): Promise<Value> {
+  const body = isJson(response) ? await response.json() : undefined;
+  if (response.ok && body !== undefined) return body;
+  throw new ReplyError(body?.error ?? `HTTP status ${response.status}`);
 }
 
 /** The JSON of a page of this node. */
 export async function askJson<Value>(path: string, signal?: AbortSignal): Promise<Value> {
-  const response = await ask(path, { signal });
-  const body = await response.json();
-  if (!response.ok) throw new ReplyError(body.error ?? `status ${response.status}`);
-  return body;
+  return jsonOf(await ask(path, { signal }));
 }
 
 /** Sends values as a form does, and returns the JSON of the answer. */
@@ -50,39 +79,7 @@ export async function postForm<Value>(
   const fields = Object.entries(values).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${percentEncode(value)}`]
   );
-  const response = await ask(path, { method: "POST", body: fields.join("&") });
-  const body = await response.json();
-  if (!response.ok) throw new ReplyError(body.error ?? `status ${response.status}`);
-  return body;
-}
-
-const RESP = { "Upstash-Response-Format": "resp2" };
-
-async function send(path: string, body: BodyInit | undefined, db: number): Promise<Reply[]> {
-  const headers = { ...RESP, "Balsa-Database": `${db}` };
-  const response = await ask(path, { method: "POST", headers, body });
-  const data = bytesOf(new Uint8Array(await response.arrayBuffer()));
-  if (response.headers.get("content-type")?.startsWith("application/json")) {
-    return [new ReplyError(JSON.parse(textOf(data) ?? "{}").error ?? `status ${response.status}`)];
-  }
-  return parseReplies(data);
-}
-
-/** Runs commands in order in a database. Errors are among the replies. */
-export async function pipeline(commands: readonly Bytes[][], db = 0): Promise<Reply[]> {
-  if (commands.length === 0) return [];
-  const texts = commands.map((argv) => argv.map(textOf));
-  if (texts.every((argv) => argv.every((text) => text !== undefined))) {
-    const replies = await send("/pipeline", JSON.stringify(texts), db);
-    // A request that is refused as a whole has one answer.
-    return replies.length < commands.length ? commands.map(() => replies[0]) : replies;
-  }
-  const replies: Reply[] = [];
-  // JSON has text only: other bytes go into the path.
-  for (const argv of commands) {
-    replies.push((await send(`/${argv.map(percentEncode).join("/")}`, undefined, db))[0]);
-  }
-  return replies;
+  return jsonOf(await ask(path, { method: "POST", body: fields.join("&") }));
 }
 
 function percentEncode(bytes: Bytes): string {
@@ -92,30 +89,66 @@ function percentEncode(bytes: Bytes): string {
   ).join("");
 }
 
+function post(name: string, request: object, db: number): Promise<Response> {
+  return ask(`/console/api/${name}`, {
+    method: "POST",
+    headers: { "Upstash-Response-Format": "resp2", "Balsa-Database": `${db}` },
+    body: JSON.stringify(request),
+  });
+}
+
+/** A request to the console's API that is answered in JSON. */
+export async function callForJson<Value>(name: string, request: object, db = 0): Promise<Value> {
+  return jsonOf(await post(name, request, db));
+}
+
+/** A request to the console's API that is answered in RESP. A refusal is a single error. */
+export async function call(name: string, request: object, db = 0): Promise<Reply[]> {
+  const response = await post(name, request, db);
+  const body = await response.arrayBuffer().catch(() => Promise.reject(offline()));
+  const data = bytesOf(new Uint8Array(body));
+  if (response.headers.get("content-type") === "application/octet-stream") {
+    return parseReplies(data);
+  }
+  const error = isJson(response) ? JSON.parse(textOf(data) ?? "{}").error : undefined;
+  return [new ReplyError(error ?? `HTTP status ${response.status}`)];
+}
+
+/** Runs commands in order in a database. Errors are among the replies. */
+export async function pipeline(commands: readonly Argv[], db = 0): Promise<Reply[]> {
+  if (commands.length === 0) return [];
+  const replies = await call("commands", { commands }, db);
+  return replies.length < commands.length ? commands.map(() => replies[0]) : replies;
+}
+
+/** Runs commands in order. Throws the first error. */
+export async function runAll(commands: readonly Argv[], db = 0): Promise<Reply[]> {
+  const replies = await pipeline(commands, db);
+  const error = replies.find((reply) => reply instanceof ReplyError);
+  if (error !== undefined) throw error;
+  return replies;
+}
+
 /** Runs one command. Throws its error. */
-export async function run(argv: Bytes[], db = 0): Promise<Reply> {
-  const [reply] = await pipeline([argv], db);
-  if (reply instanceof ReplyError) throw reply;
-  return reply;
+export async function run(argv: Argv, db = 0): Promise<Reply> {
+  return (await runAll([argv], db))[0];
 }
 
-/** Runs commands as one transaction. */
-export async function transaction(commands: readonly Bytes[][], db: number): Promise<Reply> {
-  const texts = commands.map((argv) => argv.map((each) => textOf(each) ?? ""));
-  const replies = await send("/multi-exec", JSON.stringify(texts), db);
-  return replies.length === 1 ? replies[0] : replies;
+/** Runs commands as one transaction. Returns what EXEC does. */
+export async function transaction(commands: readonly Argv[], db: number): Promise<Reply> {
+  const replies = await call("commands", { commands, isAtomic: true }, db);
+  return replies.length === 1 && replies[0] instanceof ReplyError ? replies[0] : replies;
 }
 
-/** RESTORE, whose payload is never text. It replaces the key. */
-export async function restore(
-  key: Bytes,
-  ttlMs: number,
-  payload: Bytes,
-  db: number,
-): Promise<void> {
-  const path = `/RESTORE/${percentEncode(key)}/${Math.max(0, ttlMs)}?REPLACE`;
-  const [reply] = await send(path, arrayOf(payload), db);
+/** Each member's reply; undefined for one that did not answer. */
+export type NodeReplies = ReadonlyMap<number, Reply | undefined>;
+
+/** Runs a diagnostic command on all members. Throws if the user may not run it. */
+export async function runOnAllNodes(command: Argv): Promise<NodeReplies> {
+  const [reply] = await call("nodes", { command });
   if (reply instanceof ReplyError) throw reply;
+  const rows = reply as readonly (readonly [number, Bytes | null])[];
+  return new Map(rows.map(([id, data]) => [id, data === null ? undefined : parseReplies(data)[0]]));
 }
 
 /** Calls `take` with each event of a stream until `signal` ends it. */

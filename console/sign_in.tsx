@@ -1,9 +1,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { messageOf } from "./hooks.ts";
-import { askJson, setToken, TokenError } from "./server.ts";
+import { needsToken, setToken, TokenError } from "./server.ts";
+import { readSession, session } from "./session.ts";
+
+const UNKNOWN = "The server does not know this token.";
 
 /** Asks for the token, which is kept for this tab. */
-export function SignIn({ onDone }: { readonly onDone: () => void }) {
+export function SignIn() {
   const [problem, setProblem] = useState("");
   const token = useRef<HTMLInputElement>(null);
   useEffect(() => token.current?.focus(), []);
@@ -12,21 +15,20 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
     const field = (event.target as HTMLFormElement).elements.namedItem("token");
     setToken((field as HTMLInputElement).value);
     try {
-      await askJson("/cluster");
-      onDone();
+      // A server without a password treats an unknown token as none.
+      if ((await readSession()).kind === "anonymous") setProblem(UNKNOWN);
+      else location.reload();
     } catch (error) {
-      if (error instanceof TokenError) setProblem("The server does not know this token.");
-      // A user who may not see the cluster may still use the rest.
-      else if (error instanceof Error && error.message.startsWith("NOPERM")) onDone();
-      else setProblem(messageOf(error));
+      setProblem(error instanceof TokenError ? UNKNOWN : messageOf(error));
     }
   };
   return (
     <form class="card sign-in" onSubmit={submit}>
       <h1>Sign in</h1>
       <p>
-        The token is that of <code>--token</code>, the password of the server, or one that{" "}
-        <code>ACL RESTTOKEN</code> made for a user.
+        Enter the value of{" "}
+        <code>--token</code>, the server's password, or a user's token from the page Users or{" "}
+        <code>ACL RESTTOKEN</code>.
       </p>
       <label>
         Token
@@ -39,7 +41,18 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
         />
       </label>
       {problem !== "" && <p class="error" role="alert">{problem}</p>}
-      <button type="submit">Sign in</button>
+      <div class="row">
+        <button type="submit">Sign in</button>
+        {session.value?.kind === "anonymous" && (
+          <button
+            type="button"
+            class="quiet"
+            onClick={() => needsToken.set(false)}
+          >
+            Cancel
+          </button>
+        )}
+      </div>
       <p class="dim">It is kept until you close this tab.</p>
     </form>
   );

@@ -1,6 +1,8 @@
 import type { Bytes } from "./bytes.ts";
 
-const WORD = /\s*(?:"((?:[^"\\]|\\.)*)"(?=\s|$)|'((?:[^'\\]|\\.)*)'(?=\s|$)|([^\s"']\S*))/y;
+/** Only spaces and tabs separate words: `\s` would match the byte a0 within a UTF-8 character. */
+const WORD =
+  /[ \t]*(?:"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'((?:[^'\\]|\\.)*)'(?=[ \t]|$)|([^ \t"'][^ \t]*))/y;
 const ESCAPES: Readonly<Record<string, string>> = {
   n: "\n",
   r: "\r",
@@ -12,7 +14,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** Splits a line into arguments as redis-cli does; undefined for quotes that are not closed. */
 export function splitLine(line: Bytes): Bytes[] | undefined {
   const words: Bytes[] = [];
-  const text = line.trim();
+  const text = line.replace(/[ \t]+$/, "");
   for (let at = 0; at < text.length; at = WORD.lastIndex) {
     WORD.lastIndex = at;
     const match = WORD.exec(text);

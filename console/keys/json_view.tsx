@@ -1,39 +1,44 @@
-import { useEffect, useState } from "preact/hooks";
-import { encode, shown } from "../bytes.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import type { Bytes } from "../bytes.ts";
+import { Pending } from "../parts.tsx";
 import { run } from "../server.ts";
+import { commit, unchanged } from "./commit.tsx";
+import { is } from "./edit.ts";
+import { compact, indented } from "./json_text.ts";
 import type { ViewProps } from "./key_view.tsx";
+import { useContent } from "./use_content.ts";
+import { ValueEditor } from "./value_editor.tsx";
 
 /** A JSON document as text that can be changed. */
-export function JsonView({ name, db, version, change }: ViewProps) {
-  const [text, setText] = useState<string>();
-  const [problem, setProblem] = useState("");
-  useEffect(() => {
-    const get = ["JSON.GET", name, "INDENT", "  ", "NEWLINE", "\n", "SPACE", " ", "."];
-    attempt(() => run(get, db)).then(
-      (reply) => setText(shown(String(reply))),
-      (error) => setProblem(messageOf(error)),
-    );
-  }, [name, db, version]);
-  if (text === undefined) return <p class="dim">{problem || "Loading …"}</p>;
-  const save = async (event: SubmitEvent) => {
-    event.preventDefault();
-    const field = (event.target as HTMLFormElement).elements.namedItem("value");
-    const next = (field as HTMLTextAreaElement).value;
-    try {
-      JSON.parse(next);
-      setProblem("");
-    } catch (error) {
-      return setProblem(messageOf(error));
+export function JsonView(props: ViewProps) {
+  const { name, db, isWritable } = props;
+  const get = ["JSON.GET", name];
+  const { value, error } = useContent(props, async () => {
+    const json = await run(get, db) as Bytes | null;
+    return { json: json ?? "", seen: [is(get, json)] };
+  });
+  if (value === undefined || error !== "") return <Pending error={error} />;
+  const { json, seen } = value;
+  const save = async (draft: Bytes) => {
+    if (compact(draft) === json) {
+      unchanged(name);
+      return true;
     }
-    // The text goes as it is, so that numbers keep their digits.
-    await change("Changed", ["JSON.SET", name, "$", encode(next)]);
+    return await commit({
+      key: name,
+      done: "Changed",
+      conditions: seen,
+      writes: [["JSON.SET", name, "$", draft]],
+      draft,
+      undo: { guards: [get], writes: () => [["JSON.SET", name, "$", json]] },
+    }, db);
   };
   return (
-    <form onSubmit={save} key={text}>
-      <textarea name="value" aria-label="Document" rows={20} spellcheck={false}>{text}</textarea>
-      {problem !== "" && <p class="error" role="alert">{problem}</p>}
-      <button type="submit" class="writes">Save</button>
-    </form>
+    <ValueEditor
+      label="Document"
+      value={indented(json)}
+      isJson
+      isWritable={isWritable}
+      save={save}
+    />
   );
 }

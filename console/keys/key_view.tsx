@@ -1,13 +1,20 @@
-import { useEffect, useState } from "preact/hooks";
-import { type Bytes, encode, shown } from "../bytes.ts";
+import type { ComponentType } from "preact";
+import { useState } from "preact/hooks";
+import { type Bytes, shown } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { duration, secondsOf, size } from "../format.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import { useRead } from "../hooks.ts";
+import { Pending } from "../parts.tsx";
 import { ReplyError, Status } from "../reply.ts";
-import { pipeline, run } from "../server.ts";
-import { changeKey } from "../undo.tsx";
+import { pipeline } from "../server.ts";
+import { refusalsOf, writesTo } from "../session.ts";
+import { useShared } from "../shared.ts";
 import { HashView, ListView, SetView, SortedSetView } from "./collections.tsx";
+import { commit, keysVersion, readAgain, unchanged } from "./commit.tsx";
+import { EarlierValues } from "./earlier_values.tsx";
+import { bounded, type Condition, is } from "./edit.ts";
 import { JsonView } from "./json_view.tsx";
+import { deletion, expiring, renaming, reverting, type Seen } from "./key_edits.ts";
 import { StreamView } from "./stream_view.tsx";
 import { StringView } from "./string_view.tsx";
 import { Type } from "./tree.tsx";
@@ -18,18 +25,27 @@ export interface ViewProps {
   readonly db: number;
   /** Grows with each change, so that a view reads again. */
   readonly version: number;
-  /** Runs a command that changes the key. */
-  readonly change: (label: string, argv: Bytes[]) => Promise<void>;
+  readonly isWritable: boolean;
+  /** Called after each read with what the view shows. A delete, rename or TTL compares that. */
+  readonly saw: (conditions: readonly Condition[]) => void;
 }
 
 interface Facts {
+  readonly version: number;
   readonly type: string;
-  readonly ttlMs: number;
-  readonly bytes: number;
+  /** These are undefined if the user may not ask. */
+  readonly ttlMs: number | undefined;
+  readonly expireAtMs: number | undefined;
+  readonly bytes: number | undefined;
   readonly encoding: string;
+  readonly isWritable: boolean;
+  readonly mayCopy: boolean;
 }
 
-const VIEWS = {
+/** Larger keys are not copied for Undo. */
+const COPIED_BYTES_MAX = 8 * 1024 * 1024;
+
+const VIEWS: Readonly<Record<string, ComponentType<ViewProps> | undefined>> = {
   string: StringView,
   list: ListView,
   hash: HashView,
@@ -39,131 +55,180 @@ const VIEWS = {
   "ReJSON-RL": JsonView,
 };
 
+interface KeyViewProps {
+  readonly name: Bytes;
+  readonly db: number;
+  readonly choose: (key: Bytes | undefined) => void;
+}
+
 /** A key: its facts, its value, and what can be done with it. */
-export function KeyView(
-  { name, db, choose, changed }: {
-    readonly name: Bytes;
-    readonly db: number;
-    readonly choose: (key: Bytes | undefined) => void;
-    readonly changed: () => void;
-  },
-) {
-  const [facts, setFacts] = useState<Facts>();
-  const [problem, setProblem] = useState("");
-  const [version, setVersion] = useState(0);
-  useEffect(() => {
-    attempt(() => factsOf(name, db)).then(setFacts, (error) => setProblem(messageOf(error)));
-  }, [name, db, version]);
-  const again = () => {
-    setVersion((old) => old + 1);
-    changed();
-  };
-  const change = async (label: string, argv: Bytes[]) => {
-    try {
-      setProblem("");
-      await attempt(() => changeKey(name, label, () => run(argv, db), { db, after: again }));
-    } catch (error) {
-      setProblem(messageOf(error));
-    }
-  };
-  const rename = async () => {
-    const answer = await askUser({
-      title: "Rename",
-      confirm: "Rename",
-      fields: [{ name: "key", label: "New name", value: shown(name) }],
-    });
-    if (answer === undefined) return;
-    const to = encode(answer.key);
-    try {
-      // A key of the new name stays as it is.
-      if (await run(["RENAMENX", name, to], db) !== 1) throw new Error(`${answer.key} exists`);
-      changed();
-      choose(to);
-    } catch (error) {
-      setProblem(messageOf(error));
-    }
-  };
-  const expire = async () => {
-    const answer = await askUser({
-      title: "Set TTL",
-      text: "The key is deleted after this time. Leave it empty for a key that stays.",
-      confirm: "Set",
-      fields: [{
-        name: "time",
-        label: "Seconds from now, or such as 15m, 2h, 7d",
-        value: facts !== undefined && facts.ttlMs > 0 ? `${Math.ceil(facts.ttlMs / 1000)}` : "",
-        placeholder: "stays",
-        isOptional: true,
-      }],
-    });
-    if (answer === undefined) return;
-    if (answer.time.trim() === "") return await change("Keeps", ["PERSIST", name]);
-    const seconds = secondsOf(answer.time);
-    if (seconds === undefined) return setProblem(`${answer.time} is no time`);
-    await change("TTL of", ["EXPIRE", name, `${seconds}`]);
-  };
-  const remove = async () => {
-    await change("Deleted", ["UNLINK", name]);
-    choose(undefined);
-    document.getElementById("main")?.focus();
-  };
-  const earlier = (
-    <a class="admin" href={`#/backups/${db}/${encodeURIComponent(name)}`}>Earlier values</a>
+export function KeyView({ name, db, choose }: KeyViewProps) {
+  const version = useShared(keysVersion);
+  const { value: facts, error } = useRead(() => factsOf(name, db, version), [version]);
+  const [content, setContent] = useState({ version: -1, conditions: [] as readonly Condition[] });
+  const [showsEarlier, setShowsEarlier] = useState(false);
+  const View = facts && VIEWS[facts.type];
+  const isBusy = error === "" &&
+    (View === undefined ? facts?.version : content.version) !== version;
+  const seen = facts === undefined || isBusy || error !== ""
+    ? undefined
+    : seenOf(name, facts, View === undefined ? [] : content.conditions);
+  const action = (label: string, act: (seen: Seen) => Promise<void>, kind = "quiet") => (
+    <button
+      type="button"
+      class={`${kind} writes`}
+      aria-disabled={seen === undefined}
+      onClick={() => seen && void act(seen)}
+    >
+      {label}
+    </button>
   );
-  const View = facts && VIEWS[facts.type as keyof typeof VIEWS];
+  const exists = facts !== undefined && facts.type !== "none";
   return (
-    <div class="card key-view">
+    <div class={`card key-view ${facts?.isWritable ? "" : "reads-only"}`} aria-busy={isBusy}>
       <div class="row">
         <button type="button" class="quiet back" onClick={() => choose(undefined)}>← Keys</button>
         <h2 class="name">{shown(name)}</h2>
       </div>
-      {facts !== undefined && facts.type !== "none" && (
-        <p class="dim">
-          <Type type={facts.type} /> {facts.encoding !== facts.type && `${facts.encoding} · `}
-          {size(facts.bytes)} · {expiryOf(facts)}
-        </p>
+      {exists && <Summary facts={facts} />}
+      {facts?.type === "none" && <p class="dim">This key does not exist.</p>}
+      {(facts === undefined || error !== "") && <Pending error={error} />}
+      {(facts !== undefined || error !== "") && (
+        <div class="row">
+          <button type="button" class="quiet" onClick={readAgain}>Refresh</button>
+          {facts !== undefined && (
+            <button
+              type="button"
+              class="quiet"
+              aria-expanded={showsEarlier}
+              onClick={() => setShowsEarlier(!showsEarlier)}
+            >
+              Earlier values
+            </button>
+          )}
+          {exists && action("Rename", (key) => rename(key, db, choose))}
+          {exists && action("Set TTL", (key) => expire(key, db, facts.ttlMs))}
+          {exists && action("Delete", (key) => remove(key, db, choose), "danger")}
+        </div>
       )}
-      {problem !== "" && <p class="error" role="alert">{problem}</p>}
-      {facts?.type === "none"
-        ? <p class="dim">There is no such key (any more). {earlier}</p>
-        : facts === undefined
-        ? problem === ""
-          ? <p class="dim" role="status">Reading …</p>
-          : <button type="button" class="quiet" onClick={again}>Read again</button>
-        : (
-          <div class="row">
-            <button type="button" class="quiet writes" onClick={() => void rename()}>Rename</button>
-            <button type="button" class="quiet writes" onClick={() => void expire()}>
-              Set TTL
-            </button>
-            <button type="button" class="quiet" onClick={again}>Read again</button>
-            <button type="button" class="danger writes" onClick={() => void remove()}>
-              Delete
-            </button>
-            {earlier}
-          </div>
-        )}
-      {View !== undefined && <View name={name} db={db} version={version} change={change} />}
+      {exists && !facts.isWritable && (
+        <p class="dim">This user may read this key, but not change it.</p>
+      )}
+      {showsEarlier && (
+        <EarlierValues
+          name={name}
+          db={db}
+          restore={seen &&
+            ((type, payload) =>
+              commit(reverting(seen, type, payload, facts?.expireAtMs ?? -1), db))}
+        />
+      )}
+      {facts !== undefined && View !== undefined && (
+        <View
+          name={name}
+          db={db}
+          version={facts.version}
+          isWritable={facts.isWritable}
+          saw={(conditions) => setContent({ version: facts.version, conditions })}
+        />
+      )}
     </div>
   );
 }
 
-function expiryOf({ ttlMs }: Facts): string {
-  return ttlMs < 0 ? "never expires" : `expires in ${duration(ttlMs)}`;
+function Summary({ facts: { type, encoding, bytes, ttlMs } }: { readonly facts: Facts }) {
+  const parts = [
+    encoding === type ? "" : encoding,
+    bytes === undefined ? "" : size(bytes),
+    ttlMs === undefined ? "" : ttlMs < 0 ? "no TTL" : `expires in ${duration(ttlMs)}`,
+  ];
+  return (
+    <p class="dim">
+      <Type type={type} /> {parts.filter(Boolean).join(" · ")}
+    </p>
+  );
 }
 
-async function factsOf(name: Bytes, db: number): Promise<Facts> {
-  const [type, ttl, bytes, encoding] = await pipeline([
-    ["TYPE", name],
-    ["PTTL", name],
-    ["MEMORY", "USAGE", name],
-    ["OBJECT", "ENCODING", name],
-  ], db);
+function seenOf(key: Bytes, facts: Facts, content: readonly Condition[]): Seen {
+  const { type, expireAtMs, bytes, mayCopy } = facts;
+  const expiry = expireAtMs === undefined ? [] : [is(["PEXPIRETIME", key], expireAtMs)];
+  const isSmall = type === "none" || (bytes ?? Infinity) <= COPIED_BYTES_MAX;
+  return { key, type, conditions: bounded([...expiry, ...content]), isCopied: mayCopy && isSmall };
+}
+
+async function rename(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
+  const answer = await askUser({
+    title: "Rename",
+    confirm: "Rename",
+    fields: [{ name: "key", label: "New name", value: seen.key, isBytes: true }],
+  });
+  if (answer === undefined) return;
+  if (answer.key === seen.key) return unchanged(seen.key);
+  const [exists] = await pipeline([["EXISTS", answer.key]], db).catch(() => []);
+  if (exists === 1) {
+    const text = `A key named ${shown(answer.key)} exists.`;
+    return void await askUser({ title: "Nothing was written", text });
+  }
+  if (await commit(renaming(seen, answer.key, () => choose(seen.key)), db)) choose(answer.key);
+}
+
+async function expire(seen: Seen, db: number, ttlMs = -1): Promise<void> {
+  const value = ttlMs > 0 ? `${Math.ceil(ttlMs / 1000)}` : "";
+  const answer = await askUser({
+    title: "Set TTL",
+    text: "The key is deleted after this time. Leave the field empty to remove the TTL.",
+    confirm: "Set",
+    fields: [{
+      name: "time",
+      label: "Seconds from now, or a time such as 15m, 2h, 7d",
+      value,
+      placeholder: "no TTL",
+      isOptional: true,
+    }],
+    check: ({ time }) =>
+      time.trim() === "" || secondsOf(time) ? undefined : "Enter a time of at least one second.",
+  });
+  if (answer === undefined) return;
+  if (answer.time.trim() === value) return unchanged(seen.key);
+  await commit(expiring(seen, secondsOf(answer.time)), db);
+}
+
+async function remove(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
+  const isSure = seen.isCopied || await askUser({
+    title: `Delete ${shown(seen.key)}?`,
+    text: `This cannot be undone. Undo needs a key of at most ${size(COPIED_BYTES_MAX)}, and the ` +
+      "permission to run MEMORY USAGE, DUMP and RESTORE.",
+    confirm: "Delete",
+    isDangerous: true,
+  });
+  if (!isSure || !await commit(deletion(seen), db)) return;
+  choose(undefined);
+  document.getElementById("main")?.focus();
+}
+
+async function factsOf(name: Bytes, db: number, version: number): Promise<Facts> {
+  const [[type, ttl, expireAt, bytes, encoding], [dump, restore, ...writes]] = await Promise.all([
+    pipeline([
+      ["TYPE", name],
+      ["PTTL", name],
+      ["PEXPIRETIME", name],
+      ["MEMORY", "USAGE", name],
+      ["OBJECT", "ENCODING", name],
+    ], db),
+    refusalsOf([["DUMP", name], ["RESTORE", name, "0", ""], ...writesTo(name)]),
+  ]);
   if (type instanceof ReplyError) throw type;
+  const [ttlMs, expireAtMs, usedBytes] = [ttl, expireAt, bytes].map((reply) =>
+    typeof reply === "number" ? reply : undefined
+  );
   return {
+    version,
     type: type instanceof Status ? type.text : String(type),
-    ttlMs: Number(ttl),
-    bytes: typeof bytes === "number" ? bytes : 0,
+    ttlMs,
+    expireAtMs,
+    bytes: usedBytes,
     encoding: typeof encoding === "string" ? encoding : "",
+    isWritable: writes.includes(null),
+    mayCopy: dump === null && restore === null && ttlMs !== undefined && expireAtMs !== undefined,
   };
 }

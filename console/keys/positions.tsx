@@ -1,5 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { type Bytes, shown } from "../bytes.ts";
+import { messageOf } from "../hooks.ts";
+import { Pending } from "../parts.tsx";
 import { run } from "../server.ts";
 
 const MEMBERS_MAX = 500;
@@ -15,6 +17,7 @@ interface Place {
 /** The members of a geo set by longitude and latitude, on a plain grid. */
 export function Positions({ name, db }: { readonly name: Bytes; readonly db: number }) {
   const [places, setPlaces] = useState<readonly Place[]>([]);
+  const [error, setError] = useState("");
   useEffect(() => {
     void (async () => {
       const members = await run(["ZRANGE", name, "0", `${MEMBERS_MAX - 1}`], db) as Bytes[];
@@ -29,8 +32,9 @@ export function Positions({ name, db }: { readonly name: Bytes; readonly db: num
           }]
         ),
       );
-    })();
+    })().catch((failure) => setError(messageOf(failure)));
   }, [name, db]);
+  if (error !== "") return <Pending error={error} />;
   if (places.length === 0) return null;
   const longitudes = places.map(({ longitude }) => longitude);
   const latitudes = places.map(({ latitude }) => latitude);

@@ -1,9 +1,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Bytes, textOf } from "../bytes.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import type { Bytes } from "../bytes.ts";
+import { messageOf } from "../hooks.ts";
 import { Status } from "../reply.ts";
 import { patternOf } from "../restore_command.ts";
-import { pipeline, run } from "../server.ts";
+import { pipeline, run, runAll } from "../server.ts";
 
 /** A search pauses at so many keys; "More" goes on from there. */
 const KEYS_AT_ONCE = 500;
@@ -114,7 +114,7 @@ async function lookFor(
   const known = new Set(from.keys);
   let found = from;
   if (exact !== undefined && from.step === 0 && from.cursor === "0") {
-    if (await attempt(() => run(["EXISTS", exact], db)) === 1) {
+    if (await run(["EXISTS", exact], db) === 1) {
       known.add(exact);
       show(found = { ...found, keys: [exact] });
     }
@@ -122,7 +122,7 @@ async function lookFor(
   let shownMs = performance.now();
   while (found.step < patterns.length && known.size - from.keys.length < KEYS_AT_ONCE) {
     const words = ["SCANNAMES", found.cursor, "MATCH", patterns[found.step], "COUNT", `${COUNT}`];
-    const [cursor, keys] = await attempt(() => run([...words, ...types], db)) as [Bytes, Bytes[]];
+    const [cursor, keys] = await run([...words, ...types], db) as [Bytes, Bytes[]];
     if (isOver()) break;
     for (const key of keys) known.add(key);
     const isNext = cursor === "0";
@@ -153,12 +153,27 @@ export async function levelBelow(db: number, prefix: Bytes, count: number): Prom
   const entries: Bytes[] = [];
   let cursor = "0";
   do {
-    const reply = await attempt(() => run(["SCANNAMES", cursor, ...words], db));
+    const reply = await run(["SCANNAMES", cursor, ...words], db);
     const [next, found] = reply as [Bytes, Bytes[]];
     entries.push(...found);
     cursor = next;
   } while (cursor !== "0" && entries.length < count);
   return { entries, isWhole: cursor === "0" };
+}
+
+/** Folders with more keys are not counted. */
+export const COUNTED_MAX = 1000;
+
+/** The number of keys in each folder; undefined for one with more than COUNTED_MAX. */
+export async function countsOf(
+  db: number,
+  paths: readonly Bytes[],
+): Promise<(number | undefined)[]> {
+  const scans = paths.map((
+    path,
+  ) => ["SCANNAMES", "0", "MATCH", `${patternOf(path)}*`, "COUNT", `${COUNTED_MAX + 1}`]);
+  const replies = await runAll(scans, db) as [Bytes, Bytes[]][];
+  return replies.map(([cursor, names]) => cursor === "0" ? names.length : undefined);
 }
 
 /** An error of a search in words that tell what to do. */
@@ -173,10 +188,8 @@ export async function typesOf(
   keys: readonly Bytes[],
   db: number,
 ): Promise<ReadonlyMap<Bytes, string>> {
-  // One request for all names that are text: each other one needs a request of its own.
-  const known = keys.filter((key) => textOf(key) !== undefined);
-  const replies = await attempt(() => pipeline(known.map((key) => ["TYPE", key]), db));
-  return new Map(known.flatMap((key, i) => {
+  const replies = await pipeline(keys.map((key) => ["TYPE", key]), db);
+  return new Map(keys.flatMap((key, i) => {
     const reply = replies[i];
     return reply instanceof Status && reply.text !== "none" ? [[key, reply.text]] : [];
   }));
@@ -193,7 +206,7 @@ export interface Contents {
 
 /** Looks at a database. What the user may not ask for is left out. */
 export async function contentsOf(db: number): Promise<Contents> {
-  const [size, info] = await attempt(() => pipeline([["DBSIZE"], ["INFO", "keyspace"]], db));
+  const [size, info] = await pipeline([["DBSIZE"], ["INFO", "keyspace"]], db);
   const total = typeof size === "number" ? size : undefined;
   const lines = typeof info === "string" ? info.matchAll(/^db(\d+):keys=(\d+)/gm) : [];
   const databases = new Map([...lines].map(([, each, keys]) => [Number(each), Number(keys)]));
@@ -201,7 +214,7 @@ export async function contentsOf(db: number): Promise<Contents> {
   const sample: Bytes[] = [];
   for (let asked = 0; asked < SAMPLE; asked += SAMPLE_AT_ONCE) {
     const commands = Array.from({ length: SAMPLE_AT_ONCE }, () => ["RANDOMKEY"]);
-    const keys = await attempt(() => pipeline(commands, db));
+    const keys = await pipeline(commands, db);
     sample.push(...keys.filter((key) => typeof key === "string"));
   }
   return { total, sample, databases };

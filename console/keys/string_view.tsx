@@ -1,87 +1,109 @@
-import { useEffect, useState } from "preact/hooks";
-import { arrayOf, type Bytes, bytesOf, encode, shown, textOf } from "../bytes.ts";
+import { useMemo, useState } from "preact/hooks";
+import { arrayOf, type Bytes, bytesOf, shown, textOf } from "../bytes.ts";
 import { count, size } from "../format.ts";
-import { attempt, messageOf } from "../hooks.ts";
-import { pipeline, run } from "../server.ts";
-import { decodeMessagePack } from "./message_pack.ts";
+import { useRead } from "../hooks.ts";
+import { Choice, Pending } from "../parts.tsx";
+import { run, runAll } from "../server.ts";
+import { commit, unchanged } from "./commit.tsx";
+import { is } from "./edit.ts";
+import { compact, indented, jsonProblem } from "./json_text.ts";
 import type { ViewProps } from "./key_view.tsx";
+import { decodeMessagePack } from "./message_pack.ts";
+import { useContent } from "./use_content.ts";
+import { ValueEditor } from "./value_editor.tsx";
 
-/** So much of a value is shown. */
+/** So much of a value is shown. A longer one cannot be edited. */
 const SHOWN_BYTES = 256 * 1024;
 const BITS_SHOWN = 1024;
+const HEX_BYTES_SHOWN = 16 * 1024;
 
-type Form = "text" | "json" | "hex" | "bits" | "gzip" | "msgpack";
+type Form = "Text" | "JSON" | "Hex" | "Bits" | "Gzip" | "MessagePack" | "HyperLogLog";
 
 /** A string: text that can be changed, or what its bytes mean. */
-export function StringView({ name, db, version, change }: ViewProps) {
-  const [value, setValue] = useState<Bytes>();
-  const [length, setLength] = useState(0);
-  const [form, setForm] = useState<Form>("text");
-  const [other, setOther] = useState("");
-  const [problem, setProblem] = useState("");
-  useEffect(() => {
-    attempt(async () => {
-      const commands = [["STRLEN", name], ["GETRANGE", name, "0", `${SHOWN_BYTES - 1}`]];
-      const [bytes, part] = await pipeline(commands, db);
-      setLength(Number(bytes));
-      setValue(String(part));
-      setForm(formOf(String(part)));
-    }).catch((error) => setProblem(messageOf(error)));
-  }, [name, db, version]);
-  useEffect(() => {
-    if (value === undefined) return;
-    describe(value, form, name, db).then(setOther, (error) => setOther(messageOf(error)));
-  }, [value, form]);
-  if (value === undefined) return <p class="dim">{problem || "Loading …"}</p>;
-  const isWhole = length <= SHOWN_BYTES;
-  const text = textOf(value);
-  const save = async (event: SubmitEvent) => {
-    event.preventDefault();
-    const field = (event.target as HTMLFormElement).elements.namedItem("value");
-    const next = encode((field as HTMLTextAreaElement).value);
-    await change("Changed", ["SET", name, next, "KEEPTTL"]);
+export function StringView(props: ViewProps) {
+  const { name, db, isWritable } = props;
+  const reads = [["STRLEN", name], ["GETRANGE", name, "0", `${SHOWN_BYTES - 1}`]];
+  const content = useContent(props, async () => {
+    const replies = await runAll(reads, db);
+    const [length, value] = replies as [number, Bytes];
+    return { length, value, seen: reads.map((read, i) => is(read, replies[i])) };
+  });
+  const { length = 0, value = "", seen = [] } = content.value ?? {};
+  const forms = useMemo(() => formsOf(value), [value]);
+  const [chosen, setChosen] = useState<Form>();
+  if (content.value === undefined || content.error !== "") return <Pending error={content.error} />;
+  const form = chosen !== undefined && forms.includes(chosen) ? chosen : forms[0];
+  // JSON of one line is indented for editing, and saved as one line again.
+  const isIndented = form === "JSON" && !value.trimEnd().includes("\n");
+  const editable = isIndented ? indented(value) : value;
+  const save = async (draft: Bytes) => {
+    const next = isIndented ? compact(draft) + value.slice(value.trimEnd().length) : draft;
+    if (draft === editable || next === value) {
+      unchanged(name);
+      return true;
+    }
+    return await commit({
+      key: name,
+      done: "Changed",
+      conditions: [is(["TYPE", name], "string"), ...seen],
+      writes: [["SET", name, next, "KEEPTTL"]],
+      draft,
+      undo: {
+        guards: [["STRLEN", name], ["GETRANGE", name, "0", `${next.length}`]],
+        writes: () => [["SET", name, value, "KEEPTTL"]],
+      },
+    }, db);
   };
+  const isWhole = length <= SHOWN_BYTES;
   return (
     <>
-      <div class="choice" role="group" aria-label="Shown as">
-        {(["text", "json", "hex", "bits", "gzip", "msgpack"] as const).map((each) => (
-          <button
-            type="button"
-            key={each}
-            aria-pressed={each === form}
-            onClick={() => setForm(each)}
-          >
-            {each}
-          </button>
-        ))}
-      </div>
-      {!isWhole && <p class="dim">{`The first ${size(SHOWN_BYTES)} of ${size(length)}.`}</p>}
-      {form === "text" && isWhole && text !== undefined
+      <Choice
+        label="Shown as"
+        options={forms.map((each) => [each, each] as const)}
+        value={form}
+        onChange={setChosen}
+      />
+      {!isWhole && (
+        <p class="dim">
+          {`The first ${size(SHOWN_BYTES)} of ${size(length)}. A value this long is read-only.`}
+        </p>
+      )}
+      {isWhole && (form === "Text" || form === "JSON")
         ? (
-          <form onSubmit={save} key={value}>
-            <textarea name="value" aria-label="Value" rows={12} spellcheck={false}>{text}</textarea>
-            <button type="submit" class="writes">Save</button>
-          </form>
+          <ValueEditor
+            label="Value"
+            value={editable}
+            isJson={form === "JSON"}
+            isWritable={isWritable}
+            save={save}
+          />
         )
-        : <pre class="value">{form === "text" ? shown(value) : other}</pre>}
+        : <Decoded key={form} value={value} form={form} name={name} db={db} />}
     </>
   );
 }
 
-function formOf(value: Bytes): Form {
-  if (value.startsWith("\x1f\x8b")) return "gzip";
-  const text = textOf(value);
-  if (text === undefined) return isMessagePack(value) ? "msgpack" : "hex";
-  return /^\s*[{[]/.test(text) && isJson(text) ? "json" : "text";
+interface DecodedProps extends Pick<ViewProps, "name" | "db"> {
+  readonly value: Bytes;
+  readonly form: Form;
 }
 
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
+function Decoded(props: DecodedProps) {
+  const { value: text, error } = useRead(() => describe(props), [props.value]);
+  if (text === undefined || error !== "") return <Pending error={error} />;
+  return <pre class={`value ${props.form === "Hex" ? "columns" : ""}`}>{text}</pre>;
+}
+
+/** The forms that apply to a value, the most likely first. */
+function formsOf(value: Bytes): Form[] {
+  if (value.startsWith("HYLL") && value.slice(5, 8) === "\0\0\0") return ["HyperLogLog", "Hex"];
+  const text = textOf(value);
+  if (text !== undefined) {
+    const isJson = /^\s*[{[]/.test(text) && jsonProblem(text) === undefined;
+    return isJson ? ["JSON", "Text", "Hex"] : ["Text", "Hex", "Bits"];
   }
+  if (value.startsWith("\x1f\x8b")) return ["Gzip", "Hex", "Text"];
+  return isMessagePack(value) ? ["MessagePack", "Hex", "Text", "Bits"] : ["Hex", "Text", "Bits"];
 }
 
 function isMessagePack(value: Bytes): boolean {
@@ -94,28 +116,36 @@ function isMessagePack(value: Bytes): boolean {
 }
 
 /** The value as text in a form. */
-async function describe(value: Bytes, form: Form, name: Bytes, db: number): Promise<string> {
+async function describe({ value, form, name, db }: DecodedProps): Promise<string> {
   switch (form) {
-    case "json":
-      return JSON.stringify(JSON.parse(textOf(value) ?? ""), null, 2);
-    case "gzip": {
-      const packed = new Blob([arrayOf(value)]).stream();
-      const unpacked = await new Response(packed.pipeThrough(new DecompressionStream("gzip")))
-        .arrayBuffer();
-      const text = bytesOf(new Uint8Array(unpacked).subarray(0, SHOWN_BYTES));
-      return isJson(textOf(text) ?? "") ? describe(text, "json", name, db) : shown(text);
+    case "HyperLogLog":
+      return `Count: about ${count(Number(await run(["PFCOUNT", name], db)))} distinct elements`;
+    case "Gzip": {
+      const bytes = await gunzip(value);
+      return shown(jsonProblem(textOf(bytes) ?? "") === undefined ? indented(bytes) : bytes);
     }
-    case "msgpack":
+    case "MessagePack":
       return JSON.stringify(decodeMessagePack(arrayOf(value)), null, 2);
-    case "bits": {
-      const counted = value.startsWith("HYLL")
-        ? `HyperLogLog: about ${count(Number(await run(["PFCOUNT", name], db)))} elements`
-        : `${count(Number(await run(["BITCOUNT", name], db)))} bits are set`;
-      return `${counted}\n\n${bitRows(value)}`;
-    }
+    case "Bits":
+      return `${count(Number(await run(["BITCOUNT", name], db)))} bits are set\n\n${
+        bitRows(value)
+      }`;
+    case "Hex":
+      return hexRows(value) + (value.length > HEX_BYTES_SHOWN ? "\n…" : "");
     default:
-      return hexRows(value);
+      return shown(value);
   }
+}
+
+/** Unpacks as much as is shown. */
+async function gunzip(value: Bytes): Promise<Bytes> {
+  let bytes = "";
+  const packed = new Blob([arrayOf(value)]).stream();
+  for await (const piece of packed.pipeThrough(new DecompressionStream("gzip"))) {
+    bytes += bytesOf(piece);
+    if (bytes.length >= SHOWN_BYTES) break;
+  }
+  return bytes.slice(0, SHOWN_BYTES);
 }
 
 function bitRows(value: Bytes): string {
@@ -132,7 +162,7 @@ function bitRows(value: Bytes): string {
 
 function hexRows(value: Bytes): string {
   const rows: string[] = [];
-  for (let at = 0; at < Math.min(value.length, 16_384); at += 16) {
+  for (let at = 0; at < Math.min(value.length, HEX_BYTES_SHOWN); at += 16) {
     const part = Array.from(value.slice(at, at + 16));
     const hex = part.map((char) => char.charCodeAt(0).toString(16).padStart(2, "0")).join(" ");
     const text = part.map((char) => char >= " " && char <= "~" ? char : ".").join("");

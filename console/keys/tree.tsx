@@ -4,11 +4,23 @@ import { type Bytes, shown } from "../bytes.ts";
 import { count } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { isFolder, levelOf } from "./folders.ts";
-import { type Contents, explained, type Level, levelBelow, typesOf } from "./search.ts";
+import {
+  type Contents,
+  COUNTED_MAX,
+  countsOf,
+  explained,
+  type Level,
+  levelBelow,
+  typesOf,
+} from "./search.ts";
 
 /** The rows of one folder at first; a button shows more. */
 const ROWS = 200;
 const ROWS_MORE = 1000;
+/** The folders that one request counts. */
+const COUNTED_AT_ONCE = 10;
+/** With fewer keys of a folder in the sample, an estimate would be far off. */
+const HITS_MIN = 10;
 const LABEL_MAX = 60;
 
 interface Choice {
@@ -75,6 +87,31 @@ export function StoredLevel({ prefix, contents, ...choice }: StoredProps) {
       isOver = true;
     };
   }, [db, prefix, rows, version]);
+  const [counts, setCounts] = useState<ReadonlyMap<Bytes, number | undefined>>(new Map());
+  useEffect(() => {
+    let isOver = false;
+    const paths = level?.entries.filter((entry) => isFolder(entry, prefix)) ?? [];
+    const countAll = async () => {
+      for (let at = 0; at < paths.length && !isOver; at += COUNTED_AT_ONCE) {
+        const some = paths.slice(at, at + COUNTED_AT_ONCE);
+        const found = await countsOf(db, some);
+        if (!isOver) {
+          setCounts((old) =>
+            new Map([...old, ...some.map((path, i) => [path, found[i]] as const)])
+          );
+        }
+      }
+    };
+    // Without its size, a folder can be opened all the same.
+    countAll().catch(() => {});
+    return () => {
+      isOver = true;
+    };
+  }, [level]);
+  const sizeOf = (path: Bytes) => {
+    const exact = counts.get(path);
+    return exact !== undefined ? count(exact) : counts.has(path) ? estimated(path, contents) : "";
+  };
   if (problem !== "") return <p class="error" role="alert">{explained(problem)}</p>;
   if (level === undefined) return <p class="dim">Reading …</p>;
   const { entries, isWhole } = level;
@@ -87,7 +124,7 @@ export function StoredLevel({ prefix, contents, ...choice }: StoredProps) {
           key={path}
           path={path}
           prefix={prefix}
-          size={estimated(path, contents)}
+          size={sizeOf(path)}
           isOpen={entries.length === 1 || choice.chosen?.startsWith(path) === true}
         >
           {() => <StoredLevel prefix={path} contents={contents} {...choice} />}
@@ -164,8 +201,11 @@ function Leaves({ names, prefix, db, version, chosen, choose }: LeavesProps) {
 
 /** The type of a key, in its colour. */
 export function Type({ type }: { readonly type: string }) {
-  const name = type === "ReJSON-RL" ? "json" : type;
-  return <span class={`type ${name}`}>{name}</span>;
+  return <span class={`type of-${typeName(type)}`}>{typeName(type)}</span>;
+}
+
+export function typeName(type: string): string {
+  return type === "ReJSON-RL" ? "json" : type;
 }
 
 function More(
@@ -183,10 +223,12 @@ function shortened(text: string): string {
   return text.length <= LABEL_MAX ? text : `${text.slice(0, 30)}…${text.slice(-20)}`;
 }
 
-/** The number of keys in a folder, by a sample of all keys. */
+/** The number of keys in a large folder, by a sample of all keys. */
 function estimated(path: Bytes, contents: Contents | undefined): string {
   const { sample = [], total = 0 } = contents ?? {};
   const hits = sample.filter((key) => key.startsWith(path)).length;
-  if (hits === 0) return "";
-  return `≈ ${count(Number((total * hits / sample.length).toPrecision(hits < 20 ? 1 : 2)))}`;
+  const estimate = Number((total * hits / sample.length).toPrecision(hits < 50 ? 1 : 2));
+  return hits >= HITS_MIN && estimate > COUNTED_MAX
+    ? `≈ ${count(estimate)}`
+    : `> ${count(COUNTED_MAX)}`;
 }

@@ -1,8 +1,10 @@
 import { shown } from "../bytes.ts";
-import { askUser } from "../dialogs.tsx";
+import { askUser, reporting } from "../dialogs.tsx";
 import { duration, size } from "../format.ts";
 import { usePolled } from "../hooks.ts";
+import { Pending } from "../parts.tsx";
 import { run } from "../server.ts";
+import { may } from "../session.ts";
 
 /** Who is connected to this node. */
 export function Clients() {
@@ -17,11 +19,13 @@ export function Clients() {
       isDangerous: true,
     });
     if (answer === undefined) return;
-    await run(["CLIENT", "KILL", "ID", id]);
+    await reporting("Not disconnected", () => run(["CLIENT", "KILL", "ID", id]));
     again();
   };
+  if (value === undefined) return <Pending error={error} />;
   return (
     <div class="card scroll">
+      <h2>Clients of this node</h2>
       {error !== "" && <p class="error" role="alert">{error}</p>}
       <table class="stack">
         <thead>
@@ -55,16 +59,22 @@ export function Clients() {
                 <td data-label="Last command">{client.get("cmd")}</td>
                 <td data-label="Buffers" class="number">{size(Number(client.get("tot-mem")))}</td>
                 <td class="end">
-                  <button type="button" class="quiet admin" onClick={() => void kill(id, address)}>
-                    Disconnect
-                  </button>
+                  {may("disconnect") && (
+                    <button
+                      type="button"
+                      class="quiet"
+                      onClick={() => void kill(id, address)}
+                    >
+                      Disconnect
+                    </button>
+                  )}
                 </td>
               </tr>
             );
           })}
         </tbody>
       </table>
-      {value !== undefined && clients.length === 0 && <p class="dim">No client is connected.</p>}
+      {clients.length === 0 && <p class="dim">No client is connected.</p>}
     </div>
   );
 }

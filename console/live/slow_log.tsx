@@ -1,112 +1,167 @@
+import { useRef, useState } from "preact/hooks";
 import { type Bytes, shown } from "../bytes.ts";
-import { count, duration } from "../format.ts";
+import { count, dateAndTime, duration, timeOfDay } from "../format.ts";
 import { usePolled } from "../hooks.ts";
-import { run } from "../server.ts";
+import { Choice, Pending } from "../parts.tsx";
+import { runOnAllNodes } from "../server.ts";
+import { latenciesBetween, type Sample, sampleOf } from "./latencies.ts";
+import { MissingNodes } from "./missing_nodes.tsx";
 
-type Row = readonly [
+type Entry = readonly [
   id: number,
   seconds: number,
   microseconds: number,
   argv: readonly Bytes[],
   client: Bytes,
+  clientName: Bytes,
 ];
 
 /** What the console itself asks for, and programs hardly ever. */
-const OF_THE_CONSOLE = /^(RANDOMKEY|SCANNAMES|SLOWLOG|COMMAND DOCS|LATENCY)\b/i;
+const OF_THE_CONSOLE = /^(RANDOMKEY|SCANNAMES|SLOWLOG|COMMAND DOCS|LATENCY|INFO|HOTKEYS)\b/i;
+const EVERY_MS = 2500;
+const WINDOW_MS = 60_000;
+const COMMANDS_SHOWN = 12;
+const ENTRIES = 128;
+const SPANS = [["5 min", 300], ["1 h", 3600], ["All", Infinity]] as const;
 
-/** Which commands take long on this node, and the calls that took longest. */
+/** Which commands are slow now, and the slow logs of all nodes. */
 export function SlowLog() {
-  const { value, error } = usePolled(async () => ({
-    rows: (await run(["SLOWLOG", "GET", "100"]) as readonly Row[])
-      .filter(([, , , argv, client]) => client !== "" || !OF_THE_CONSOLE.test(argv.join(" "))),
-    figures: figuresOf(String(await run(["INFO", "commandstats", "latencystats"])))
-      .filter(({ name }) => !OF_THE_CONSOLE.test(name)),
-  }), 5000);
-  if (value === undefined) {
-    return <p class={error === "" ? "dim" : "error"} role="status">{error || "Loading …"}</p>;
-  }
   return (
     <>
-      <section class="card scroll">
-        <h2>Slowest commands</h2>
-        <p class="dim">
-          Times of this node since its start, from the arrival of a command to its reply. What this
-          page asks for itself is left out.
-        </p>
-        <table>
-          <thead>
-            <tr>
-              <th>Command</th>
-              <th class="number">Calls</th>
-              <th class="number">Median</th>
-              <th class="number">Slowest 1 %</th>
-            </tr>
-          </thead>
-          <tbody>
-            {value.figures.slice(0, 8).map(({ name, calls, p50, p99 }) => (
-              <tr key={name}>
-                <td>{name}</td>
-                <td class="number">{count(calls)}</td>
-                <td class="number">{duration(p50)}</td>
-                <td class="number">{duration(p99)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </section>
-      <section class="card scroll">
-        <h2>Single calls (SLOWLOG)</h2>
-        {value.rows.length === 0
-          ? <p class="dim">No call took longer than slowlog-log-slower-than.</p>
-          : <Calls rows={value.rows} />}
-      </section>
+      <Latencies />
+      <Entries />
     </>
   );
 }
 
-function Calls({ rows }: { readonly rows: readonly Row[] }) {
+function Latencies() {
+  const samples = useRef(new Map<number, { readonly atMs: number; readonly sample: Sample }[]>());
+  const { value, error } = usePolled(async () => {
+    const [histograms, infos] = await Promise.all([
+      runOnAllNodes(["LATENCY", "HISTOGRAM"]),
+      runOnAllNodes(["INFO", "commandstats"]),
+    ]);
+    const atMs = Date.now();
+    const pairs = new Map<number, readonly [Sample, Sample]>();
+    let windowMs = 0;
+    for (const [node, reply] of histograms) {
+      const info = infos.get(node);
+      if (!Array.isArray(reply) || typeof info !== "string") continue;
+      const earlier = (samples.current.get(node) ?? []).filter((each) =>
+        each.atMs > atMs - WINDOW_MS
+      );
+      const sample = sampleOf(reply, info);
+      samples.current.set(node, [...earlier, { atMs, sample }]);
+      if (earlier.length === 0) continue;
+      pairs.set(node, [earlier[0].sample, sample]);
+      windowMs = Math.max(windowMs, atMs - earlier[0].atMs);
+    }
+    const commands = latenciesBetween(pairs).filter(({ name }) => !OF_THE_CONSOLE.test(name));
+    return { histograms, windowMs, commands: commands.slice(0, COMMANDS_SHOWN) };
+  }, EVERY_MS);
+  const { windowMs = 0, commands = [] } = value ?? {};
+  const seconds = windowMs / 1000;
   return (
-    <table>
-      <thead>
-        <tr>
-          <th>When</th>
-          <th class="number">Took</th>
-          <th>Command</th>
-          <th>Client</th>
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map(([id, seconds, microseconds, argv, client]) => (
-          <tr key={id}>
-            <td>{new Date(seconds * 1000).toLocaleTimeString("en-GB")}</td>
-            <td class="number">{duration(microseconds / 1000)}</td>
-            <td class="bytes">{argv.map(shown).join(" ")}</td>
-            <td>{shown(client) || "HTTP"}</td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
+    <section class="card scroll" aria-label="Slowest commands">
+      <h2>Slowest commands now</h2>
+      {(value === undefined || error !== "") && <Pending error={error} />}
+      {value !== undefined && (
+        <>
+          <MissingNodes replies={value.histograms} />
+          <p class="dim">
+            {windowMs === 0 ? "Measuring …" : `All nodes, last ${Math.round(seconds)} s. ` +
+              (commands.length === 0
+                ? "No command was measured."
+                : "Latency is the time from a command's arrival to its reply.")}
+          </p>
+        </>
+      )}
+      {commands.length > 0 && (
+        <table class="stack">
+          <thead>
+            <tr>
+              <th>Command</th>
+              <th class="number">Calls / s</th>
+              <th class="number">p50</th>
+              <th class="number">p99</th>
+              <th class="number">CPU time / s</th>
+              <th class="number">Slowest on</th>
+            </tr>
+          </thead>
+          <tbody>
+            {commands.map(({ name, calls, p50Ms, p99Ms, cpuMs, slowestNode }) => (
+              <tr key={name}>
+                <td>
+                  <b>{name}</b>
+                </td>
+                <td class="number" data-label="Calls / s">
+                  {calls < 10 * seconds ? (calls / seconds).toFixed(1) : count(calls / seconds)}
+                </td>
+                <td class="number" data-label="p50">≤ {duration(p50Ms)}</td>
+                <td class="number" data-label="p99">≤ {duration(p99Ms)}</td>
+                <td class="number" data-label="CPU time / s">{duration(cpuMs / seconds)}</td>
+                <td class="number" data-label="Slowest on">node {slowestNode}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </section>
   );
 }
 
-interface Figures {
-  readonly name: string;
-  readonly calls: number;
-  /** In milliseconds. */
-  readonly p50: number;
-  readonly p99: number;
-}
-
-/** The figures of each command in INFO, the slowest first. */
-export function figuresOf(info: string): Figures[] {
-  const calls = new Map(
-    [...info.matchAll(/^cmdstat_(.+?):calls=(\d+)/gm)].map(([, name, n]) => [name, Number(n)]),
+function Entries() {
+  const [span, setSpan] = useState<number>(SPANS[0][1]);
+  const { value, error } = usePolled(() => runOnAllNodes(["SLOWLOG", "GET", `${ENTRIES}`]), 5000);
+  const all = [...value ?? []]
+    .flatMap(([node, reply]) =>
+      Array.isArray(reply) ? (reply as Entry[]).map((entry) => ({ node, entry })) : []
+    )
+    .filter(({ entry: [, , , argv, client] }) =>
+      client !== "" || !OF_THE_CONSOLE.test(argv.join(" "))
+    )
+    .sort((a, b) => b.entry[1] - a.entry[1]);
+  const rows = all.filter(({ entry }) => entry[1] > Date.now() / 1000 - span);
+  return (
+    <section class="card scroll" aria-label="Slow log">
+      <div class="row apart">
+        <h2>Slow log of all nodes</h2>
+        <Choice label="Time" options={SPANS} value={span} onChange={setSpan} />
+      </div>
+      {(value === undefined || error !== "") && <Pending error={error} />}
+      {value !== undefined && <MissingNodes replies={value} />}
+      {value !== undefined && rows.length === 0 && (
+        <p class="dim">
+          No command ran longer than <a href="#/settings">slowlog-log-slower-than</a> in this time.
+          {all.length > 0 && ` Older entries: ${all.length}.`}
+        </p>
+      )}
+      {rows.length > 0 && (
+        <table class="stack">
+          <thead>
+            <tr>
+              <th>Time</th>
+              <th class="number">Node</th>
+              <th class="number">Duration</th>
+              <th>Command</th>
+              <th>Client</th>
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ node, entry: [id, seconds, microseconds, argv, client, name] }) => (
+              <tr key={`${node} ${id}`}>
+                <td data-label="Time">
+                  {(span === Infinity ? dateAndTime : timeOfDay)(seconds * 1000)}
+                </td>
+                <td class="number" data-label="Node">{node}</td>
+                <td class="number" data-label="Duration">{duration(microseconds / 1000)}</td>
+                <td class="bytes">{argv.map(shown).join(" ")}</td>
+                <td data-label="Client">{shown(`${client} ${name}`.trim()) || "HTTP"}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </section>
   );
-  const times = info.matchAll(/^latency_percentiles_usec_(.+?):p50=([\d.]+),p99=([\d.]+)/gm);
-  return [...times].map(([, name, p50, p99]) => ({
-    name: name.replace("|", " ").toUpperCase(),
-    calls: calls.get(name) ?? 0,
-    p50: Number(p50) / 1000,
-    p99: Number(p99) / 1000,
-  })).sort((a, b) => b.p99 - a.p99 || b.p50 - a.p50);
 }

@@ -6,19 +6,21 @@ import {
   useCluster,
 } from "../cluster_status.ts";
 import { duration, size } from "../format.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import { messageOf } from "../hooks.ts";
+import { Pending } from "../parts.tsx";
 import { Problems } from "../problems.tsx";
 import { ask } from "../server.ts";
+import { may } from "../session.ts";
 import { Restore } from "./restore.tsx";
 
 /** The backup that goes on all the time, and one file to keep. */
 export function Backups() {
-  const { value: status } = useCluster(5000);
+  const { value: status, error } = useCluster();
   const [message, setMessage] = useState("");
   const download = async () => {
     setMessage("Copying …");
     try {
-      const response = await attempt(() => ask("/backup"));
+      const response = await ask("/backup");
       if (!response.ok) throw new Error((await response.json()).error);
       const name = /filename="([^"]+)"/.exec(response.headers.get("content-disposition") ?? "");
       const copy = await response.blob();
@@ -37,24 +39,33 @@ export function Backups() {
       <header>
         <h1>Backups</h1>
       </header>
-      {status !== undefined && <Continuous status={status} />}
-      {status?.backup !== undefined && <Restore clusterId={status.clusterId} />}
-      <section class="card admin">
-        <h2>One file with all data</h2>
-        <p>
-          It holds everything that was written before, and is consistent. Bring it back with{" "}
-          <code>balsa restore FILE --data DIR</code>, which founds a new cluster.
-        </p>
-        <p class="row">
-          <button type="button" onClick={() => void download()}>Download</button>
-          <span role="status">{message}</span>
-        </p>
-      </section>
+      {status === undefined
+        ? <Pending error={error} />
+        : <Continuous status={status} isStale={error !== ""} />}
+      {!may("backup") && (
+        <Pending error="This user may not run RAFT.BACKUP, which restores and downloads need." />
+      )}
+      {may("backup") && status?.backup !== undefined && <Restore clusterId={status.clusterId} />}
+      {may("backup") && (
+        <section class="card">
+          <h2>One file with all data</h2>
+          <p>
+            It holds everything that was written before, and is consistent. Bring it back with{" "}
+            <code>balsa restore FILE --data DIR</code>, which founds a new cluster.
+          </p>
+          <p class="row">
+            <button type="button" onClick={() => void download()}>Download</button>
+            <span role="status">{message}</span>
+          </p>
+        </section>
+      )}
     </>
   );
 }
 
-function Continuous({ status: { problems, backup } }: { readonly status: Status }) {
+function Continuous(
+  { status: { problems, backup }, isStale }: { readonly status: Status; readonly isStale: boolean },
+) {
   const own = problems.filter(({ code }) => code.startsWith("backup_"));
   return (
     <section class="card">
@@ -69,6 +80,12 @@ function Continuous({ status: { problems, backup } }: { readonly status: Status 
             </p>
             <pre class="value"><code>balsa serve … --backup-to file:///mnt/backups/balsa</code></pre>
           </>
+        )
+        : isStale
+        ? (
+          <p>
+            <span class="pill warn">unknown</span> {backup.place}
+          </p>
         )
         : <Facts backup={backup} problems={own} />}
       <Problems problems={own} />

@@ -1,11 +1,20 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Bytes } from "../bytes.ts";
-import { type ClusterStatus as Status, type Member, useCluster } from "../cluster_status.ts";
+import {
+  type ClusterStatus as Status,
+  consoleOf,
+  type Member,
+  useCluster,
+} from "../cluster_status.ts";
 import { askUser } from "../dialogs.tsx";
-import { count, size } from "../format.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import { count, counted, size } from "../format.ts";
+import { messageOf } from "../hooks.ts";
+import { afterAddition, afterRemoval, quorumOf } from "../majority.ts";
+import { Fact, PendingPage } from "../parts.tsx";
 import { HealthPill, Problems } from "../problems.tsx";
-import { run } from "../server.ts";
+import { offlineSince, run } from "../server.ts";
+import { may } from "../session.ts";
+import { useShared } from "../shared.ts";
 import { type History, latest, useHistory } from "../history.ts";
 
 /** How long the outcome of an action is shown. */
@@ -13,8 +22,9 @@ const OUTCOME_MS = 15_000;
 
 /** Who leads, who is there, and how far each node is. */
 export function Cluster() {
-  const { value: status, error, again } = useCluster(5000);
-  const history = useHistory();
+  const { value: status, error, again } = useCluster();
+  const { value: history } = useHistory();
+  const isStale = useShared(offlineSince) !== undefined || error !== "";
   const [outcome, setOutcome] = useState({ text: "", isBad: false });
   useEffect(() => {
     if (outcome.text === "") return;
@@ -23,7 +33,7 @@ export function Cluster() {
   }, [outcome]);
   const act = async (argv: Bytes[], done: string) => {
     try {
-      const reply = await attempt(() => run(argv));
+      const reply = await run(argv);
       const text = typeof reply === "number" ? `${done}: index ${reply}` : done;
       setOutcome({ text, isBad: false });
     } catch (problem) {
@@ -32,64 +42,71 @@ export function Cluster() {
     again();
   };
   if (status === undefined) {
-    return <Loading title="Cluster" error={error} />;
+    return <PendingPage title="Cluster" error={error} />;
   }
   const { leader, nodeId, members } = status;
   const own = latest(history, nodeId);
+  const { voters, majority } = quorumOf(members);
+  const known = (text: string) => isStale ? "unknown" : text;
   return (
     <>
       <header>
         <h1>Cluster</h1>
-        {error === ""
+        {!isStale
           ? <HealthPill problems={status.problems} />
           : <span class="pill warn">Health unknown</span>}
       </header>
       {outcome.text !== "" && (
         <p class={`banner ${outcome.isBad ? "bad" : ""}`} role="status">{outcome.text}</p>
       )}
-      <Problems problems={status.problems} />
+      {!isStale && <Problems problems={status.problems} />}
       <div class="split">
         <section class="card" aria-label="Picture of the cluster">
-          <Picture status={status} />
+          <Picture status={status} isStale={isStale} />
           {members.length === 1 && <Alone address={members[0].address} />}
         </section>
         <section class="card">
           <dl class="facts">
-            <Fact name="Leader">{leader === 0 ? "none" : `node ${leader}`}</Fact>
-            <Fact name="This node">{`${nodeId}, ${status.role.replace("_", "-")}`}</Fact>
-            <Fact name="Connected">
-              {`${members.filter(({ isConnected }) => isConnected).length} of ${members.length}`}
+            <Fact name="Leader">{known(leader === 0 ? "none" : `node ${leader}`)}</Fact>
+            <Fact name="This node">{`${nodeId}, ${known(status.role.replace("_", "-"))}`}</Fact>
+            <Fact name="Nodes up">
+              {known(
+                `${members.filter(({ isConnected }) => isConnected).length} of ${members.length}`,
+              )}
             </Fact>
+            <Fact name="Majority">{known(`${majority} of ${counted(voters, "voter")}`)}</Fact>
             <Fact name="Keys">{own === undefined ? "–" : count(own.keys)}</Fact>
             <Fact name="Data">{own === undefined ? "–" : size(own.dataBytes)}</Fact>
-            <Fact name="Term">{count(status.term)}</Fact>
-            <Fact name="Committed">{count(status.commit)}</Fact>
-            <Fact name="Applied here">{count(status.applied)}</Fact>
-            <Fact name="Last snapshot">
-              {status.snapshotIndex === 0 ? "none yet" : count(status.snapshotIndex)}
+            <Fact name="Term">{known(count(status.term))}</Fact>
+            <Fact name="Commit index">{known(count(status.commit))}</Fact>
+            <Fact name="Applied index">{known(count(status.applied))}</Fact>
+            <Fact name="Snapshot index">
+              {known(status.snapshotIndex === 0 ? "none yet" : count(status.snapshotIndex))}
             </Fact>
           </dl>
           <div class="row">
-            {leader !== 0 && (
+            {leader !== 0 && !isStale && may("members") && (
               <button
                 type="button"
-                class="quiet admin"
-                onClick={() => void add(act)}
+                class="quiet"
+                onClick={() => void add(members, act)}
               >
                 Add a node
               </button>
             )}
-            <button
-              type="button"
-              class="quiet admin"
-              onClick={() => void snapshot(act)}
-            >
-              Take a snapshot
-            </button>
+            {!isStale && may("snapshot") && (
+              <button
+                type="button"
+                class="quiet"
+                onClick={() => void snapshot(act)}
+              >
+                Take a snapshot
+              </button>
+            )}
           </div>
         </section>
       </div>
-      <Members status={status} history={history} act={act} />
+      <Members status={status} history={history} isStale={isStale} act={act} />
     </>
   );
 }
@@ -108,28 +125,13 @@ function Alone({ address }: { readonly address: string }) {
   );
 }
 
-export function Loading({ title, error }: { readonly title: string; readonly error: string }) {
-  return (
-    <>
-      <header>
-        <h1>{title}</h1>
-      </header>
-      {error === "" ? <p class="dim">Loading …</p> : <p class="error" role="alert">{error}</p>}
-    </>
-  );
-}
-
-function Fact({ name, children }: { readonly name: string; readonly children: string }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
-    </div>
-  );
-}
-
 /** The nodes in a circle. The leader has a ring, and lines tell who is connected. */
-function Picture({ status: { members, leader, term, nodeId } }: { readonly status: Status }) {
+function Picture(
+  { status: { members, leader, term, nodeId }, isStale }: {
+    readonly status: Status;
+    readonly isStale: boolean;
+  },
+) {
   const angle = (i: number) => 2 * Math.PI * i / members.length - Math.PI / 2;
   const radius = members.length === 1 ? 0 : 110;
   const places = members.map((member, i) => ({
@@ -140,16 +142,20 @@ function Picture({ status: { members, leader, term, nodeId } }: { readonly statu
   const top = Math.min(...places.map(({ y }) => y)) - 45;
   const height = Math.max(...places.map(({ y }) => y)) + 65 - top;
   const own = places.find(({ member }) => member.id === nodeId);
-  const summary = leader === 0 ? "No leader" : `Node ${leader} leads`;
+  const summary = isStale
+    ? "The state is unknown"
+    : leader === 0
+    ? "No leader"
+    : `Node ${leader} leads`;
   return (
     <svg
       viewBox={`0 ${top} 400 ${height}`}
       class="picture"
       role="img"
-      aria-label={`${summary}, term ${term}`}
+      aria-label={`${summary}${isStale ? "" : `, term ${term}`}`}
     >
       {places.map(({ member, x, y }) =>
-        own !== undefined && member.id !== nodeId && (
+        own !== undefined && !isStale && member.id !== nodeId && (
           <line
             key={member.id}
             x1={own.x}
@@ -160,7 +166,7 @@ function Picture({ status: { members, leader, term, nodeId } }: { readonly statu
           />
         )
       )}
-      {members.length > 1 && (
+      {members.length > 1 && !isStale && (
         <text x="200" y="160" class={leader === 0 ? "center electing" : "center"}>
           {leader === 0 ? "electing" : `term ${term}`}
         </text>
@@ -169,13 +175,19 @@ function Picture({ status: { members, leader, term, nodeId } }: { readonly statu
         <g
           key={member.id}
           transform={`translate(${x} ${y})`}
-          class={`node ${member.isConnected ? "up" : "down"} ${member.role}`}
+          class={`node ${isStale ? "unknown" : member.isConnected ? "up" : "down"} ${member.role}`}
         >
-          {member.isLeader && <circle r="34" class="crown" />}
+          {member.isLeader && !isStale && <circle r="34" class="crown" />}
           <circle r="27" />
           <text y="5">{member.id}</text>
           <text y={member.isLeader ? 50 : 43} class="caption">
-            {member.isLeader ? "leader" : member.isConnected ? lagOf(member) : "away"}
+            {isStale
+              ? "unknown"
+              : !member.isConnected
+              ? "down"
+              : member.isLeader
+              ? "leader"
+              : lagOf(member)}
           </text>
         </g>
       ))}
@@ -190,11 +202,11 @@ function lagOf({ lag, role }: Member): string {
 
 type Act = (argv: Bytes[], done: string) => Promise<void>;
 
-async function add(act: Act): Promise<void> {
+async function add(members: readonly Member[], act: Act): Promise<void> {
   const answer = await askUser({
     title: "Add a node",
-    text: "It is a learner until it has caught up. Start it with --join and the address of a " +
-      "member.",
+    text: "Start it with --join and the address of a member. It is a learner until it has " +
+      `caught up, and then votes. ${afterAddition(members)}`,
     confirm: "Add",
     fields: [{ name: "address", label: "Address of its peer port", placeholder: "10.0.0.4:16379" }],
   });
@@ -212,8 +224,14 @@ async function snapshot(act: Act): Promise<void> {
   if (answer !== undefined) await act(["RAFT.SNAPSHOT"], "Snapshot taken");
 }
 
+function Role({ member: { isConnected, isLeader, role } }: { readonly member: Member }) {
+  if (!isConnected) return <span class="pill bad">down</span>;
+  return <span class={`pill ${isLeader ? "good" : ""}`}>{isLeader ? "leader" : role}</span>;
+}
+
 function Members(
-  { status: { members, leader, nodeId }, history, act }: {
+  { status: { members, leader, nodeId }, history, isStale, act }: {
+    readonly isStale: boolean;
     readonly status: Status;
     readonly history: History | undefined;
     readonly act: Act;
@@ -222,7 +240,8 @@ function Members(
   const transfer = async ({ id }: Member) => {
     const answer = await askUser({
       title: `Let node ${id} lead?`,
-      text: "Writes wait for some milliseconds while the leadership moves.",
+      text:
+        "Writes wait for some milliseconds while the leadership moves. The majority stays the same.",
       confirm: "Transfer",
     });
     if (answer !== undefined) await act(["RAFT.TRANSFER_LEADER", `${id}`], `Node ${id} leads`);
@@ -230,14 +249,17 @@ function Members(
   const remove = async ({ id, address }: Member) => {
     const answer = await askUser({
       title: `Remove node ${id}?`,
-      text: `${address} leaves the cluster. Its data stay on its disk.`,
+      text: `${address} leaves the cluster. Its data stay on its disk. ${
+        afterRemoval(members, id)
+      }`,
       confirm: "Remove",
       isDangerous: true,
     });
     if (answer !== undefined) await act(["RAFT.NODE", "REMOVE", `${id}`], `Node ${id} is removed`);
   };
   const newest = Math.max(...members.map(({ knows = 0 }) => knows));
-  const knowsLag = members.some(({ lag }) => lag !== undefined);
+  const canAct = leader !== 0 && !isStale;
+  const knowsLag = !isStale && members.some(({ lag }) => lag !== undefined);
   return (
     <div class="card scroll">
       <table class="stack">
@@ -246,14 +268,12 @@ function Members(
             <th>Node</th>
             <th>Address</th>
             <th>Role</th>
-            {knowsLag && <th class="number">Behind</th>}
+            {knowsLag && <th class="number">Lag</th>}
             <th class="number">Commands / s</th>
             <th class="number">Memory</th>
             <th class="number">Data</th>
             <th class="number">Free disk</th>
-            <th class="number" title="The newest version of the data that the node knows">
-              Version
-            </th>
+            <th>Version</th>
             <th>
               <span class="hidden">Actions</span>
             </th>
@@ -262,22 +282,23 @@ function Members(
         <tbody>
           {members.map((member) => {
             const row = member.isConnected ? latest(history, member.id) : undefined;
+            const href = member.id === nodeId ? undefined : consoleOf(member);
             const commands = row && row.reads + row.writes + row.others;
             return (
               <tr key={member.id}>
-                <td data-label="Node">{member.id}</td>
+                <td data-label="Node">
+                  {href === undefined
+                    ? member.id
+                    : <a href={href} title="Open its console">{member.id}</a>}
+                </td>
                 <td data-label="Address">{member.address}</td>
                 <td data-label="Role">
-                  <span
-                    class={`pill ${member.isConnected ? member.isLeader ? "good" : "" : "bad"}`}
-                  >
-                    {member.isConnected ? member.isLeader ? "leader" : member.role : "away"}
-                  </span>
+                  {isStale ? <span class="pill warn">unknown</span> : <Role member={member} />}
                   {member.isDiskFull && <span class="pill warn">disk full</span>}
                   {(member.knows ?? newest) < newest && <span class="pill warn">old release</span>}
                 </td>
                 {knowsLag && (
-                  <td class="number" data-label="Behind">
+                  <td class="number" data-label="Lag">
                     {member.lag === undefined ? "–" : count(member.lag)}
                   </td>
                 )}
@@ -294,22 +315,22 @@ function Members(
                   {/* Releases that tell no free space give 0. */}
                   {row === undefined || row.freeBytes === 0 ? "–" : size(row.freeBytes)}
                 </td>
-                <td class="number" data-label="Version">{member.knows ?? "–"}</td>
+                <td data-label="Version">{member.release ?? "–"}</td>
                 <td class="row end">
-                  {leader !== 0 && !member.isLeader && member.role === "voter" &&
+                  {canAct && may("transfer") && !member.isLeader && member.role === "voter" &&
                     member.isConnected && (
                     <button
                       type="button"
-                      class="quiet admin"
+                      class="quiet"
                       onClick={() => void transfer(member)}
                     >
                       Make leader
                     </button>
                   )}
-                  {leader !== 0 && members.length > 1 && (
+                  {canAct && may("members") && members.length > 1 && (
                     <button
                       type="button"
-                      class="quiet admin"
+                      class="quiet"
                       onClick={() => void remove(member)}
                     >
                       Remove
@@ -321,7 +342,7 @@ function Members(
           })}
         </tbody>
       </table>
-      {!knowsLag && leader !== 0 && leader !== nodeId && (
+      {!knowsLag && canAct && leader !== nodeId && (
         <p class="dim">
           {`Node ${leader} leads: its console also shows how far behind the others are.`}
         </p>

@@ -3,7 +3,9 @@ import { followArrows } from "../arrow_keys.ts";
 import { type Bytes, encode } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count } from "../format.ts";
-import { messageOf, useRoute } from "../hooks.ts";
+import { useRoute } from "../hooks.ts";
+import { commit, keysVersion } from "../keys/commit.tsx";
+import { creation, NEW_TYPES } from "../keys/key_edits.ts";
 import { KeyView } from "../keys/key_view.tsx";
 import {
   type Contents,
@@ -14,9 +16,7 @@ import {
   WHOLE_MAX,
 } from "../keys/search.ts";
 import { KnownLevel, StoredLevel } from "../keys/tree.tsx";
-import { type Reply, ReplyError } from "../reply.ts";
-import { pipeline, run } from "../server.ts";
-import { changeKey } from "../undo.tsx";
+import { useShared } from "../shared.ts";
 
 const DATABASES = Array.from({ length: 16 }, (_, db) => db);
 /** Of a user who may not ask for it. */
@@ -24,12 +24,12 @@ const UNKNOWN: Contents = { total: undefined, sample: [], databases: new Map() }
 
 /** The keys of a database as a tree, and the key that the address names. */
 export function Data() {
-  const [, , db = "0", ...rest] = useRoute().split("/");
+  const [path, find = ""] = useRoute().split("?find=");
+  const [, , db = "0", ...rest] = path.split("/");
   const chosen = rest.length === 0 ? undefined : decodeKey(rest.join("/"));
   const number = Number(db) || 0;
-  const [version, setVersion] = useState(0);
+  const version = useShared(keysVersion);
   const [contents, setContents] = useState<Contents>();
-  const changed = () => setVersion((old) => old + 1);
   useEffect(() => {
     let isOver = false;
     // Without these figures, the tree shows what it finds.
@@ -48,7 +48,7 @@ export function Data() {
     <button
       type="button"
       class="writes"
-      onClick={() => void createKey(number, choose, changed)}
+      onClick={() => void createKey(number, choose)}
     >
       New key
     </button>
@@ -78,6 +78,7 @@ export function Data() {
           db={number}
           version={version}
           contents={contents}
+          find={decodeKey(find)}
           chosen={chosen}
           choose={choose}
         />
@@ -89,7 +90,6 @@ export function Data() {
                 name={chosen}
                 db={number}
                 choose={choose}
-                changed={changed}
               />
             )
             : contents?.total === 0
@@ -110,7 +110,7 @@ function Empty({ db, contents }: { readonly db: number; readonly contents: Conte
         <b>Database {db} is empty.</b>
       </p>
       <p class="dim writes">
-        Make a key by the button above, or from a shell:
+        Create a key with the button above, or from a shell:
         <br />
         <code>balsa cli set hello world</code>
       </p>
@@ -125,7 +125,9 @@ function Empty({ db, contents }: { readonly db: number; readonly contents: Conte
 
 /** The list of keys: all as a tree, or those that match a pattern. */
 function Keys(
-  { db, version, contents, chosen, choose }: {
+  { db, version, contents, find, chosen, choose }: {
+    /** The first text of the search field. */
+    readonly find: string;
     readonly db: number;
     readonly version: number;
     readonly contents: Contents | undefined;
@@ -133,7 +135,7 @@ function Keys(
     readonly choose: (key: Bytes) => void;
   },
 ) {
-  const [pattern, setPattern] = useState("");
+  const [pattern, setPattern] = useState(find);
   const [type, setType] = useState("");
   const words = encode(pattern.trim());
   const isAll = words === "" && type === "";
@@ -248,56 +250,17 @@ function decodeKey(text: string): Bytes {
   }
 }
 
-const FIRST: Readonly<Record<string, (value: Bytes) => Bytes[]>> = {
-  string: (value) => ["SET", value],
-  list: (value) => ["RPUSH", value],
-  set: (value) => ["SADD", value],
-  hash: (value) => ["HSET", ...pairOf(value)],
-  zset: (value) => ["ZADD", "0", value],
-  stream: (value) => ["XADD", "*", ...pairOf(value)],
-  json: (value) => ["JSON.SET", "$", value],
-};
-
-function pairOf(text: Bytes): [Bytes, Bytes] {
-  const at = text.indexOf("=");
-  return at < 0 ? ["value", text] : [text.slice(0, at), text.slice(at + 1)];
-}
-
-async function createKey(
-  db: number,
-  choose: (key: Bytes) => void,
-  changed: () => void,
-): Promise<void> {
+async function createKey(db: number, choose: (key: Bytes) => void): Promise<void> {
   const answer = await askUser({
     title: "New key",
-    text: "The first value of a hash or a stream is written as field=value.",
-    confirm: "Make it",
+    text: "Write the first value of a hash or a stream as field=value.",
+    confirm: "Create",
     fields: [
-      { name: "key", label: "Name", placeholder: "user:1" },
-      { name: "type", label: "Type", value: "string", options: Object.keys(FIRST) },
-      { name: "value", label: "First value", isLong: true, isOptional: true },
+      { name: "key", label: "Name", isBytes: true },
+      { name: "type", label: "Type", options: NEW_TYPES },
+      { name: "value", label: "First value", isBytes: true, isLong: true, isOptional: true },
     ],
   });
   if (answer === undefined) return;
-  const key = encode(answer.key);
-  const [command, ...words] = FIRST[answer.type](encode(answer.value));
-  const replies: Reply[] = await pipeline([["EXISTS", key]], db);
-  if (replies[0] === 1) {
-    const isSure = await askUser({
-      title: `${answer.key} exists`,
-      text: "The new value is added to it, or takes its place.",
-      confirm: "Go on",
-      isDangerous: true,
-    });
-    if (isSure === undefined) return;
-  }
-  try {
-    await changeKey(key, "Made", async () => {
-      const reply = await run([command, key, ...words], db);
-      if (reply instanceof ReplyError) throw reply;
-    }, { db, after: changed });
-    choose(key);
-  } catch (error) {
-    await askUser({ title: "It was not made", text: messageOf(error), confirm: "OK" });
-  }
+  if (await commit(creation(answer.key, answer.type, answer.value), db)) choose(answer.key);
 }

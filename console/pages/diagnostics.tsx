@@ -1,29 +1,30 @@
 import { encode } from "../bytes.ts";
-import { askUser } from "../dialogs.tsx";
+import { askUser, reporting } from "../dialogs.tsx";
 import { useRoute } from "../hooks.ts";
 import { Clients } from "../live/clients.tsx";
 import { changeEvent, commandEvent, messageEvent } from "../live/events.ts";
-import { NotableKeys } from "../live/notable_keys.tsx";
+import { HotKeys } from "../live/hot_keys.tsx";
 import { SlowLog } from "../live/slow_log.tsx";
 import { Stream } from "../live/stream.tsx";
 import { run } from "../server.ts";
+import { may } from "../session.ts";
 
 const TABS: readonly (readonly [tab: string, name: string])[] = [
   ["slow", "Slow commands"],
-  ["keys", "Large and hot keys"],
+  ["keys", "Hot keys"],
   ["clients", "Clients"],
-  ["commands", "All commands"],
+  ["commands", "Monitor"],
   ["changes", "Changes"],
-  ["messages", "Messages"],
+  ["messages", "Pub/Sub"],
 ];
 
 /** What is slow, who is there, and what happens at this moment. */
-export function Live() {
+export function Diagnostics() {
   const [, , tab = "slow"] = useRoute().split("/");
   return (
     <>
       <header>
-        <h1>Slow and live</h1>
+        <h1>Diagnostics</h1>
         <nav class="choice" aria-label="View">
           {TABS.map(([each, name]) => (
             <a key={each} href={`#/live/${each}`} aria-current={each === tab ? "page" : undefined}>
@@ -33,7 +34,7 @@ export function Live() {
         </nav>
       </header>
       {tab === "slow" && <SlowLog />}
-      {tab === "keys" && <NotableKeys />}
+      {tab === "keys" && <HotKeys />}
       {tab === "clients" && <Clients />}
       {tab === "commands" && (
         <Stream
@@ -73,15 +74,21 @@ function Messages() {
     if (answer === undefined) return;
     const reply = await run(["PUBLISH", encode(answer.channel), encode(answer.message)]);
     const clients = reply === 1 ? "1 client" : `${reply} clients`;
-    await askUser({ title: "Sent", text: `${clients} got it.`, confirm: "OK" });
+    await askUser({ title: "Sent", text: `${clients} got it.` });
   };
   return (
     <>
-      <p>
-        <button type="button" class="quiet writes" onClick={() => void publish()}>
-          Publish a message
-        </button>
-      </p>
+      {may("publish") && (
+        <p>
+          <button
+            type="button"
+            class="quiet"
+            onClick={() => void reporting("Not published", publish)}
+          >
+            Publish a message
+          </button>
+        </p>
+      )}
       <Stream
         hint="Messages of all channels that match a pattern (PSUBSCRIBE)."
         heading="Channel"

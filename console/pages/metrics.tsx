@@ -1,209 +1,123 @@
 import { useState } from "preact/hooks";
 import { BYTE_STEPS, Chart, type ChartProps, WHOLE_STEPS } from "../chart.tsx";
-import { count, duration, size } from "../format.ts";
-import { type History, type Row, useHistory } from "../history.ts";
-import { Loading } from "./cluster.tsx";
+import { count, duration, percent, size } from "../format.ts";
+import { type History, latest, type Row, useHistory } from "../history.ts";
+import { Choice, PendingPage } from "../parts.tsx";
 
-const SPANS: readonly (readonly [label: string, minutes: number])[] = [
-  ["5 min", 5],
-  ["15 min", 15],
-  ["1 h", 60],
+const SPANS = [["5 min", 5], ["15 min", 15], ["1 h", 60]] as const;
+const STEP_MS = 2000;
+const ALL = 0;
+
+type Figure = (row: Row) => number | null;
+
+interface Metric extends Pick<ChartProps, "title" | "format" | "top" | "steps"> {
+  /** The line of each node when all are shown. */
+  readonly total: Figure;
+  /** The lines of a single node; by default, the total. */
+  readonly parts?: readonly (readonly [label: string, figure: Figure])[];
+}
+
+const COUNTS = { format: count, steps: WHOLE_STEPS };
+const SIZES = { format: size, steps: BYTE_STEPS };
+const METRICS: readonly Metric[] = [
+  {
+    title: "Commands / s",
+    ...COUNTS,
+    total: ({ reads, writes, others }) => reads + writes + others,
+    parts: [
+      ["reads", (row) => row.reads],
+      ["writes", (row) => row.writes],
+      ["others", (row) => row.others],
+    ],
+  },
+  { title: "Latency p50", format: duration, total: (row) => row.p50 },
+  { title: "Latency p99", format: duration, total: (row) => row.p99 },
+  {
+    title: "Hit rate",
+    format: percent,
+    top: 1,
+    total: ({ hits, misses }) => hits + misses === 0 ? null : hits / (hits + misses),
+  },
+  { title: "Event loop delay", format: duration, total: (row) => row.loopLateMs },
+  { title: "Fsync time", format: duration, total: (row) => row.fsyncMs },
+  { title: "Clients", ...COUNTS, total: (row) => row.clients },
+  {
+    title: "Network / s",
+    ...SIZES,
+    total: ({ bytesIn, bytesOut }) => bytesIn + bytesOut,
+    parts: [["in", (row) => row.bytesIn], ["out", (row) => row.bytesOut]],
+  },
+  { title: "Errors / s", ...COUNTS, total: (row) => row.errors },
+  { title: "Expired keys / s", ...COUNTS, total: (row) => row.expired },
+  { title: "Memory (RSS)", ...SIZES, total: (row) => row.memoryBytes },
+  { title: "Data size", ...SIZES, total: (row) => row.dataBytes },
 ];
-const WHOLE = { steps: WHOLE_STEPS };
-const BYTES = { steps: BYTE_STEPS };
-const percent = (share: number) => `${Math.round(share * 100)} %`;
 
 /** What the nodes did during the last hour. */
-export function Now() {
-  const history = useHistory();
-  const [minutes, setMinutes] = useState(5);
-  const [node, setNode] = useState(0);
+export function Metrics() {
+  const { value: history, error } = useHistory();
+  const [minutes, setMinutes] = useState<number>(5);
+  const [chosen, setChosen] = useState(ALL);
   if (history === undefined || history.size === 0) {
-    return <Loading title="Now" error="" />;
+    return <PendingPage title="Metrics" error={error} />;
   }
-  const [only] = history.size === 1 ? history.keys() : [0];
-  const shownNode = history.has(node) ? node : only;
+  const ids = [...history.keys()];
+  const node = history.has(chosen) ? chosen : ids.length === 1 ? ids[0] : ALL;
   return (
     <>
       <header>
-        <h1>Now</h1>
+        <h1>Metrics</h1>
         <div class="row">
-          {history.size > 1 && (
+          {ids.length > 1 && (
             <Choice
               label="Node"
-              options={[
-                ["All nodes", 0],
-                ...[...history.keys()].map((id) => [`Node ${id}`, id] as const),
-              ]}
-              value={shownNode}
-              onChange={setNode}
+              options={[["All nodes", ALL], ...ids.map((id) => [`Node ${id}`, id] as const)]}
+              value={node}
+              onChange={setChosen}
             />
           )}
           <Choice label="Time" options={SPANS} value={minutes} onChange={setMinutes} />
         </div>
       </header>
-      {shownNode === 0
-        ? <AllNodes history={history} minutes={minutes} />
-        : <OneNode rows={recent(history.get(shownNode) ?? [], minutes)} />}
+      <Charts history={history} node={node} minutes={minutes} />
     </>
   );
 }
 
-function Choice(
-  { label, options, value, onChange }: {
-    readonly label: string;
-    readonly options: readonly (readonly [string, number])[];
-    readonly value: number;
-    readonly onChange: (value: number) => void;
+/** The charts, in steps that all nodes have in common. A node that was down has a gap. */
+function Charts(
+  { history, node, minutes }: {
+    readonly history: History;
+    readonly node: number;
+    readonly minutes: number;
   },
 ) {
-  return (
-    <div class="choice" role="group" aria-label={label}>
-      {options.map(([name, each]) => (
-        <button
-          type="button"
-          key={each}
-          aria-pressed={each === value}
-          onClick={() => onChange(each)}
-        >
-          {name}
-        </button>
-      ))}
-    </div>
-  );
-}
-
-function recent(rows: readonly Row[], minutes: number): readonly Row[] {
-  const newest = rows.at(-1)?.time ?? 0;
-  return rows.filter(({ time }) => time > newest - minutes * 60_000);
-}
-
-function hitRate({ hits, misses }: Row): number | null {
-  return hits + misses === 0 ? null : hits / (hits + misses);
-}
-
-const STEP_MS = 2000;
-
-/** A line for each node, in steps that all have in common. */
-function AllNodes({ history, minutes }: { readonly history: History; readonly minutes: number }) {
-  const newest = Math.max(...[...history.values()].map((rows) => rows.at(-1)?.time ?? 0));
-  const steps = minutes * 60_000 / STEP_MS;
-  const last = Math.floor(newest / STEP_MS);
-  const times = Array.from({ length: steps }, (_, i) => (last - steps + 1 + i) * STEP_MS);
-  const nodes = [...history].map(([id, rows]) => {
+  const newest = Math.max(...[...history.values()].map(({ rows }) => rows.at(-1)?.time ?? 0));
+  const length = minutes * 60_000 / STEP_MS;
+  const steps = Array.from({ length }, (_, i) => Math.floor(newest / STEP_MS) - length + 1 + i);
+  const times = steps.map((step) => step * STEP_MS);
+  const aligned = new Map([...history].map(([id, { rows }]) => {
     const byStep = new Map(rows.map((row) => [Math.floor(row.time / STEP_MS), row]));
-    return { label: `node ${id}`, row: (time: number) => byStep.get(time / STEP_MS) };
-  });
-  const lines = (value: (row: Row) => number | null) =>
-    nodes.map(({ label, row }) => ({
-      label,
-      // A row may fall just beside its step.
-      values: times.map((time) => {
-        const found = row(time) ?? row(time - STEP_MS);
-        return found === undefined ? null : value(found);
-      }),
-    }));
-  const charts: readonly (readonly [
-    title: string,
-    value: (row: Row) => number | null,
-    format: (value: number) => string,
-    more?: Pick<ChartProps, "top" | "steps">,
-  ])[] = [
-    ["Commands / s", ({ reads, writes, others }) => reads + writes + others, count, WHOLE],
-    ["Time of the slowest 1 %", ({ p99 }) => p99, duration],
-    ["Fsync", ({ fsyncMs }) => fsyncMs, duration],
-    ["Clients", ({ clients }) => clients, count, WHOLE],
-    ["Found keys", hitRate, percent, { top: 1 }],
-    ["Network / s", ({ bytesIn, bytesOut }) => bytesIn + bytesOut, size, BYTES],
-    ["Expired keys / s", ({ expired }) => expired, count, WHOLE],
-    ["Memory", ({ memoryBytes }) => memoryBytes, size, BYTES],
-    ["Longest pause of the loop", ({ loopLateMs }) => loopLateMs, duration],
-  ];
+    // A row may fall just beside its step.
+    return [id, steps.map((step) => byStep.get(step) ?? byStep.get(step - 1))];
+  }));
+  const line = (id: number, label: string, figure: Figure) => {
+    const row = latest(history, id);
+    const values = aligned.get(id)!.map((each) => each === undefined ? null : figure(each));
+    return { label, values, current: row && figure(row) };
+  };
   return (
     <div class="charts">
-      {charts.map(([title, value, format, more]) => (
+      {METRICS.map(({ total, parts, ...chart }) => (
         <Chart
-          key={title}
-          title={title}
+          key={chart.title}
+          {...chart}
           times={times}
-          series={lines(value)}
-          format={format}
-          {...more}
+          series={node === ALL
+            ? [...history.keys()].map((id) => line(id, `node ${id}`, total))
+            : (parts ?? [[`node ${node}`, total]]).map(([label, each]) => line(node, label, each))}
         />
       ))}
-    </div>
-  );
-}
-
-function OneNode({ rows }: { readonly rows: readonly Row[] }) {
-  const times = rows.map(({ time }) => time);
-  const line = (label: string, value: (row: Row) => number | null) => ({
-    label,
-    values: rows.map(value),
-  });
-  return (
-    <div class="charts">
-      <Chart
-        title="Commands / s"
-        times={times}
-        steps={WHOLE_STEPS}
-        format={count}
-        series={[
-          line("reads", ({ reads }) => reads),
-          line("writes", ({ writes }) => writes),
-          line("others", ({ others }) => others),
-        ]}
-      />
-      <Chart
-        title="Time of a command"
-        times={times}
-        format={duration}
-        series={[line("half", ({ p50 }) => p50), line("99 %", ({ p99 }) => p99)]}
-      />
-      <Chart
-        title="Fsync"
-        times={times}
-        format={duration}
-        series={[line("mean", ({ fsyncMs }) => fsyncMs)]}
-      />
-      <Chart
-        title="Found keys"
-        times={times}
-        top={1}
-        format={percent}
-        series={[line("hit rate", hitRate)]}
-      />
-      <Chart
-        title="Network / s"
-        times={times}
-        steps={BYTE_STEPS}
-        format={size}
-        series={[line("in", ({ bytesIn }) => bytesIn), line("out", ({ bytesOut }) => bytesOut)]}
-      />
-      <Chart
-        title="Expired keys and errors / s"
-        times={times}
-        steps={WHOLE_STEPS}
-        format={count}
-        series={[line("expired", ({ expired }) => expired), line("errors", ({ errors }) => errors)]}
-      />
-      <Chart
-        title="Clients"
-        times={times}
-        steps={WHOLE_STEPS}
-        format={count}
-        series={[line("clients", ({ clients }) => clients)]}
-      />
-      <Chart
-        title="Memory and data"
-        times={times}
-        steps={BYTE_STEPS}
-        format={size}
-        series={[
-          line("memory", ({ memoryBytes }) => memoryBytes),
-          line("data", ({ dataBytes }) => dataBytes),
-        ]}
-      />
     </div>
   );
 }

@@ -3,8 +3,9 @@ import { type Bytes, encode, shown } from "../bytes.ts";
 import { type CommandHelp, loadCommands } from "../commands.ts";
 import { askUser } from "../dialogs.tsx";
 import { duration } from "../format.ts";
-import { attempt, messageOf } from "../hooks.ts";
+import { messageOf } from "../hooks.ts";
 import { type Reply, ReplyError, Status } from "../reply.ts";
+import { hasSecret, riskOf } from "../risks.ts";
 import { pipeline, transaction } from "../server.ts";
 import { splitLine } from "../split_line.ts";
 
@@ -12,17 +13,6 @@ const HISTORY = "balsa.history";
 const HISTORY_MAX = 200;
 const LINES_MAX = 200;
 const DATABASES = 16;
-/** What others feel, and what cannot be undone. */
-const RISKY: readonly (readonly [pattern: RegExp, why: string])[] = [
-  [/^keys(\s|$)/i, "KEYS goes through all keys at once, and other clients wait. SCAN does not."],
-  [/^flushall/i, "FLUSHALL deletes all keys of all databases, on all nodes."],
-  [/^flushdb/i, "FLUSHDB deletes all keys of this database, on all nodes."],
-  [/^shutdown/i, "SHUTDOWN ends this node."],
-  [/^debug\s+sleep/i, "The node answers nobody while it sleeps."],
-  [/^script\s+flush|^function\s+flush/i, "Applications may rely on these scripts."],
-];
-/** Lines with secrets are not remembered. */
-const SECRET = /^(auth|hello|acl|config\s+set\s+requirepass)/i;
 
 interface Line {
   readonly id: number;
@@ -65,15 +55,17 @@ export function Prompt() {
   const run = async (text: string) => {
     const change = (make: (old: Session) => Session) =>
       update(kept.map((each) => each.id === session.id ? make(each) : each));
+    const before = kept.find(({ id }) => id === session.id)!;
     const startMs = performance.now();
     const sent: Line = { id: ++lastId, text, reply: undefined, ms: 0 };
     change((old) => ({ ...old, lines: [...old.lines, sent].slice(-LINES_MAX) }));
-    const { reply, db, queued } = await runLine(text, session);
+    const { reply, db, queued } = await runLine(text, before);
     const answered = { ...sent, reply, ms: performance.now() - startMs };
     change((old) => ({
       ...old,
-      db,
-      queued,
+      // The reply to an earlier line may come after a later SELECT or MULTI.
+      db: db === before.db ? old.db : db,
+      queued: queued === before.queued ? old.queued : queued,
       lines: old.lines.map((line) => line.id === sent.id ? answered : line),
     }));
   };
@@ -110,7 +102,7 @@ async function runLine(
   const name = argv[0].toLowerCase();
   try {
     if (/^(subscribe|psubscribe|ssubscribe|monitor)$/.test(name)) {
-      return same(new ReplyError(`${argv[0]} is on the page Slow and live`));
+      return same(new ReplyError(`${argv[0]} is on the page Diagnostics`));
     }
     if (name === "multi" && queued === undefined) {
       return { reply: new Status("OK"), db, queued: [] };
@@ -119,7 +111,7 @@ async function runLine(
       return { reply: new Status("OK"), db, queued: undefined };
     }
     if (queued !== undefined && name === "exec") {
-      const reply = await attempt(() => transaction(queued, db));
+      const reply = await transaction(queued, db);
       return { reply, db, queued: undefined };
     }
     if (queued !== undefined) {
@@ -131,7 +123,7 @@ async function runLine(
       if (!isThere) return same(new ReplyError("ERR DB index is out of range"));
       return { reply: new Status("OK"), db: Number(argv[1]), queued };
     }
-    const [reply] = await attempt(() => pipeline([argv], db));
+    const [reply] = await pipeline([argv], db);
     return same(reply);
   } catch (error) {
     return same(new ReplyError(messageOf(error)));
@@ -166,17 +158,18 @@ function Terminal(
     event.preventDefault();
     const line = text.trim();
     if (line === "") return;
-    const risk = RISKY.find(([pattern]) => pattern.test(line));
+    const argv = splitLine(encode(line));
+    const risk = argv && riskOf(argv);
     if (risk !== undefined) {
       const answer = await askUser({
         title: "Run this?",
-        text: risk[1],
+        text: risk,
         confirm: "Run it",
         isDangerous: true,
       });
       if (answer === undefined) return;
     }
-    if (!SECRET.test(line)) {
+    if (argv !== undefined && !hasSecret(argv)) {
       const others = remembered().filter((each) => each !== line);
       localStorage.setItem(HISTORY, JSON.stringify([line, ...others].slice(0, HISTORY_MAX)));
     }

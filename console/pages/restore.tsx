@@ -1,7 +1,7 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode, shown } from "../bytes.ts";
-import { duration, size } from "../format.ts";
-import { attempt, usePolled, useRoute } from "../hooks.ts";
+import { dateAndTime, duration, size } from "../format.ts";
+import { usePolled, useRoute } from "../hooks.ts";
 import {
   type Backup,
   type BackupList,
@@ -9,6 +9,7 @@ import {
   restoreCommand,
   type RestoreTarget,
 } from "../restore_command.ts";
+import { Copyable } from "../parts.tsx";
 import type { Reply } from "../reply.ts";
 import { Restoring } from "./restoring.tsx";
 import { askJson, pipeline } from "../server.ts";
@@ -26,7 +27,7 @@ export function Restore({ clusterId }: { readonly clusterId: string }) {
   const backup = backups.find((each) => idOf(each) === chosen) ??
     backups.findLast(({ cluster }) => cluster === clusterId);
   return (
-    <section class="card admin">
+    <section class="card">
       <div class="row apart">
         <h2>Restore keys</h2>
         {backups.some((each) => each !== backup) && (
@@ -63,12 +64,12 @@ export function Restore({ clusterId }: { readonly clusterId: string }) {
 
 function OneBackup({ list, backup }: { readonly list: BackupList; readonly backup: Backup }) {
   const { from, to, ranges, storedBytes, snapshots, cluster } = backup;
-  const [, , routeDb, ...routeKey] = useRoute().split("/");
-  const wanted = patternOf(decoded(routeKey.join("/")));
+  const [, , routeDb, routeKey = "", routeIndex] = useRoute().split("/");
+  const wanted = patternOf(decoded(routeKey));
   const [time, setTime] = useState(localTime(
     Math.max(Date.parse(from.time), Math.min(Date.parse(to.time), Date.now() - AGO_MS)),
   ));
-  const [index, setIndex] = useState<number>();
+  const [index, setIndex] = useState(routeIndex ? Number(routeIndex) : undefined);
   const [pattern, setPattern] = useState(wanted || "user:*");
   const [db, setDb] = useState(routeDb ?? "");
   const server = useServer();
@@ -122,6 +123,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
           />
         </label>
       </div>
+      {index !== undefined && <p class="dim">Log index {index} is chosen, in place of the time.</p>}
       {at === undefined && (
         <p class="error" role="alert">
           The backup does not have this moment. Choose another one, or a snapshot.
@@ -181,19 +183,6 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
 
 /** A command to copy. It runs on any machine that reaches the place and this node. */
 function Command({ text }: { readonly text: string }) {
-  const code = useRef<HTMLElement>(null);
-  const [message, setMessage] = useState("");
-  useEffect(() => setMessage(""), [text]);
-  const copy = async () => {
-    try {
-      await navigator.clipboard.writeText(text);
-      setMessage("Copied");
-    } catch {
-      // Browsers give the clipboard to pages of HTTPS and of this machine only.
-      if (code.current !== null) getSelection()?.selectAllChildren(code.current);
-      setMessage("Selected: copy it by Ctrl+C");
-    }
-  };
   return (
     <details>
       <summary>The same by a command, on another machine</summary>
@@ -201,11 +190,7 @@ function Command({ text }: { readonly text: string }) {
         It spares this node the work. The machine must reach the place of the backup and have room
         for all data. Keys that exist are overwritten.
       </p>
-      <pre class="value"><code ref={code}>{text}</code></pre>
-      <p class="row">
-        <button type="button" onClick={() => void copy()}>Copy</button>
-        <span role="status">{message}</span>
-      </p>
+      <Copyable text={text} />
     </details>
   );
 }
@@ -215,13 +200,15 @@ function useServer(): RestoreTarget | undefined {
   const [server, setServer] = useState<RestoreTarget>();
   useEffect(() => {
     const ask = async () => {
-      const [info, tls, secret] = await attempt(() =>
-        pipeline([["INFO", "server"], ["CONFIG", "GET", "tls-port"], [
+      const [info, tls, secret] = await pipeline([
+        ["INFO", "server"],
+        ["CONFIG", "GET", "tls-port"],
+        [
           "CONFIG",
           "GET",
           "requirepass",
-        ]])
-      );
+        ],
+      ]);
       const valueOf = (reply: Reply) => Array.isArray(reply) ? String(reply[1] ?? "") : "";
       const port = Number(/tcp_port:(\d+)/.exec(String(info))?.[1]) || 0;
       setServer({
@@ -243,7 +230,7 @@ function timeWithin(unixMs: number, { from, to }: Backup["ranges"][number]): str
 }
 
 function textOfTime(time: string): string {
-  return new Date(time).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+  return dateAndTime(Date.parse(time));
 }
 
 /** A time as a field for dates has it, in local time, rounded up to seconds. */

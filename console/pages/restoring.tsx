@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Bytes } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count, duration } from "../format.ts";
-import { attempt, messageOf, usePolled } from "../hooks.ts";
+import { messageOf, usePolled } from "../hooks.ts";
 import { askJson, postForm } from "../server.ts";
 
 /** What the page asks the node for. Times and indexes are as in the command. */
@@ -34,7 +34,7 @@ export function Restoring({ choice }: { readonly choice: Choice | undefined }) {
   const post = async (path: string, values: Readonly<Record<string, Bytes | undefined>>) => {
     try {
       setProblem("");
-      await attempt(() => postForm(path, values));
+      await postForm(path, values);
     } catch (failure) {
       setProblem(messageOf(failure));
     }

@@ -6,7 +6,7 @@ const [seconds = 30, rounds = 3] = process.argv.slice(2).map(Number);
 /** The first requests fetch the figures of the last hour. */
 const SETTLE_MS = 5000;
 const BLANK = "about:blank";
-const PAGES = ["/cluster", "/now", "/data", "/live"];
+const PAGES = ["/cluster", "/metrics", "/data", "/live"];
 
 const server = await startBalsa();
 const browser = await chromium.launch({

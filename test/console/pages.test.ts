@@ -1,55 +1,31 @@
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type Browser, chromium, type Page } from "playwright-core";
 import { RespClient } from "../../cli/client/resp_client.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { describeWith } from "../machine.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, ROOT, startBalsa } from "../system/harness.ts";
+import { httpPortOf, useBrowser } from "./browser.ts";
 
 afterAll(cleanupAll);
 
-const WAIT_MS = 60_000;
 const BROUGHT = "1 key brought back; 1 exists and was kept";
-/** Chromium looks for its maker's servers unless it is told not to. */
-const QUIET = [
-  "--disable-quic",
-  "--disable-background-networking",
-  "--disable-component-update",
-  "--disable-sync",
-];
 
 describeWith("chromium")("the console", () => {
-  let browser: Browser;
-  beforeAll(async () => {
-    const executablePath = Bun.which("chromium") ?? undefined;
-    browser = await chromium.launch({ executablePath, args: QUIET, timeout: WAIT_MS });
-  }, 90_000);
-  afterAll(() => browser.close());
-
-  /** A page whose errors fail the test. */
-  async function open(httpPort: number, path: string): Promise<[Page, string[]]> {
-    const page = await browser.newPage({ viewport: { width: 1200, height: 900 } });
-    page.setDefaultTimeout(WAIT_MS);
-    const errors: string[] = [];
-    page.on("pageerror", ({ message }) => errors.push(message));
-    page.on("dialog", (dialog) => errors.push(`a dialog: ${dialog.message()}`));
-    await page.goto(`http://127.0.0.1:${httpPort}/console#${path}`);
-    return [page, errors];
-  }
+  const open = useBrowser();
 
   test("shows the cluster and changes data while the leader is killed", async () => {
     const cluster = await TestCluster.start({ args: ["--http-port", "auto"] });
     const leader = await cluster.leader();
     const node = cluster.nodes.find((each) => each !== leader)!;
-    const port = Number(/http:\/\/127\.0\.0\.1:(\d+)/i.exec(node.output)?.[1]);
+    const port = httpPortOf(node);
     await node.command("HSET", "<img src=x onerror=alert(1)>", "<b>f</b>", "<i>v</i>");
 
-    const [page, errors] = await open(port, "/cluster");
-    await page.getByText("All is well").waitFor();
+    const page = await open(port, "/cluster");
+    await page.getByText("Healthy").waitFor();
     await leader.kill9();
     await page.getByRole("list", { name: "Problems" }).getByText("is not connected").waitFor();
     await page.getByRole("img", { name: /Node \d leads/ }).waitFor();
@@ -60,10 +36,10 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("button", { name: "New key" }).click();
     await page.getByLabel("Name").fill("user:1");
     await page.getByLabel("First value").fill("Zoë");
-    await page.getByRole("button", { name: "Make it" }).click();
+    await page.getByRole("button", { name: "Create" }).click();
     await page.getByRole("heading", { name: "user:1" }).waitFor();
     expect(await node.command("GET", "user:1")).toBe(utf8Encode("Zoë"));
-    await page.getByLabel("Value").fill("Ann");
+    await page.getByRole("textbox", { name: "Value" }).fill("Ann");
     await page.getByRole("button", { name: "Save" }).click();
     await page.getByText("Changed user:1").waitFor();
     expect(await node.command("GET", "user:1")).toBe("Ann");
@@ -71,9 +47,7 @@ describeWith("chromium")("the console", () => {
     await page.getByText("Deleted user:1").waitFor();
     expect(await node.command("EXISTS", "user:1")).toBe(0);
     await page.getByRole("button", { name: "Undo" }).click();
-    await page.getByRole("status").filter({ hasText: "Deleted user:1" }).waitFor({
-      state: "detached",
-    });
+    await page.getByText("Undone").waitFor();
     expect(await node.command("GET", "user:1")).toBe("Ann");
 
     await page.getByRole("link", { name: "Prompt" }).click();
@@ -87,7 +61,7 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("button", { name: "Cancel" }).click();
     expect(await node.command("GET", "visits")).toBe("1");
 
-    await page.getByRole("link", { name: "Slow and live" }).click();
+    await page.getByRole("link", { name: "Diagnostics" }).click();
     await page.getByRole("link", { name: "Changes" }).click();
     await page.getByLabel("What the keys begin with").fill("session:*");
     await page.keyboard.press("Enter");
@@ -101,11 +75,10 @@ describeWith("chromium")("the console", () => {
     }
     expect(await page.getByRole("link", { name: "other" }).count()).toBe(0);
 
-    await page.getByRole("link", { name: "Now" }).click();
+    await page.getByRole("link", { name: "Metrics" }).click();
     await page.getByText("Commands / s").first().waitFor();
     // The charts are drawn after their titles.
     await page.locator("canvas").nth(3).waitFor();
-    expect(errors).toEqual([]);
     await page.close();
     await cluster.stop();
   }, 180_000);
@@ -114,9 +87,15 @@ describeWith("chromium")("the console", () => {
     const server = await startBalsa();
     const client = await RespClient.connect("127.0.0.1", server.port);
     const pairs = Array.from({ length: 6000 }, (_, i) => [`user:${i}:name`, `user ${i}`]).flat();
-    await client.call("MSET", ...pairs, "session:7", "x");
-    const [page, errors] = await open(server.httpPort, "/data/0");
-    await page.getByRole("status").filter({ hasText: "6,001 keys" }).waitFor();
+    await client.call(
+      "MSET",
+      ...pairs,
+      ...Array.from({ length: 12 }, (_, i) => [`session:${i}`, "x"]).flat(),
+    );
+    const page = await open(server.httpPort, "/data/0");
+    await page.getByRole("status").filter({ hasText: "6,012 keys" }).waitFor();
+    await page.locator("summary").getByText("12", { exact: true }).waitFor();
+    await page.locator("summary").getByText("≈ 6,000").waitFor();
     // By the keyboard alone: into the tree, down to the second folder, and into it.
     const folder = page.locator("summary").filter({ hasText: "user:" });
     await folder.waitFor();
@@ -139,7 +118,7 @@ describeWith("chromium")("the console", () => {
     await page.getByLabel("Name").fill("user:1");
     await page.locator("dialog select").selectOption("list");
     await page.getByLabel("First value").fill("Ann");
-    await page.getByRole("button", { name: "Make it" }).click();
+    await page.getByRole("button", { name: "Create" }).click();
     await page.getByRole("cell", { name: "Ann" }).waitFor();
     await page.getByRole("button", { name: "Delete" }).click();
     await page.getByText("Deleted user:1").waitFor();
@@ -149,7 +128,6 @@ describeWith("chromium")("the console", () => {
     expect(await client.call("EXISTS", "user:1")).toBe(0);
     await client.call("SELECT", "3");
     expect(await client.call("LRANGE", "user:1", "0", "-1")).toEqual(["Ann"]);
-    expect(errors).toEqual([]);
     await page.close();
     client.close();
     await server.stop();
@@ -157,13 +135,12 @@ describeWith("chromium")("the console", () => {
 
   test("tells a node alone how others can join, by an address that they reach", async () => {
     const own = await startBalsa({});
-    const [page, errors] = await open(own.httpPort, "/cluster");
+    const page = await open(own.httpPort, "/cluster");
     await page.getByText("started with balsa serve --host 0.0.0.0 --advertise ADDRESS").waitFor();
     await own.stop();
     const reached = await startBalsa({ args: ["--advertise", "10.0.0.1:16379"] });
     await page.goto(`http://127.0.0.1:${reached.httpPort}/console#/cluster`);
     await page.getByText("--advertise ADDRESS --join 10.0.0.1:16379").waitFor();
-    expect(errors).toEqual([]);
     await page.close();
     await reached.stop();
   }, 180_000);
@@ -171,7 +148,7 @@ describeWith("chromium")("the console", () => {
   test("asks for a token, and tells a reader what he may not do", async () => {
     const args = ["--token", "writer", "--readonly-token", "reader"];
     const server = await startBalsa({ args });
-    const [page, errors] = await open(server.httpPort, "/data/0");
+    const page = await open(server.httpPort, "/data/0");
     await page.getByLabel("Token").fill("wrong");
     await page.getByRole("button", { name: "Sign in" }).click();
     await page.getByText("does not know this token").waitFor();
@@ -184,7 +161,6 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("button", { name: "New key" }).waitFor({ state: "hidden" });
     await page.goto(`http://127.0.0.1:${server.httpPort}/console#/cluster`);
     await page.getByRole("img", { name: "Node 1 leads" }).waitFor();
-    expect(errors).toEqual([]);
     await page.close();
     await server.stop();
   }, 90_000);
@@ -195,7 +171,7 @@ describeWith("chromium")("the console", () => {
     const cluster = await TestCluster.start({ args });
     const leader = await cluster.leader();
     const node = cluster.nodes.find((each) => each !== leader)!;
-    const port = Number(/http:\/\/127\.0\.0\.1:(\d+)/i.exec(node.output)?.[1]);
+    const port = httpPortOf(node);
     const backedUp = async (timeMs: number) => {
       while (true) {
         const { backups: [backup] } = await (await get(port, "/backups")).json();
@@ -213,8 +189,9 @@ describeWith("chromium")("the console", () => {
     await node.command("SET", "user:2", "new");
     await backedUp(lastSeenMs);
 
-    const [page, errors] = await open(port, "/data/0/user%3A2");
-    await page.getByRole("link", { name: "Earlier values" }).click();
+    const page = await open(port, "/data/0/user%3A2");
+    await page.getByRole("button", { name: "Earlier values" }).click();
+    await page.getByRole("link", { name: "Restore keys by pattern" }).click();
     const local = lastSeenMs - new Date(lastSeenMs).getTimezoneOffset() * 60_000;
     await page.getByLabel("As they were at").fill(new Date(local).toISOString().slice(0, 19));
     await page.getByLabel("Keys that match").fill("user:*");
@@ -229,7 +206,7 @@ describeWith("chromium")("the console", () => {
     expect(await node.command("GET", "user:2")).toBe("new");
 
     // Whoever looks next sees what has happened, and can have the other one too.
-    const [next, nextErrors] = await open(port, "/backups");
+    const next = await open(port, "/backups");
     await next.getByText(BROUGHT).waitFor();
     await page.getByRole("button", { name: "Find keys" }).click();
     await next.getByRole("button", { name: "Replace 2 keys" }).click();
@@ -249,7 +226,6 @@ describeWith("chromium")("the console", () => {
     });
     expect([await shell.exited, await new Response(shell.stderr).text()]).toEqual([0, ""]);
     expect(await node.command("HGET", "user:1", "name")).toBe("Ann");
-    expect([...errors, ...nextErrors]).toEqual([]);
     await Promise.all([page.close(), next.close()]);
     await cluster.stop();
     rmSync(place, { recursive: true });

@@ -1,9 +1,16 @@
 import { expect, test } from "bun:test";
+import fc from "fast-check";
 import { encode, shown, textOf } from "../../console/bytes.ts";
 import { buildConsole } from "../../console/build.ts";
 import { decodeMessagePack } from "../../console/keys/message_pack.ts";
 import { isFolder, levelOf } from "../../console/keys/folders.ts";
 import { secondsOf } from "../../console/format.ts";
+import { escaped, plainText, unescaped } from "../../console/escapes.ts";
+import { compact, indented } from "../../console/keys/json_text.ts";
+import { latenciesBetween, sampleOf } from "../../console/live/latencies.ts";
+import { afterAddition, afterRemoval } from "../../console/majority.ts";
+import { hasSecret, riskOf } from "../../console/risks.ts";
+import { partsOf, Usage } from "../../console/storage/usage.ts";
 import { parseReplies, ReplyError, Status } from "../../console/reply.ts";
 import { patternOf, restoreCommand } from "../../console/restore_command.ts";
 import { splitLine } from "../../console/split_line.ts";
@@ -36,6 +43,7 @@ test("lines are split as redis-cli does", () => {
     ['set "a b" \'c "d"\' e"f', ["set", "a b", 'c "d"', 'e"f']],
     ['set k "\\x00\\n\\""', ["set", "k", '\x00\n"']],
     ["get ''", ["get", ""]],
+    [encode("set à voilà "), ["set", encode("à"), encode("voilà")]],
     ['get "a', undefined],
     ['get "a"b', undefined],
     ["  ", undefined],
@@ -123,4 +131,90 @@ test("times to live", () => {
     "1x": undefined,
   };
   for (const [text, seconds] of Object.entries(cases)) expect(secondsOf(text)).toBe(seconds);
+});
+
+test("any bytes come back from a field as they went in", () => {
+  const pieces = fc.oneof(
+    fc.integer({ min: 0, max: 255 }).map((byte) => String.fromCharCode(byte)),
+    fc.constantFrom("\\", "\\x41", "\\n", "\r\n", ...["\ufeff", "é", "\x85", "😀"].map(encode)),
+  );
+  fc.assert(
+    fc.property(fc.array(pieces), fc.boolean(), (parts, isMultiline) => {
+      const bytes = parts.join("");
+      // What browsers do to the value of a field.
+      const inField = (text: string) =>
+        isMultiline ? text.replace(/\r\n?/g, "\n") : text.replace(/[\r\n]/g, "");
+      expect(unescaped(inField(escaped(bytes, isMultiline)))).toBe(bytes);
+      const plain = plainText(bytes, isMultiline);
+      if (plain !== undefined) expect(encode(inField(plain))).toBe(bytes);
+    }),
+    { numRuns: 1000 },
+  );
+  expect(["\\", "\\q", "\\x4"].map(unescaped)).toEqual([undefined, undefined, undefined]);
+});
+
+test("JSON is formatted without a change of its tokens", () => {
+  const json = '{"2":1234567890123456789,"1":[1.0,1E400,{},[]],"1":"\\u00e9 ,\\"\\\\"}';
+  expect(compact(indented(json))).toBe(json);
+  fc.assert(fc.property(fc.jsonValue(), (value) => {
+    expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
+  }));
+});
+
+test("the prompt judges a line by its arguments", () => {
+  const argvOf = (line: string) => splitLine(line)!;
+  const risky = ['"flushdb"', "'FlushAll' sync", "idempotent k 1 flushdb", '"script" "flush"'];
+  risky.push(`eval "return redis.call('flushdb')" 0`, "replicaof host 6379");
+  expect(risky.filter((line) => riskOf(argvOf(line)) === undefined)).toEqual([]);
+  const harmless = ["get flushdb", "replicaof no one", "script load x"];
+  expect(harmless.filter((line) => riskOf(argvOf(line)) !== undefined)).toEqual([]);
+  const lines = ['"auth" x', "config set timeout 1 requirepass x", "config set timeout 1"];
+  expect(lines.map((line) => hasSecret(argvOf(line)))).toEqual([true, true, false]);
+});
+
+test("changes of members are explained by the majority", () => {
+  const members =
+    ([[1, "voter", true], [2, "voter", true], [3, "voter", false], [4, "replica", true]] as const)
+      .map(([id, role, isConnected]) => ({ id, role, isConnected }));
+  expect(afterRemoval(members, 3)).toBe(
+    "The majority changes from 2 of 3 voters to 2 of 2. With 2 of them up, the cluster stops if one more fails.",
+  );
+  expect(afterRemoval(members, 1)).toContain("With 1 of them up, that is no majority");
+  expect(afterRemoval(members, 4)).toBe("It does not vote, so the majority stays 2 of 3.");
+  expect(afterAddition(members.slice(0, 2))).toContain(
+    "2 of 3. With 3 of them up, the cluster survives the failure of 1 more",
+  );
+});
+
+test("sizes are summed by prefix, and no key is lost among too many names", () => {
+  const usage = new Usage();
+  const add = (name: string, bytes: number, type = "string") =>
+    usage.add({ db: 0, name, type, bytes });
+  for (let i = 0; i < 500; i++) add(`name${i}`, 1);
+  add("user:1:cart", 700, "list");
+  add("user:3f2a9c1e-0000-4000-8000-aaaaaaaaaaaa:cart", 200, "hash");
+  add("thumb_17", 600);
+  const summary = (group = usage.root) =>
+    partsOf(group, 1).map(({ pattern, keys, bytes }) => [pattern, keys, bytes]);
+  expect(summary()).toEqual([["user:", 2, 900], ["", 501, 1100]]);
+  const user = usage.root.prefixes.get("user")!;
+  expect(summary(user.prefixes.get("*"))).toEqual([["user:*:cart", 2, 900]]);
+  expect([...user.bytesByType]).toEqual([["list", 700], ["hash", 200]]);
+  expect(usage.largest.slice(0, 2).map(({ name }) => name)).toEqual(["user:1:cart", "thumb_17"]);
+});
+
+test("latencies are those between two samples, also after a restart", () => {
+  const sample = (usec: number, upTo: number[]) =>
+    sampleOf(
+      ["get", ["calls", upTo.at(-1)!, "histogram_usec", upTo]],
+      `cmdstat_get:calls=1,usec=${usec}`,
+    );
+  const nodes = new Map(
+    [
+      [1, [sample(9000, [100, 10, 500_000, 20]), sample(10_000, [100, 100, 500_000, 110])]],
+      [2, [sample(9000, [100, 1000]), sample(2000, [25_000, 10])]],
+    ] as const,
+  );
+  expect(latenciesBetween(nodes))
+    .toEqual([{ name: "GET", calls: 100, cpuMs: 3, p50Ms: 0.1, p99Ms: 25, slowestNode: 2 }]);
 });

@@ -1,0 +1,151 @@
+import { useEffect, useState } from "preact/hooks";
+import type { EarlierValuesState, KeyVersion } from "../../src/listeners/console/api_types.ts";
+import { type Bytes, randomName, shortened, shown } from "../bytes.ts";
+import { askUser } from "../dialogs.tsx";
+import { count, counted, dateAndTime, duration, size } from "../format.ts";
+import { messageOf } from "../hooks.ts";
+import { Choice, Pending } from "../parts.tsx";
+import { callForJson } from "../server.ts";
+import { Type } from "./tree.tsx";
+
+const HOUR_MS = 3_600_000;
+const SPANS = [["1 hour", HOUR_MS], ["6 hours", 6 * HOUR_MS], ["1 day", 24 * HOUR_MS], [
+  "7 days",
+  168 * HOUR_MS,
+]] as const;
+const POLL_MS = 300;
+const CLIENT = randomName();
+
+interface EarlierValuesProps {
+  readonly name: Bytes;
+  readonly db: number;
+  /** Undefined while the key's present value is being read. */
+  readonly restore: ((type: string, payload: Bytes) => Promise<boolean>) | undefined;
+}
+
+/** The values that a key had, from the continuous backup. */
+export function EarlierValues(props: EarlierValuesProps) {
+  const { name, db } = props;
+  const [spanMs, setSpanMs] = useState<number>(HOUR_MS);
+  const [state, setState] = useState<EarlierValuesState>({ phase: "reading", share: 0 });
+  const [sinceMs, setSinceMs] = useState(0);
+  useEffect(() => {
+    let isOver = false;
+    const request = { client: CLIENT, search: randomName(), key: name, spanMs };
+    const ask = async () => {
+      const next = await callForJson<EarlierValuesState>("earlier-values", request, db)
+        .catch((error) => ({ phase: "failed", error: messageOf(error) } as const));
+      if (isOver) return;
+      setState(next);
+      if (next.phase === "reading") setTimeout(() => isOver || void ask(), POLL_MS);
+    };
+    setState({ phase: "reading", share: 0 });
+    setSinceMs(Date.now() - spanMs);
+    void ask();
+    return () => {
+      isOver = true;
+    };
+  }, [spanMs]);
+  return (
+    <section class="panel" aria-label="Earlier values">
+      <div class="row apart">
+        <h3>Earlier values</h3>
+        <Choice label="Time" options={SPANS} value={spanMs} onChange={setSpanMs} />
+      </div>
+      {state.phase === "reading" && (
+        <p class="row progress">
+          <span class="dim">Reading the backup …</span>
+          <progress value={state.share} aria-label="Read" />
+        </p>
+      )}
+      {state.phase === "failed" &&
+        (state.error.includes("keeps no backups")
+          ? (
+            <p>
+              Earlier values come from the continuous backup, and this node has none.{" "}
+              <a href="#/backups">Set up backups</a>
+            </p>
+          )
+          : <Pending error={state.error} />)}
+      {state.phase === "done" && (
+        <>
+          <ol class="versions">
+            {state.versions.map((version, i) => (
+              <Version
+                key={version.index}
+                {...props}
+                version={version}
+                atMs={i === 0 ? Math.max(sinceMs, version.timeMs) : undefined}
+              />
+            )).reverse()}
+          </ol>
+          <p class="dim note">
+            {state.versions[0].timeMs > sinceMs &&
+              `The backup reaches back to ${dateAndTime(state.versions[0].timeMs)}. `}
+            The latest seconds may not be in the backup yet.{" "}
+            <a href={`#/backups/${db}/${encodeURIComponent(name)}`}>Restore keys by pattern</a>
+          </p>
+        </>
+      )}
+    </section>
+  );
+}
+
+interface VersionProps extends EarlierValuesProps {
+  readonly version: KeyVersion;
+  /** For the oldest version: the start of the list. */
+  readonly atMs: number | undefined;
+}
+
+function Version({ name, db, restore, version, atMs }: VersionProps) {
+  const { index, type, length, preview, payload, changes, expireAtMs } = version;
+  const timeMs = atMs ?? version.timeMs;
+  const isText = type === "string" || type === "ReJSON-RL";
+  const isCut = isText ? preview[0][0].length < length : preview.length < length;
+  const text = isText
+    ? shown(preview[0][0])
+    : preview.map((cells) => cells.map((cell) => shortened(cell)).join("  ")).join("\n");
+  const confirm = async () => {
+    const answer = await askUser({
+      title: `Restore the value of ${dateAndTime(timeMs)}?`,
+      text: "It replaces the whole present value. The key keeps its present TTL.",
+      confirm: "Restore",
+      isDangerous: true,
+    });
+    if (answer !== undefined) await restore?.(type, payload!);
+  };
+  const facts = [
+    isText ? size(length) : counted(length, "element"),
+    expireAtMs > 0 ? `TTL until ${dateAndTime(expireAtMs)}` : "",
+    atMs === undefined && changes > 1 ? `the last of ${count(changes)} changes` : "",
+  ];
+  return (
+    <li>
+      <div class="row apart">
+        <span>
+          <b>{atMs === undefined ? "From" : "At"} {dateAndTime(timeMs)}</b>{" "}
+          <span class="dim">{duration(Math.max(0, Date.now() - timeMs))} ago</span>
+        </span>
+        {payload !== undefined
+          ? (
+            <button type="button" class="quiet writes" onClick={() => void confirm()}>
+              Restore
+            </button>
+          )
+          : type !== "none" && (
+            <a class="writes" href={`#/backups/${db}/${encodeURIComponent(name)}/${index}`}>
+              Restore …
+            </a>
+          )}
+      </div>
+      {type === "none" ? <p class="dim">The key did not exist.</p> : (
+        <>
+          <pre class="value">{text}{isCut && "\n…"}</pre>
+          <p class="dim note">
+            <Type type={type} /> {facts.filter(Boolean).join(" · ")}
+          </p>
+        </>
+      )}
+    </li>
+  );
+}

@@ -1,0 +1,69 @@
+import type { Argv, Condition } from "../../src/listeners/console/api_types.ts";
+import type { Bytes } from "../bytes.ts";
+import { type Reply, Status } from "../reply.ts";
+
+export type { Condition };
+
+/** A change that is written only if the key still is as the user saw it. */
+export interface Edit {
+  readonly key: Bytes;
+  /** What is reported before the key's name, such as "Changed". */
+  readonly done: string;
+  readonly conditions: readonly Condition[];
+  readonly writes: readonly Argv[];
+  /** What a conflict means; by default, that a client has changed the key. */
+  readonly conflict?: string;
+  /** What the user typed. It is shown with a conflict or an error, so that it is not lost. */
+  readonly draft?: Bytes;
+  /** What the user may choose after a conflict, for keys that change all the time. */
+  readonly fallback?: { readonly label: string; readonly text: string; readonly edit: Edit };
+  readonly undo?: Inverse;
+}
+
+/** How an edit is taken back. That is an edit too. */
+export interface Inverse {
+  /** Reads just before the writes. */
+  readonly saves?: readonly Argv[];
+  /** Reads just after the writes. Undo requires the same replies, and the same type of the key. */
+  readonly guards: readonly Argv[];
+  /** Returns nothing if the edit cannot be taken back. */
+  readonly writes: (past: Past) => readonly Argv[];
+  readonly onUndone?: () => void;
+}
+
+/** What was read when an edit was written. */
+export interface Past {
+  readonly saved: readonly Reply[];
+  /** The replies of the writes. */
+  readonly results: readonly Reply[];
+  /** Gives the key the expiry that it had; empty if it had none. */
+  readonly expiry: readonly Argv[];
+  /** The same if the key no longer existed after the edit, and else empty. */
+  readonly lostExpiry: readonly Argv[];
+}
+
+/** The condition that a read has this reply. */
+export function is(read: Argv, reply: Reply): Condition {
+  return { read, reply: canonical(reply) };
+}
+
+function canonical(reply: Reply): Bytes {
+  if (reply === null) return "_";
+  if (typeof reply === "number") return `:${reply};`;
+  if (typeof reply === "string") return `$${reply.length}:${reply}`;
+  if (reply instanceof Status) return canonical(reply.text);
+  if (reply instanceof Error) throw reply;
+  return `*${reply.length}:${reply.map(canonical).join("")}`;
+}
+
+/** Conditions go through the log, so their size is limited. */
+const COMPARED_BYTES_MAX = 2 * 1024 * 1024;
+const CONDITIONS_MAX = 2000;
+
+/** The first conditions, as many as fit into one edit. */
+export function bounded(conditions: readonly Condition[]): Condition[] {
+  let bytes = 0;
+  return conditions.slice(0, CONDITIONS_MAX).filter(({ read, reply }) =>
+    (bytes += read.join("").length + reply.length) <= COMPARED_BYTES_MAX
+  );
+}

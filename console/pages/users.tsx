@@ -1,0 +1,210 @@
+import { type Bytes, encode, randomName, shown } from "../bytes.ts";
+import { askUser, reporting } from "../dialogs.tsx";
+import { usePolled } from "../hooks.ts";
+import { notify } from "../keys/commit.tsx";
+import { ActionsHeading, Copyable, PendingPage } from "../parts.tsx";
+import { fieldsOf, type Reply } from "../reply.ts";
+import { run, runAll } from "../server.ts";
+import { may, session } from "../session.ts";
+import { splitLine } from "../split_line.ts";
+
+const ROLES: Readonly<Record<string, readonly Bytes[]>> = {
+  "Read-only": ["+@read", "+@connection", "-@dangerous", "+info"],
+  "Read and write": ["&*", "+@all", "-@admin", "-@dangerous", "+info"],
+  "Administrator": ["&*", "+@all"],
+};
+
+interface User {
+  readonly name: Bytes;
+  readonly isOn: boolean;
+  readonly needsPassword: boolean;
+  readonly commands: Bytes;
+  readonly keys: Bytes;
+  readonly channels: Bytes;
+  readonly selectors: readonly Bytes[];
+  /** The whole reply of ACL GETUSER, for comparison. */
+  readonly seen: string;
+}
+
+/** The ACL users of the cluster. */
+export function Users() {
+  const { value: users, error, again } = usePolled(readUsers, 10_000);
+  if (users === undefined) return <PendingPage title="Users" error={error} />;
+  const button = (label: string, action: () => Promise<void>, kind = "quiet") =>
+    may("users") && (
+      <button
+        type="button"
+        class={kind}
+        onClick={() => void reporting("The change has failed", action).then(again)}
+      >
+        {label}
+      </button>
+    );
+  const isOpen = users.some((user) => user.name === "default" && user.isOn && !user.needsPassword);
+  return (
+    <>
+      <header>
+        <h1>Users</h1>
+        {button("New user", create, "")}
+      </header>
+      {isOpen && (
+        <p class="banner warn">
+          The default user has no password, so clients can connect without signing in. Set{" "}
+          <a href="#/settings">requirepass</a> to require one.
+        </p>
+      )}
+      <div class="card scroll">
+        <table class="stack">
+          <thead>
+            <tr>
+              <th>User</th>
+              <th>Commands</th>
+              <th>Keys</th>
+              <th>Channels</th>
+              <ActionsHeading />
+            </tr>
+          </thead>
+          <tbody>
+            {users.map((user) => (
+              <tr key={user.name}>
+                <td data-label="User">
+                  <span>
+                    <b>{shown(user.name)}</b>{" "}
+                    {!user.isOn && <span class="pill warn">disabled</span>}
+                    {!user.needsPassword && <span class="pill warn">no password</span>}
+                  </span>
+                </td>
+                <td data-label="Commands" class="bytes">
+                  {shown([user.commands, ...user.selectors].join("\n"))}
+                </td>
+                <td data-label="Keys" class="bytes">{shown(user.keys) || "none"}</td>
+                <td data-label="Channels" class="bytes">{shown(user.channels) || "none"}</td>
+                <td class="row end">
+                  {button("Add rules", () => addRules(user))}
+                  {user.name !== "default" && button("New token", () => renew(user))}
+                  {user.name !== "default" && button("Delete", () => remove(user), "danger")}
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </>
+  );
+}
+
+async function readUsers(): Promise<User[]> {
+  const names = await run(["ACL", "USERS"]) as Bytes[];
+  const replies = await runAll(names.map((name) => ["ACL", "GETUSER", name]));
+  return names.flatMap((name, i) => replies[i] === null ? [] : [userOf(name, replies[i])]);
+}
+
+function userOf(name: Bytes, reply: Reply): User {
+  const fields = fieldsOf(reply);
+  const flags = fields.get("flags") as Bytes[];
+  const selectors = (fields.get("selectors") as Reply[]).map((each) =>
+    `(${[...fieldsOf(each).values()].filter(Boolean).join(" ")})`
+  );
+  return {
+    name,
+    isOn: flags.includes("on"),
+    needsPassword: !flags.includes("nopass"),
+    commands: String(fields.get("commands")),
+    keys: String(fields.get("keys")),
+    channels: String(fields.get("channels")),
+    selectors,
+    seen: JSON.stringify(reply),
+  };
+}
+
+/** Throws unless the user is as the page showed it. `seen` is "null" for a new user. */
+async function checkUnchanged({ name, seen }: Pick<User, "name" | "seen">): Promise<void> {
+  if (JSON.stringify(await run(["ACL", "GETUSER", name])) === seen) return;
+  const why = seen === "null" ? "exists" : "has been changed since this page read it";
+  throw new Error(`Nothing was written: the user ${shown(name)} ${why}.`);
+}
+
+function ownWarning(name: Bytes): string {
+  return session.value?.user === name ? " You are signed in as this user." : "";
+}
+
+async function create(): Promise<void> {
+  const answer = await askUser({
+    title: "New user",
+    text:
+      "The user gets a random password for Redis clients, and a token for HTTP and the console.",
+    confirm: "Create",
+    fields: [
+      { name: "name", label: "Name" },
+      { name: "role", label: "Permissions", options: Object.keys(ROLES) },
+      { name: "keys", label: "Key patterns, separated by spaces", value: "*" },
+    ],
+    check: ({ name }) => /\s/.test(name) ? "A name cannot contain spaces." : undefined,
+  });
+  if (answer === undefined) return;
+  const name = encode(answer.name);
+  const keys = answer.keys.split(" ").filter(Boolean).map((pattern) => `~${encode(pattern)}`);
+  await checkUnchanged({ name, seen: "null" });
+  await setPassword(name, ["on", ...keys, ...ROLES[answer.role]]);
+}
+
+async function renew(user: User): Promise<void> {
+  const answer = await askUser({
+    title: `New password and token for ${shown(user.name)}?`,
+    text: `The present passwords and tokens stop working.${ownWarning(user.name)}`,
+    confirm: "Replace them",
+    isDangerous: true,
+  });
+  if (answer === undefined) return;
+  await checkUnchanged(user);
+  await setPassword(user.name, ["resetpass"]);
+}
+
+async function setPassword(name: Bytes, rules: readonly Bytes[]): Promise<void> {
+  const password = randomName() + randomName();
+  // One request, as the first command may end the validity of this page's own token.
+  const [, token] = await runAll([
+    ["ACL", "SETUSER", name, ...rules, `>${password}`],
+    ["ACL", "RESTTOKEN", name, password],
+  ]);
+  void askUser({
+    title: `Credentials of ${shown(name)}`,
+    text: "Copy them now. They are not shown again.",
+    details: (
+      <>
+        <Copyable label="Token, for HTTP and the console" text={String(token)} />
+        <Copyable label="Password, for Redis clients" text={password} />
+      </>
+    ),
+  });
+}
+
+async function addRules(user: User): Promise<void> {
+  const answer = await askUser({
+    title: `Add rules to ${shown(user.name)}`,
+    text: "The rules of ACL SETUSER apply on top of the present ones: +info allows a command, " +
+      `-@write forbids a category, ~app:* adds keys, off disables the user.${
+        ownWarning(user.name)
+      }`,
+    confirm: "Apply",
+    fields: [{ name: "rules", label: "Rules" }],
+    check: ({ rules }) => splitLine(encode(rules)) ? undefined : "A quote is not closed.",
+  });
+  if (answer === undefined) return;
+  await checkUnchanged(user);
+  await run(["ACL", "SETUSER", user.name, ...splitLine(encode(answer.rules))!]);
+  notify(`Changed the user ${shown(user.name)}`);
+}
+
+async function remove(user: User): Promise<void> {
+  const answer = await askUser({
+    title: `Delete the user ${shown(user.name)}?`,
+    text: `Its connections are closed, and its tokens stop working.${ownWarning(user.name)}`,
+    confirm: "Delete",
+    isDangerous: true,
+  });
+  if (answer === undefined) return;
+  await checkUnchanged(user);
+  await run(["ACL", "DELUSER", user.name]);
+  notify(`Deleted the user ${shown(user.name)}`);
+}

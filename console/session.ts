@@ -1,0 +1,69 @@
+import type { SessionInfo } from "../src/listeners/console/api_types.ts";
+import type { Bytes } from "./bytes.ts";
+import { type Argv, callForJson, setToken } from "./server.ts";
+import { Shared } from "./shared.ts";
+
+/** The commands behind buttons that are hidden from users who may not run them. */
+const ACTIONS = {
+  members: ["RAFT.NODE", "REMOVE", "1"],
+  transfer: ["RAFT.TRANSFER_LEADER"],
+  snapshot: ["RAFT.SNAPSHOT"],
+  backup: ["RAFT.BACKUP"],
+  disconnect: ["CLIENT", "KILL", "ID", "1"],
+  publish: ["PUBLISH", "", ""],
+  configure: ["CONFIG", "SET", "maxmemory", "0"],
+  users: ["ACL", "SETUSER", "name"],
+} as const;
+
+export interface Session extends Pick<SessionInfo, "kind" | "user"> {
+  readonly allowed: ReadonlySet<string>;
+  readonly mayWrite: boolean;
+}
+
+/** Who is signed in; undefined until the node has told. */
+export const session = new Shared<Session | undefined>(undefined);
+
+/** A command of each kind that changes a key. */
+export function writesTo(key: Bytes): Argv[] {
+  return [
+    ["UNLINK", key],
+    ["EXPIRE", key, "1"],
+    ["SET", key, ""],
+    ["HSET", key, "", ""],
+    ["RPUSH", key, ""],
+    ["SADD", key, ""],
+    ["ZADD", key, "0", ""],
+    ["XACK", key, "", "0"],
+    ["JSON.SET", key, "$", "0"],
+  ];
+}
+
+/** For each command, why the user may not run it; null if the user may. Runs none of them. */
+export async function refusalsOf(commands: readonly Argv[]): Promise<SessionInfo["refusals"]> {
+  return (await callForJson<SessionInfo>("session", { commands })).refusals;
+}
+
+export async function readSession(): Promise<Session> {
+  const names = Object.keys(ACTIONS);
+  const commands = [...Object.values(ACTIONS), ...writesTo("")];
+  const { kind, user, refusals } = await callForJson<SessionInfo>("session", { commands });
+  // A user may have some keys or channels only: the command is allowed, and this name is not.
+  const isAllowed = refusals.map((text) => text === null || !text.includes(" run the "));
+  return {
+    kind,
+    user,
+    allowed: new Set(names.filter((_, i) => isAllowed[i])),
+    mayWrite: isAllowed.slice(names.length).includes(true),
+  };
+}
+
+export function may(action: keyof typeof ACTIONS): boolean {
+  return session.value?.allowed.has(action) ?? false;
+}
+
+/** Forgets the token, the prompt's history and all that the page has read. */
+export function signOut(): void {
+  setToken("");
+  localStorage.removeItem("balsa.history");
+  location.reload();
+}

@@ -1,0 +1,75 @@
+import type { Bytes } from "../bytes.ts";
+import { ReplyError, Status } from "../reply.ts";
+import { pipeline, run, runAll } from "../server.ts";
+import { Usage } from "./usage.ts";
+
+/** Larger databases are sampled, unless the user asks for a full scan. */
+export const SCANNED_KEYS_MAX = 100_000;
+const SAMPLE = 3000;
+/** Few enough for other clients not to wait. */
+const SAMPLE_AT_ONCE = 50;
+const SCAN_AT_ONCE = 500;
+
+export interface Measured {
+  readonly usage: Usage;
+  /** The keys that were measured, and those that will be. */
+  readonly done: number;
+  readonly planned: number;
+  /** Keys that the user may not read. */
+  readonly forbidden: number;
+  readonly isSample: boolean;
+  readonly isFinished: boolean;
+}
+
+/** Measures the keys of databases, given with their numbers of keys. Yields after each request. */
+export async function* measure(
+  databases: ReadonlyMap<number, number>,
+  isFull: boolean,
+): AsyncGenerator<Measured> {
+  const isSampled = (keys: number) => !isFull && keys > SCANNED_KEYS_MAX;
+  const sizes = [...databases.values()];
+  const state = {
+    usage: new Usage(),
+    done: 0,
+    planned: sizes.reduce((sum, keys) => sum + (isSampled(keys) ? SAMPLE : keys), 0),
+    forbidden: 0,
+    isSample: sizes.some(isSampled),
+    isFinished: false,
+  };
+  for (const [db, total] of databases) {
+    const weight = isSampled(total) ? total / SAMPLE : 1;
+    for await (const names of isSampled(total) ? sampled(db) : scanned(db)) {
+      const reads = names.flatMap((name) => [["TYPE", name], ["MEMORY", "USAGE", name]]);
+      const replies = await pipeline(reads, db);
+      names.forEach((name, i) => {
+        const [type, bytes] = [replies[2 * i], replies[2 * i + 1]];
+        const error = [type, bytes].find((reply) => reply instanceof ReplyError);
+        if (error?.message.includes("access one of the keys")) state.forbidden++;
+        else if (error !== undefined) throw error;
+        else if (type instanceof Status && typeof bytes === "number") {
+          state.usage.add({ db, name, type: type.text, bytes }, weight);
+        }
+      });
+      state.done += names.length;
+      yield { ...state };
+    }
+  }
+  yield { ...state, isFinished: true };
+}
+
+async function* scanned(db: number): AsyncGenerator<readonly Bytes[]> {
+  let cursor = "0";
+  do {
+    const reply = await run(["SCAN", cursor, "COUNT", `${SCAN_AT_ONCE}`], db);
+    const [next, names] = reply as [Bytes, Bytes[]];
+    yield names;
+    cursor = next;
+  } while (cursor !== "0");
+}
+
+async function* sampled(db: number): AsyncGenerator<readonly Bytes[]> {
+  for (let asked = 0; asked < SAMPLE; asked += SAMPLE_AT_ONCE) {
+    const names = await runAll(Array.from({ length: SAMPLE_AT_ONCE }, () => ["RANDOMKEY"]), db);
+    yield names.filter((name) => typeof name === "string");
+  }
+}

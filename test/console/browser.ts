@@ -1,0 +1,68 @@
+import { afterAll, afterEach, beforeAll, expect } from "bun:test";
+import { type Browser, chromium, type Page } from "playwright-core";
+import { buildConsole } from "../../console/build.ts";
+import type { ClusterNode } from "../system/cluster/cluster.ts";
+
+const WAIT_MS = 60_000;
+/** Chromium looks for its maker's servers unless it is told not to. */
+const QUIET = [
+  "--disable-quic",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
+];
+
+export interface PageOptions {
+  /** The token with which the page is signed in. */
+  readonly token?: string;
+  readonly width?: number;
+}
+
+export type OpenPage = (httpPort: number, path: string, options?: PageOptions) => Promise<Page>;
+
+/**
+ * Starts a browser for the tests of a group. Pages are closed after each test, which fails if one
+ * of them had an uncaught error.
+ */
+export function useBrowser(): OpenPage {
+  let browser: Browser;
+  const pages: Page[] = [];
+  const errors: string[] = [];
+  beforeAll(async () => {
+    await buildConsole();
+    const executablePath = Bun.which("chromium") ?? undefined;
+    browser = await chromium.launch({ executablePath, args: QUIET, timeout: 60_000 });
+  }, 90_000);
+  afterEach(async () => {
+    await Promise.all(pages.splice(0).map((page) => page.close()));
+    expect(errors.splice(0)).toEqual([]);
+  });
+  afterAll(() => browser.close());
+  return async (httpPort, path, { token, width = 1200 } = {}) => {
+    const page = await browser.newPage({ viewport: { width, height: 900 } });
+    pages.push(page);
+    page.setDefaultTimeout(WAIT_MS);
+    page.on("pageerror", ({ message }) => errors.push(message));
+    page.on("dialog", (dialog) => errors.push(`a dialog: ${dialog.message()}`));
+    await page.goto(`http://127.0.0.1:${httpPort}/console#${path}`);
+    if (token !== undefined) {
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+      await page.getByRole("button", { name: "Sign out" }).waitFor();
+    }
+    return page;
+  };
+}
+
+/** The port of a node that was started with `--http-port auto`. */
+export function httpPortOf(node: ClusterNode): number {
+  return Number(/http:\/\/127\.0\.0\.1:(\d+)/i.exec(node.output)?.[1]);
+}
+
+/** Clicks the button of this name: in the open dialog, or in the row that has a text. */
+export function press(page: Page, name: string, row?: string): Promise<void> {
+  const scope = row === undefined
+    ? page.locator("body:not(:has(dialog[open])), dialog[open]")
+    : page.getByRole("row").filter({ hasText: row });
+  return scope.getByRole("button", { name, exact: true }).click();
+}

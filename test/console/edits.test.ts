@@ -1,0 +1,409 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import type { Page } from "playwright-core";
+import { utf8Encode } from "../../src/base/bytes.ts";
+import { describeWith } from "../machine.ts";
+import { cleanupAll, type Server, startBalsa } from "../system/harness.ts";
+import { type Decoded, RespClient } from "../system/resp_client.ts";
+import { press, useBrowser } from "./browser.ts";
+
+afterAll(cleanupAll);
+
+const ALL_BYTES = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
+/** Values that a text field, a decoder or a JSON parser would change. */
+const FRAGILE = [
+  "\xfe\x80",
+  "a\r\nb\rc\n",
+  "\nfirst line is empty ",
+  "\xef\xbb\xbfBOM",
+  "\\xfe\\n",
+  '{"id": 1234567890123456789, "n": 1.0}',
+  utf8Encode("Zoë à\u2028\x7f\0"),
+  ALL_BYTES,
+];
+const TOKEN = "admin";
+
+describeWith("chromium")("edits in the console", () => {
+  const open = useBrowser();
+  let server: Server;
+  let client: RespClient;
+  beforeAll(async () => {
+    server = await startBalsa({ args: ["--token", TOKEN] });
+    client = await RespClient.open(server.port);
+  });
+  afterAll(async () => {
+    client.close();
+    await server.stop();
+  });
+
+  const run = (line: string, ...more: string[]): Promise<Decoded> =>
+    client.command(...line.split(" "), ...more);
+  const pathOf = (key: string) => `/data/0/${encodeURIComponent(key)}`;
+  const openKey = (key: string, token = TOKEN) => open(server.httpPort, pathOf(key), { token });
+
+  async function show(page: Page, key: string): Promise<void> {
+    await page.evaluate(`location.hash = ${JSON.stringify(pathOf(key))}`);
+    await page.getByRole("heading", { name: key, exact: true }).waitFor();
+    await loaded(page);
+  }
+
+  function loaded(page: Page): Promise<void> {
+    return page.getByRole("button", { name: "Delete", exact: true }).click({ trial: true });
+  }
+
+  /** Waits for the message about a change, and for the key to be read again. */
+  async function done(page: Page, text: string): Promise<void> {
+    await page.locator(".undo").getByText(text).waitFor();
+    await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+  }
+
+  async function undo(page: Page): Promise<void> {
+    await press(page, "Undo");
+    await done(page, "Undone");
+  }
+
+  async function conflict(page: Page): Promise<void> {
+    await page.getByRole("dialog").getByText("Nothing was written").waitFor();
+    await press(page, "Close");
+    await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+  }
+
+  test("Undo takes back one change, and never what clients did since", async () => {
+    await run("RPUSH jobs job1 job2 job3");
+    const page = await openKey("jobs");
+    await press(page, "Remove", "job1");
+    await done(page, "Removed");
+    await run("LPOP jobs");
+    await run("RPUSH jobs job4 job5");
+    await press(page, "Undo");
+    await conflict(page);
+    expect(await run("LRANGE jobs 0 -1")).toEqual(["job3", "job4", "job5"]);
+
+    await press(page, "Remove", "job4");
+    await done(page, "Removed");
+    await run("RPUSH jobs job6");
+    await undo(page);
+    expect(await run("LRANGE jobs 0 -1")).toEqual(["job3", "job4", "job5", "job6"]);
+  });
+
+  test("an edit of a list that has moved hits no other element", async () => {
+    await run("RPUSH queue job1 job2 job3");
+    const page = await openKey("queue");
+    await press(page, "Edit", "job2");
+    await run("LPUSH queue job0");
+    await page.getByRole("dialog").getByRole("textbox", { name: "Value" }).fill("changed");
+    await press(page, "Save");
+    await conflict(page);
+    expect(await run("LRANGE queue 0 -1")).toEqual(["job0", "job1", "job2", "job3"]);
+
+    await page.getByRole("cell", { name: "job0" }).waitFor();
+    await run("LPUSH queue first");
+    await press(page, "Remove", "job2");
+    await press(page, "Remove by value");
+    await done(page, "Removed");
+    expect(await run("LRANGE queue 0 -1")).toEqual(["first", "job0", "job1", "job3"]);
+  });
+
+  test("saving does not overwrite what a client wrote meanwhile", async () => {
+    const page = await open(server.httpPort, "/data/0", { token: TOKEN });
+    const cases = [
+      ["w:string", "SET w:string 1", "SET w:string 2", "GET w:string", "2"],
+      ["w:json", "JSON.SET w:json $ 1", "JSON.SET w:json $ 2", "JSON.GET w:json", "2"],
+      ["w:hash", "HSET w:hash f 1", "HSET w:hash f 2", "HGET w:hash f", "2"],
+      ["w:zset", "ZADD w:zset 1 f", "ZADD w:zset 2 f", "ZSCORE w:zset f", "2"],
+      ["w:gone", "HSET w:gone f 1", "DEL w:gone", "EXISTS w:gone", 0],
+    ] as const;
+    for (const [key, create, change, read, kept] of cases) {
+      await run(create);
+      await show(page, key);
+      if (/^(HSET|ZADD)/.test(create)) await press(page, "Edit");
+      await page.getByRole("textbox", { name: /^(Value|Score|Document)$/ }).fill("3");
+      await run(change);
+      await press(page, "Save");
+      await conflict(page);
+      expect([key, await run(read)]).toEqual([key, kept]);
+    }
+  });
+
+  test(
+    "opening and saving any bytes changes nothing, and an edit only what was typed",
+    async () => {
+      const page = await open(server.httpPort, "/data/0", { token: TOKEN });
+      for (const [i, bytes] of FRAGILE.entries()) {
+        await run(`SET b:string:${i}`, bytes);
+        await run(`RPUSH b:list:${i}`, bytes);
+        await run(`HSET b:hash:${i}`, bytes, bytes);
+        const reads = { string: ["GET"], list: ["LINDEX", "0"], hash: ["HGET", bytes] };
+        for (const [type, [command, ...more]] of Object.entries(reads)) {
+          const key = `b:${type}:${i}`;
+          await show(page, key);
+          await press(page, type === "string" ? "Text" : "Edit");
+          await press(page, "Save");
+          await done(page, `No changes to ${key}`);
+          expect(await client.command(command, key, ...more)).toBe(bytes);
+          if (type !== "string") await press(page, "Edit");
+          await page.getByRole("textbox", { name: "Value" }).press("Control+End");
+          await page.keyboard.type("!");
+          await press(page, "Save");
+          await done(page, `Changed ${key}`);
+          expect(await client.command(command, key, ...more)).toBe(`${bytes}!`);
+        }
+      }
+    },
+    180_000,
+  );
+
+  test("members, entries and documents of any bytes survive an edit and its Undo", async () => {
+    const page = await open(server.httpPort, "/data/0", { token: TOKEN });
+    const document = '{"id":1234567890123456789,"n":1.0,"s":"a\\r\\n\x7f\xc3\xab"}';
+    await run("JSON.SET m:json $", document);
+    await run("EXPIRE m:json 1000");
+    await show(page, "m:json");
+    await press(page, "Save");
+    await done(page, "No changes");
+    await page.getByRole("textbox", { name: "Document" }).fill("[]");
+    await press(page, "Save");
+    await done(page, "Changed");
+    await undo(page);
+    expect(await run("JSON.GET m:json")).toBe(document);
+    expect(await run("TTL m:json")).toBeGreaterThan(900);
+
+    await run("ZADD m:zset 0.30000000000000004", ALL_BYTES);
+    await show(page, "m:zset");
+    await press(page, "Edit");
+    await press(page, "Save");
+    await done(page, "No changes");
+    await press(page, "Edit");
+    await page.getByRole("textbox", { name: "Score" }).fill("7");
+    await press(page, "Save");
+    await done(page, "Changed");
+    expect(await run("ZRANGE m:zset 0 -1 WITHSCORES")).toEqual([ALL_BYTES, "7"]);
+    await undo(page);
+    expect(await run("ZSCORE m:zset", ALL_BYTES)).toBe("0.30000000000000004");
+
+    // The key goes with its last member, and comes back with its TTL.
+    await run("SADD m:set", ALL_BYTES);
+    await run("EXPIRE m:set 1000");
+    await show(page, "m:set");
+    await press(page, "Remove");
+    await done(page, "Removed");
+    expect(await run("EXISTS m:set")).toBe(0);
+    await undo(page);
+    expect(await run("SMEMBERS m:set")).toEqual([ALL_BYTES]);
+    expect(await run("TTL m:set")).toBeGreaterThan(900);
+
+    await run("XADD m:stream 1-1", ALL_BYTES, ALL_BYTES);
+    await show(page, "m:stream");
+    await press(page, "Delete");
+    await done(page, "Deleted");
+    await undo(page);
+    expect(await run("XRANGE m:stream - +")).toEqual([["1-1", [ALL_BYTES, ALL_BYTES]]]);
+  });
+
+  test("a JSON session is edited in place, with its digits and its TTL", async () => {
+    await run("SET session", '{"id":1234567890123456789,"role":"user"}', "EX", "1000");
+    const page = await openKey("session");
+    const editor = page.getByRole("textbox", { name: "Value" });
+    const text = await editor.inputValue();
+    expect(text).toBe('{\n  "id": 1234567890123456789,\n  "role": "user"\n}');
+    await editor.fill(text.slice(1));
+    await press(page, "Save");
+    await page.getByText("not valid JSON").waitFor();
+    await editor.fill(text.replace("user", "admin"));
+    await press(page, "Save");
+    await done(page, "Changed");
+    expect(await run("GET session")).toBe('{"id":1234567890123456789,"role":"admin"}');
+    expect(await run("TTL session")).toBeGreaterThan(900);
+  });
+
+  test("delete, rename and TTL refuse a key that has changed, whatever its type", async () => {
+    const page = await open(server.httpPort, "/data/0", { token: TOKEN });
+    const types = {
+      string: ["SET k:string a", "APPEND k:string b"],
+      list: ["RPUSH k:list a", "LSET k:list 0 b"],
+      hash: ["HSET k:hash f a", "HSET k:hash f b"],
+      set: ["SADD k:set a", "SADD k:set b"],
+      zset: ["ZADD k:zset 1 a", "ZADD k:zset 2 a"],
+      stream: ["XADD k:stream * f a", "XADD k:stream * f b"],
+      json: ["JSON.SET k:json $ 1", "JSON.SET k:json $ 2"],
+    };
+    const actions = {
+      "Delete": undefined,
+      "Rename": ["New name", "renamed"],
+      "Set TTL": ["Seconds from now", "1h"],
+    };
+    for (const [action, field] of Object.entries(actions)) {
+      for (const [type, [create, change]] of Object.entries(types)) {
+        await run(`DEL k:${type}`);
+        await run(create);
+        await show(page, `k:${type}`);
+        await run(change);
+        await press(page, action);
+        if (field !== undefined) {
+          await page.getByLabel(field[0]).fill(field[1]);
+          await page.keyboard.press("Enter");
+        }
+        await conflict(page);
+        expect([action, type, await run(`TTL k:${type}`)]).toEqual([action, type, -1]);
+      }
+    }
+  }, 180_000);
+
+  test("Undo of a delete, a rename and a TTL keeps what clients wrote", async () => {
+    await run("SET u:key old EX 1000");
+    const expiry = await run("PEXPIRETIME u:key");
+    const page = await openKey("u:key");
+    await loaded(page);
+    const steps = async (meanwhile: boolean) => {
+      await press(page, "Set TTL");
+      await page.getByLabel("Seconds from now").fill("");
+      await page.keyboard.press("Enter");
+      await done(page, "Removed the TTL");
+      expect(await run("TTL u:key")).toBe(-1);
+      if (meanwhile) await run("SET u:key new");
+      if (meanwhile) await press(page, "Undo").then(() => conflict(page));
+      else await undo(page);
+      await press(page, "Rename");
+      await page.getByLabel("New name").fill("u:other");
+      await page.keyboard.press("Enter");
+      await done(page, "Renamed");
+      if (meanwhile) await run("SET u:key newer");
+      if (meanwhile) await press(page, "Undo").then(() => conflict(page));
+      else await undo(page);
+      await show(page, "u:key");
+      await press(page, "Delete");
+      await done(page, "Deleted");
+      if (meanwhile) await run("SET u:key newest");
+      if (meanwhile) await press(page, "Undo").then(() => conflict(page));
+      else await undo(page);
+    };
+    await steps(false);
+    expect([await run("GET u:key"), await run("PEXPIRETIME u:key")]).toEqual(["old", expiry]);
+    await show(page, "u:key");
+    await steps(true);
+    expect(await run("MGET u:key u:other")).toEqual(["newest", "new"]);
+    expect(await run("TTL u:other")).toBe(-1);
+  });
+
+  test("adding and creating replace nothing, and a field keeps its TTL", async () => {
+    await run("HSET a:hash f old");
+    await run("HEXPIRE a:hash 1000 FIELDS 1 f");
+    const page = await openKey("a:hash");
+    await press(page, "Add");
+    await page.getByRole("textbox", { name: "Field" }).fill("f");
+    await press(page, "Add");
+    await conflict(page);
+    await press(page, "New key");
+    await page.getByLabel("Name").fill("a:hash");
+    await press(page, "Create");
+    await conflict(page);
+    expect(await run("HGETALL a:hash")).toEqual(["f", "old"]);
+
+    const expiry = await run("HPEXPIRETIME a:hash FIELDS 1 f");
+    await press(page, "Edit");
+    await page.getByRole("textbox", { name: "Value" }).fill("new");
+    await press(page, "Save");
+    await done(page, "Changed");
+    await press(page, "Remove");
+    await done(page, "Removed");
+    await undo(page);
+    expect(await run("HGET a:hash f")).toBe("new");
+    expect(await run("HPEXPIRETIME a:hash FIELDS 1 f")).toEqual(expiry);
+  });
+
+  test("a field is edited while a client writes another one without a pause", async () => {
+    await run("HSET busy name Ann visits 0");
+    const writer = await RespClient.open(server.port);
+    let visits = 0;
+    let isWriting = true;
+    const writing = (async () => {
+      for (; isWriting; visits++) await writer.command("HINCRBY", "busy", "visits", "1");
+    })();
+    try {
+      const page = await openKey("busy");
+      await press(page, "Edit", "name");
+      await page.getByRole("textbox", { name: "Value" }).fill("Bob");
+      await press(page, "Save");
+      await done(page, "Changed");
+      expect(await run("HGET busy name")).toBe("Bob");
+      await undo(page);
+      await press(page, "Set TTL");
+      await page.getByLabel("Seconds from now").fill("1h");
+      await page.keyboard.press("Enter");
+      await press(page, "Set TTL anyway");
+      await done(page, "Set the TTL");
+    } finally {
+      isWriting = false;
+      await writing;
+      writer.close();
+    }
+    expect(await run("HMGET busy name visits")).toEqual(["Ann", `${visits}`]);
+    expect(await run("TTL busy")).toBeGreaterThan(3000);
+  });
+
+  test("a stuck consumer's entries are acknowledged and claimed", async () => {
+    for (const id of ["1-1", "1-2", "1-3", "1-4"]) await run(`XADD orders ${id} f v`);
+    await run("XGROUP CREATE orders mail 0");
+    await run("XREADGROUP GROUP mail stuck STREAMS orders >");
+    const owners = async () =>
+      (await run("XPENDING orders mail - + 10") as string[][]).map(([id, owner]) => id + owner);
+    const page = await openKey("orders");
+    await press(page, "Acknowledge", "1-1");
+    await done(page, "Acknowledged");
+    expect(await owners()).toEqual(["1-2stuck", "1-3stuck", "1-4stuck"]);
+    await undo(page);
+    await run("XCLAIM orders mail other 0 1-1");
+    await press(page, "Acknowledge", "1-1");
+    await conflict(page);
+    await press(page, "Claim all", "stuck");
+    await page.getByLabel("New owner").fill("fresh");
+    await page.keyboard.press("Enter");
+    await done(page, "Claimed 3 entries");
+    expect(await owners()).toEqual(["1-1other", "1-2fresh", "1-3fresh", "1-4fresh"]);
+    await press(page, "Acknowledge all", "fresh");
+    await press(page, "Acknowledge");
+    await done(page, "Acknowledged 3 entries");
+    expect(await owners()).toEqual(["1-1other"]);
+  });
+
+  test("a user without scripts and transactions edits own keys, and is told the rest", async () => {
+    await run("ACL SETUSER app on >secret ~app:* %R~shared:* +@read +@write -rename -renamenx");
+    const token = String(await run("ACL RESTTOKEN app secret"));
+    await run("MSET app:1 old shared:1 old private:1 old");
+    const page = await openKey("app:1", token);
+    await page.getByRole("textbox", { name: "Value" }).fill("new");
+    await press(page, "Save");
+    await done(page, "Changed");
+    expect(await run("GET app:1")).toBe("new");
+    await undo(page);
+    expect(await run("GET app:1")).toBe("old");
+    await press(page, "Rename");
+    await page.getByLabel("New name").fill("app:2");
+    await page.keyboard.press("Enter");
+    await page.getByText("This user may not run RENAMENX").waitFor();
+    await press(page, "Close");
+    await page.evaluate(`location.hash = "/data/0/shared:1"`);
+    await page.getByText("This user may read this key, but not change it").waitFor();
+    expect(await page.getByRole("button", { name: "Save" }).isVisible()).toBe(false);
+    await page.evaluate(`location.hash = "/data/0/private:1"`);
+    await page.getByText("This user may not access this key").waitFor();
+  });
+
+  test("the prompt asks however FLUSHDB is written, and keeps every byte", async () => {
+    await run("SET kept 1");
+    const page = await open(server.httpPort, "/prompt", { token: TOKEN });
+    const enter = async (line: string) => {
+      await page.getByPlaceholder("GET key").fill(line);
+      await page.keyboard.press("Enter");
+    };
+    for (const line of ['"flushdb"', "'FLUSHALL'", '"\\x66lushdb" async']) {
+      await enter(line);
+      await press(page, "Cancel");
+    }
+    expect(await run("GET kept")).toBe("1");
+    for (const line of ["multi", 'set p:1 "\\xfe\\x80"', "set p:2 voilà", "exec"]) {
+      await enter(line);
+    }
+    await page.locator("ol.reply").waitFor();
+    expect(await run("MGET p:1 p:2")).toEqual(["\xfe\x80", utf8Encode("voilà")]);
+  });
+});
