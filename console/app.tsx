@@ -94,7 +94,7 @@ function SignedIn({ Page }: { readonly Page: ComponentType }) {
 function Account({ user: { kind, user, mayWrite } }: { readonly user: Session }) {
   const name = {
     user: shown(user),
-    anonymous: user,
+    anonymous: "default user",
     token: "admin token",
     readonly_token: "token",
   };
@@ -102,8 +102,7 @@ function Account({ user: { kind, user, mayWrite } }: { readonly user: Session })
     <>
       <p class="who">
         <span class="dim">{kind === "anonymous" ? "Not signed in:" : "Signed in:"}</span>{" "}
-        <b>{name[kind]}</b>
-        {!mayWrite && " (read-only)"}
+        <b>{name[kind]}</b> {!mayWrite && <span class="whole">(read-only)</span>}
       </p>
       {kind === "anonymous"
         ? <button type="button" class="quiet" onClick={() => needsToken.set(true)}>Sign in</button>

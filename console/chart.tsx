@@ -126,7 +126,7 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
               : format(current);
             return (
               <li key={label} class={`key line-${i % COLOURS.length + 1}`}>
-                {label} <b>{text}</b>
+                {label}: <b>{text}</b>
               </li>
             );
           })}

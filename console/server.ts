@@ -1,5 +1,5 @@
 import type { Argv } from "../src/listeners/console/api_types.ts";
-import { type Bytes, bytesOf, textOf } from "./bytes.ts";
+import { type Bytes, bytesOf, encode, textOf } from "./bytes.ts";
 import { parseReplies, type Reply, ReplyError } from "./reply.ts";
 import { Shared } from "./shared.ts";
 
@@ -26,7 +26,7 @@ export function setToken(token: string): void {
 
 function headers(more: Record<string, string> = {}): Record<string, string> {
   const token = sessionStorage.getItem(TOKEN) ?? "";
-  return token === "" ? more : { ...more, "Authorization": `Bearer ${token}` };
+  return token === "" ? more : { ...more, "Authorization": `Bearer ${encode(token)}` };
 }
 
 function offline(): OfflineError {

@@ -9,9 +9,10 @@ import { callForJson } from "../server.ts";
 import { Type } from "./tree.tsx";
 
 const HOUR_MS = 3_600_000;
-const SPANS = [["1 hour", HOUR_MS], ["6 hours", 6 * HOUR_MS], ["1 day", 24 * HOUR_MS], [
-  "7 days",
-  168 * HOUR_MS,
+const DAY_MS = 24 * HOUR_MS;
+const SPANS = [["1 h", HOUR_MS], ["6 h", 6 * HOUR_MS], ["1 d", DAY_MS], [
+  "7 d",
+  7 * DAY_MS,
 ]] as const;
 const POLL_MS = 300;
 const CLIENT = randomName();
@@ -124,7 +125,7 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
       <div class="row apart">
         <span>
           <b>{atMs === undefined ? "From" : "At"} {dateAndTime(timeMs)}</b>{" "}
-          <span class="dim">{duration(Math.max(0, Date.now() - timeMs))} ago</span>
+          <span class="dim whole">{duration(Math.max(0, Date.now() - timeMs))} ago</span>
         </span>
         {payload !== undefined
           ? (

@@ -60,7 +60,7 @@ function GroupView({ group }: { readonly group: Group }) {
     </button>
   );
   return (
-    <details class="group" open={pending > 0}>
+    <details class="group scroll" open={pending > 0}>
       <summary>
         Group <b>{shown(name)}</b>: {counted(consumers.length, "consumer")}, {count(pending)}{" "}
         pending, lag {lag === null ? "unknown" : count(lag)}

@@ -1,3 +1,5 @@
+import { encode } from "../bytes.ts";
+
 /** An event as a row: when, what kind, and what it says. */
 export interface EventRow {
   readonly id: number;
@@ -36,7 +38,7 @@ export const changeEvent: ParseEvent = (data) => {
   const { time, db, command, key, kind } = JSON.parse(data);
   if (time === undefined) return undefined;
   const label = kind === "expired" ? "expired" : command ?? kind;
-  const link = key === undefined ? undefined : `#/data/${db}/${encodeURIComponent(key)}`;
+  const link = key === undefined ? undefined : `#/data/${db}/${encodeURIComponent(encode(key))}`;
   return { time: timeOfDay(time), label, text: key ?? `database ${db}`, link };
 };
 

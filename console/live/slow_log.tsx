@@ -17,7 +17,8 @@ type Entry = readonly [
 ];
 
 /** What the console itself asks for, and programs hardly ever. */
-const OF_THE_CONSOLE = /^(RANDOMKEY|SCANNAMES|SLOWLOG|COMMAND DOCS|LATENCY|INFO|HOTKEYS)\b/i;
+const OF_THE_CONSOLE =
+  /^(RANDOMKEY|SCANNAMES|SLOWLOG|COMMAND DOCS|MEMORY USAGE|LATENCY|INFO|HOTKEYS)\b/i;
 const EVERY_MS = 2500;
 const WINDOW_MS = 60_000;
 const COMMANDS_SHOWN = 12;

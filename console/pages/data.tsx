@@ -172,6 +172,14 @@ function Keys(
         ? <p class="dim" role="status">{count(total)} keys</p>
         : <Progress search={search} total={total} isAll={isAll} />}
       {search.error !== "" && <p class="error" role="alert">{explained(search.error)}</p>}
+      {search.isWhole && search.keys.length === 0 && wantedBy(words).exact !== undefined && (
+        <p>
+          Was a key of this name deleted?{" "}
+          <button type="button" class="link" onClick={() => choose(words)}>
+            Open it to see its earlier values
+          </button>
+        </p>
+      )}
       <div onKeyDown={followArrows}>
         {isStored
           ? (

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { BYTE_STEPS, Chart, type ChartProps, WHOLE_STEPS } from "../chart.tsx";
 import { count, duration, percent, size } from "../format.ts";
 import { type History, latest, type Row, useHistory } from "../history.ts";
-import { Choice, PendingPage } from "../parts.tsx";
+import { Choice, Pending, PendingPage } from "../parts.tsx";
 
 const SPANS = [["5 min", 5], ["15 min", 15], ["1 h", 60]] as const;
 const STEP_MS = 2000;
@@ -79,6 +79,7 @@ export function Metrics() {
           <Choice label="Time" options={SPANS} value={minutes} onChange={setMinutes} />
         </div>
       </header>
+      {error !== "" && <Pending error={error} />}
       <Charts history={history} node={node} minutes={minutes} />
     </>
   );

@@ -138,7 +138,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
         />
       )}
       <div class="scroll">
-        <table>
+        <table class="stack">
           <thead>
             <tr>
               <th>Snapshot</th>
@@ -153,12 +153,12 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
           <tbody>
             {[...snapshots].reverse().map((snapshot) => (
               <tr key={snapshot.index}>
-                <td>{textOfTime(snapshot.time)}</td>
-                <td class="number">
+                <td data-label="Snapshot">{textOfTime(snapshot.time)}</td>
+                <td class="number" data-label="Age">
                   {duration(Math.max(0, Date.now() - Date.parse(snapshot.time)))}
                 </td>
-                <td class="number">{snapshot.index}</td>
-                <td class="number">{size(snapshot.bytes)}</td>
+                <td class="number" data-label="Index">{snapshot.index}</td>
+                <td class="number" data-label="Data">{size(snapshot.bytes)}</td>
                 <td class="end">
                   <button
                     type="button"

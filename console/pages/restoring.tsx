@@ -1,6 +1,6 @@
 import type { RestoreState } from "../../src/listeners/console/restore_state.ts";
 import { useEffect, useState } from "preact/hooks";
-import type { Bytes } from "../bytes.ts";
+import { type Bytes, encode } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count, duration } from "../format.ts";
 import { messageOf, usePolled } from "../hooks.ts";
@@ -166,7 +166,9 @@ function Found({ state: { phase, found } }: { readonly state: RestoreState }) {
           {first.map(({ db, key, type, exists }) => (
             <tr key={`${db} ${key}`}>
               <td class="bytes">
-                {isWritten ? <a href={`#/data/${db}/${encodeURIComponent(key)}`}>{key}</a> : key}
+                {isWritten
+                  ? <a href={`#/data/${db}/${encodeURIComponent(encode(key))}`}>{key}</a>
+                  : key}
               </td>
               <td>{type === "ReJSON-RL" ? "JSON" : type}</td>
               {isInSeveral && <td class="number">{db}</td>}
@@ -187,7 +189,8 @@ function Decision({ state: { found }, write, cancel }: ProgressProps) {
   const replace = async () => {
     const answer = await askUser({
       title: `Replace ${keys(existing)}?`,
-      text: "They get the values of the backup. Those that they have today are lost.",
+      text: "They get the values of the backup. Their present values are lost, with whatever " +
+        "clients write to them until then. This cannot be undone.",
       confirm: "Replace",
       isDangerous: true,
     });

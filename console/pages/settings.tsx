@@ -6,7 +6,7 @@ import { askUser, reporting } from "../dialogs.tsx";
 import { size } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
-import { ActionsHeading, PendingPage } from "../parts.tsx";
+import { ActionsHeading, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf } from "../reply.ts";
 import { pipeline, run } from "../server.ts";
 import { may } from "../session.ts";
@@ -67,6 +67,7 @@ export function Settings() {
           ? "A change applies to all nodes at once, unless noted, and lasts through restarts."
           : "This user may not run CONFIG SET."}
       </p>
+      {error !== "" && <Pending error={error} />}
       {found.length === 0 && <p>No setting has this name.</p>}
       {common.length > 0 && <div class="card">{table(common)}</div>}
       {others.length > 0 && (

@@ -115,12 +115,14 @@ function Sizes(
   if (measured === undefined) return <Pending error={error} />;
   const { usage, done, planned, forbidden, isSample, isFinished } = measured;
   const isRunning = !isFinished && !isStopped && error === "";
-  const scope = !isFinished
-    ? `Incomplete: ${count(done)} of ${count(planned)} keys measured.`
-    : isSample
-    ? `Estimated from a sample of ${count(done)} keys, which can miss a few large keys.`
-    : `All ${counted(done, "key")} measured.`;
-  const db = databases.size === 1 ? [...databases.keys()][0] : undefined;
+  const scope = [
+    isSample ? "Estimated from a sample, which can miss a few large keys." : "",
+    !isFinished
+      ? `Measured so far: ${count(done)} of ${count(planned)} keys.`
+      : isSample
+      ? ""
+      : `All ${counted(done, "key")} measured.`,
+  ].join(" ");
   return (
     <>
       <section class="card">
@@ -134,19 +136,19 @@ function Sizes(
               </button>
             )}
         </div>
-        <p class="row progress dim" role="status">
+        <p class="row dim" role="status">
           {scope}
           {forbidden > 0 && ` This user may not read ${count(forbidden)} of them.`}
           {isRunning && <progress max={planned} value={done} aria-label="Keys measured" />}
         </p>
         {error !== "" && <Pending error={error} />}
-        {usage.root.keys > 0 && <Breakdown root={usage.root} db={db} mark={isSample ? "≈ " : ""} />}
+        {usage.root.keys > 0 && <Breakdown root={usage.root} mark={isSample ? "≈ " : ""} />}
       </section>
       {usage.largest.length > 0 && (
         <Largest
           keys={usage.largest}
           isWhole={isFinished && !isSample}
-          showsDb={db === undefined}
+          showsDb={databases.size > 1}
         />
       )}
     </>
@@ -155,9 +157,17 @@ function Sizes(
 
 /** A bar for each prefix, divided by type. A prefix opens to show what is in it. */
 function Breakdown(
-  { root, db, mark }: { readonly root: Group; readonly db?: number; readonly mark: string },
+  { root, mark }: { readonly root: Group; readonly mark: string },
 ) {
-  const [path, setPath] = useState<readonly Group[]>([]);
+  const [chosen, setPath] = useState<readonly Group[]>([]);
+  // A scan replaces the groups of a sample.
+  const path: Group[] = [];
+  for (const { pattern } of chosen) {
+    const next = [...(path.at(-1) ?? root).prefixes.values()].find((each) =>
+      each.pattern === pattern
+    );
+    if (next !== undefined) path.push(next);
+  }
   const group = path.at(-1) ?? root;
   const parts = partsOf(group, ROWS);
   const longest = Math.max(...parts.map(({ bytes }) => bytes));
@@ -196,7 +206,7 @@ function Breakdown(
                   </button>
                 )
                 : (
-                  <a href={`#/data/${db ?? 0}?find=${encodeURIComponent(nameOf(part))}`}>
+                  <a href={`#/data/${part.db}?find=${encodeURIComponent(nameOf(part))}`}>
                     {nameOf(part)}
                   </a>
                 )}

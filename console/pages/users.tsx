@@ -2,7 +2,7 @@ import { type Bytes, encode, randomName, shown } from "../bytes.ts";
 import { askUser, reporting } from "../dialogs.tsx";
 import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
-import { ActionsHeading, Copyable, PendingPage } from "../parts.tsx";
+import { ActionsHeading, Copyable, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf, type Reply } from "../reply.ts";
 import { run, runAll } from "../server.ts";
 import { may, session } from "../session.ts";
@@ -47,6 +47,7 @@ export function Users() {
         <h1>Users</h1>
         {button("New user", create, "")}
       </header>
+      {error !== "" && <Pending error={error} />}
       {isOpen && (
         <p class="banner warn">
           The default user has no password, so clients can connect without signing in. Set{" "}

@@ -3,9 +3,11 @@ import { ReplyError, Status } from "../reply.ts";
 import { pipeline, run, runAll } from "../server.ts";
 import { Usage } from "./usage.ts";
 
-/** Larger databases are sampled, unless the user asks for a full scan. */
-export const SCANNED_KEYS_MAX = 100_000;
-const SAMPLE = 3000;
+/** Larger databases are sampled first, as a scan takes long and begins with the newest keys. */
+const SAMPLED_KEYS_MIN = 10_000;
+/** More keys are scanned only if the user asks for it. */
+const SCANNED_KEYS_MAX = 200_000;
+const SAMPLE = 2000;
 /** Few enough for other clients not to wait. */
 const SAMPLE_AT_ONCE = 50;
 const SCAN_AT_ONCE = 500;
@@ -21,12 +23,29 @@ export interface Measured {
   readonly isFinished: boolean;
 }
 
-/** Measures the keys of databases, given with their numbers of keys. Yields after each request. */
+/**
+ * Measures the keys of databases, given with their numbers of keys. Yields after each request.
+ * During a scan that follows a sample, the usage is still that of the sample.
+ */
 export async function* measure(
   databases: ReadonlyMap<number, number>,
   isFull: boolean,
 ): AsyncGenerator<Measured> {
-  const isSampled = (keys: number) => !isFull && keys > SCANNED_KEYS_MAX;
+  let first: Measured | undefined;
+  for await (first of pass(databases, (keys) => keys > SAMPLED_KEYS_MIN)) {
+    if (!first.isFinished) yield first;
+  }
+  const total = [...databases.values()].reduce((sum, keys) => sum + keys, 0);
+  if (!first!.isSample || (!isFull && total > SCANNED_KEYS_MAX)) return yield first!;
+  for await (const next of pass(databases, () => false)) {
+    yield next.isFinished ? next : { ...next, usage: first!.usage, isSample: true };
+  }
+}
+
+async function* pass(
+  databases: ReadonlyMap<number, number>,
+  isSampled: (keys: number) => boolean,
+): AsyncGenerator<Measured> {
   const sizes = [...databases.values()];
   const state = {
     usage: new Usage(),

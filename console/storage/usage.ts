@@ -19,6 +19,8 @@ export interface SizedKey {
 export interface Group {
   /** The names' common parts, with `*` for an ID. A prefix ends with ":". */
   readonly pattern: Bytes;
+  /** The database of its first key. */
+  readonly db: number;
   keys: number;
   bytes: number;
   readonly bytesByType: Map<string, number>;
@@ -26,9 +28,10 @@ export interface Group {
   readonly names: Map<Bytes, Group>;
 }
 
-function newGroup(pattern: Bytes): Group {
+function newGroup(pattern: Bytes, db = 0): Group {
   return {
     pattern,
+    db,
     keys: 0,
     bytes: 0,
     bytesByType: new Map(),
@@ -60,21 +63,21 @@ export class Usage {
       group.bytes += weight * key.bytes;
       group.bytesByType.set(key.type, (group.bytesByType.get(key.type) ?? 0) + weight * key.bytes);
       if (depth === Math.min(parts.length, DEPTH_MAX)) break;
-      group = this.#child(group, withoutIds(parts[depth]), depth < parts.length - 1);
+      group = this.#child(group, withoutIds(parts[depth]), depth < parts.length - 1, key.db);
     }
     if (this.largest.length === LARGEST && key.bytes <= this.largest[LARGEST - 1].bytes) return;
     const others = this.largest.filter(({ db, name }) => db !== key.db || name !== key.name);
     this.largest = [...others, key].sort((a, b) => b.bytes - a.bytes).slice(0, LARGEST);
   }
 
-  #child(parent: Group, part: Bytes, isPrefix: boolean): Group | undefined {
+  #child(parent: Group, part: Bytes, isPrefix: boolean, db: number): Group | undefined {
     const children = isPrefix ? parent.prefixes : parent.names;
     let child = children.get(part);
     const hasRoom = children.size < (isPrefix ? PREFIXES_MAX : NAMES_MAX) &&
       (parent === this.root || this.#groups < GROUPS_MAX);
     if (child === undefined && hasRoom) {
       this.#groups++;
-      children.set(part, child = newGroup(parent.pattern + part + (isPrefix ? ":" : "")));
+      children.set(part, child = newGroup(parent.pattern + part + (isPrefix ? ":" : ""), db));
     }
     return child;
   }

@@ -13,6 +13,7 @@ beforeAll(async () => {
   server = await startBalsa({ args: ["--token", "admin", "--readonly-token", "reader"] });
   client = await RespClient.open(server.port);
   await run("ACL SETUSER app on >secret ~app:* +get +getrange +set");
+  await run("ACL SETUSER default -@scripting -@transaction");
   userToken = String(await run("ACL RESTTOKEN app secret"));
 });
 afterAll(async () => {

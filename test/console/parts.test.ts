@@ -8,6 +8,7 @@ import { secondsOf } from "../../console/format.ts";
 import { escaped, plainText, unescaped } from "../../console/escapes.ts";
 import { compact, indented } from "../../console/keys/json_text.ts";
 import { latenciesBetween, sampleOf } from "../../console/live/latencies.ts";
+import { changeEvent } from "../../console/live/events.ts";
 import { afterAddition, afterRemoval } from "../../console/majority.ts";
 import { hasSecret, riskOf } from "../../console/risks.ts";
 import { partsOf, Usage } from "../../console/storage/usage.ts";
@@ -217,4 +218,9 @@ test("latencies are those between two samples, also after a restart", () => {
   );
   expect(latenciesBetween(nodes))
     .toEqual([{ name: "GET", calls: 100, cpuMs: 3, p50Ms: 0.1, p99Ms: 25, slowestNode: 2 }]);
+});
+
+test("a change links to its key by the key's bytes", () => {
+  const { link } = changeEvent(JSON.stringify({ time: 1, db: 0, kind: "set", key: "Zoë" }))!;
+  expect(decodeURIComponent(link!)).toBe(`#/data/0/${encode("Zoë")}`);
 });

@@ -80,6 +80,17 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     expect(await run("HGETALL plan")).toEqual(["tier", "enterprise"]);
   });
 
+  test("a deleted key's earlier values are found by its name", async () => {
+    await run("SET", "Zo\xc3\xab", "last value");
+    await run("DEL", "Zo\xc3\xab");
+    await backedUp();
+    const page = await openPage("/data/0");
+    await page.getByLabel("Find keys").fill("Zoë");
+    await press(page, "Open it to see its earlier values");
+    await press(page, "Earlier values");
+    await page.getByText("last value").waitFor();
+  });
+
   test("Storage shows the prefix that fills the disk, though each of its keys is small", async () => {
     await run(
       "MSET",
@@ -94,6 +105,19 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await press(page, "log:*");
     await rows.getByRole("link", { name: "log:app" }).click();
     await page.getByRole("button", { name: "app list" }).waitFor();
+  });
+
+  test("Storage estimates a large database first, and then finds its one large key", async () => {
+    await run("SELECT 5");
+    await run("SET rare", "x".repeat(5_000_000));
+    await run("MSET", ...Array.from({ length: 12_000 }, (_, i) => [`small:${i}`, "x"]).flat());
+    const page = await openPage("/storage");
+    await page.getByText("Estimated from a sample").waitFor();
+    await page.getByText(/All [\d,]+ keys measured/).waitFor();
+    const first = page.getByRole("list", { name: "Prefixes" }).getByRole("listitem").first();
+    expect(await first.innerText()).toStartWith("rare");
+    await run("FLUSHDB");
+    await run("SELECT 0");
   });
 
   test("slow commands and hot keys of another node are shown, and earlier ones are not", async () => {
@@ -142,6 +166,11 @@ describeWith("chromium")("an operator's tasks in the console", () => {
       await page.setViewportSize({ width, height: 800 });
       expect((await page.getByText("subscription_status").boundingBox())!.height).toBeLessThan(30);
     }
+    await page.getByRole("link", { name: "Prompt" }).click();
+    await page.getByPlaceholder("GET key").fill("hgetall profile");
+    await page.keyboard.press("Enter");
+    const name = page.getByRole("log").getByText("subscription_status");
+    expect((await name.boundingBox())!.height).toBeLessThan(30);
     await page.getByRole("link", { name: "Diagnostics" }).click();
     await page.getByRole("link", { name: "Pub/Sub" }).waitFor();
     const tabs = await page.getByRole("navigation").getByRole("link").all();

@@ -10,7 +10,7 @@ afterAll(cleanupAll);
 
 test("the earlier values of a key are read from the backup", async () => {
   const server = await startBalsa({
-    args: ["--backup-to", pathToFileURL(scratchDirectory()).href],
+    args: ["--backup-to", pathToFileURL(scratchDirectory()).href, "--backup-every", "1s"],
   });
   const client = await RespClient.open(server.port);
   const url = `http://127.0.0.1:${server.httpPort}`;
@@ -56,6 +56,11 @@ test("the earlier values of a key are read from the backup", async () => {
   for (let i = 1; i <= 3 * VERSIONS_MAX; i++) await run(`SET counter ${i}`);
   await client.command("SET", "large", "x".repeat(1_000_000));
   await backedUp();
+  // The search must begin at a snapshot before these changes, not at the newest one.
+  await until(async () => {
+    const { backups } = await (await fetch(`${url}/backups`)).json();
+    return backups[0].snapshots.at(-1).index > 3 * VERSIONS_MAX;
+  }, "a later snapshot");
 
   expect((await versionsOf("k*")).map(({ type, preview }) => [type, preview]))
     .toEqual([["none", []], ...steps.map(([, type, preview]) => [type, preview])]);
