@@ -227,7 +227,7 @@ function shortened(text: string): string {
 function estimated(path: Bytes, contents: Contents | undefined): string {
   const { sample = [], total = 0 } = contents ?? {};
   const hits = sample.filter((key) => key.startsWith(path)).length;
-  const estimate = Number((total * hits / sample.length).toPrecision(hits < 50 ? 1 : 2));
+  const estimate = Number((total * hits / sample.length).toPrecision(1));
   return hits >= HITS_MIN && estimate > COUNTED_MAX
     ? `≈ ${count(estimate)}`
     : `> ${count(COUNTED_MAX)}`;
