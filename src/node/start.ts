@@ -9,8 +9,11 @@ import { networkFileSystemOf } from "../storage/file_system.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import { Node } from "./node.ts";
 
-/** Memory for recent log entries, as a share of the cache for values and in addition to it. */
-const LOG_CACHE_SHARE = 1 / 4;
+/**
+ * Memory for recent log entries, as a share of the cache for values and in addition to it. Followers
+ * that are further behind are served from the log's files.
+ */
+const LOG_CACHE_SHARE = 1 / 64;
 
 /**
  * Starts a node: opens its data directory, recovers, and listens. If it cannot, rejects with one

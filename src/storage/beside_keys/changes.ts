@@ -1,7 +1,8 @@
-import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { Buffer } from "node:buffer";
+import { freeMemory, fromUint8Array, sliceBytes, writeBytes } from "../../base/bytes.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { type Change, type ChangeKind, ChangeRecorder, decodeChanges } from "./change_recorder.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
-import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
 export type { Change, ChangeKind };
 
@@ -14,27 +15,24 @@ export interface EntryChanges {
   readonly changes: readonly Change[];
 }
 
-/** A row that is not written yet. It is decoded only once, as many readers ask for it. */
-class Row implements EntryChanges {
+/** A row that is not written yet. Its data are the bytes [from, to) of a chunk. */
+interface Row {
   readonly index: number;
   readonly timeMs: number;
-  readonly data: Bytes;
+  readonly chunk: Buffer;
+  readonly from: number;
+  readonly to: number;
   /** The size of all rows ever written up to and including this one, in bytes. */
   readonly endBytes: number;
-  #changes: readonly Change[] | undefined;
-
-  constructor(index: number, timeMs: number, data: Bytes, endBytes: number) {
-    this.index = index;
-    this.timeMs = timeMs;
-    this.data = data;
-    this.endBytes = endBytes;
-  }
-
-  get changes(): readonly Change[] {
-    this.#changes ??= decodeChanges(this.data);
-    return this.#changes;
-  }
+  /** It is decoded only once, as many readers ask for it. */
+  decoded?: EntryChanges;
 }
+
+/**
+ * Rows wait in chunks of this size, which are released as soon as they are written. As strings they
+ * would stay in memory until the next full garbage collection.
+ */
+const CHUNK_BYTES = 32 * 1024;
 
 const TABLES = `
 CREATE TABLE IF NOT EXISTS changes(
@@ -98,7 +96,19 @@ export class ChangesTable implements SideTable {
     const data = this.recorder.take();
     if (data === "") return;
     this.#endBytes += data.length + ROW_BYTES;
-    this.#dirty.push(new Row(index, timeMs, data, this.#endBytes));
+    const last = this.#dirty.at(-1);
+    const fits = last !== undefined && last.to + data.length <= last.chunk.length;
+    const chunk = fits ? last.chunk : Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, data.length));
+    const from = fits ? last.to : 0;
+    writeBytes(chunk, data, from);
+    this.#dirty.push({
+      index,
+      timeMs,
+      chunk,
+      from,
+      to: from + data.length,
+      endBytes: this.#endBytes,
+    });
     this.onEntry?.();
   }
 
@@ -120,7 +130,14 @@ export class ChangesTable implements SideTable {
     for (const rows of [this.#frozen, this.#dirty]) {
       const start = firstBehind(rows, after);
       if (start === rows.length) continue;
-      return rows.slice(start, start + ROWS_PER_READ);
+      return rows.slice(start, start + ROWS_PER_READ).map((row) => {
+        const { index, timeMs, chunk, from, to } = row;
+        return row.decoded ??= {
+          index,
+          timeMs,
+          changes: decodeChanges(sliceBytes(chunk, from, to)),
+        };
+      });
     }
     return [];
   }
@@ -169,15 +186,16 @@ export class ChangesTable implements SideTable {
     const start = this.#frozen.findIndex(({ endBytes }) => endBytes > limit);
     if (start <= 0) return;
     this.#trimmedIndex = this.#trimmedBefore = this.#frozen[start - 1].index;
-    this.#frozen = this.#frozen.slice(start);
+    const kept = this.#frozen[start].chunk;
+    for (const { chunk } of this.#frozen.splice(0, start)) if (chunk !== kept) freeMemory(chunk);
   }
 
   writeSome(): boolean {
     const stop = Math.min(this.#frozen.length, this.#written + ROWS_PER_WRITE);
     for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
-      const { index, timeMs, data, endBytes } = this.#frozen[this.#written];
-      bytes += data.length;
-      this.#sql.insert.run(index, timeMs, endBytes, toBuffer(data));
+      const { index, timeMs, chunk, from, to, endBytes } = this.#frozen[this.#written];
+      bytes += to - from;
+      this.#sql.insert.run(index, timeMs, endBytes, chunk.subarray(from, to));
     }
     if (this.#written < this.#frozen.length) return false;
     if (!this.#isTrimmed) this.#isTrimmed = this.#trimSome();
@@ -194,6 +212,7 @@ export class ChangesTable implements SideTable {
   committed(): void {
     const last = this.#frozen[this.#frozen.length - 1];
     if (last !== undefined) this.#storedIndex = last.index;
+    for (const { chunk } of this.#frozen) freeMemory(chunk);
     this.#frozen = [];
     this.#written = 0;
     this.#trimmedBefore = this.#trimmedIndex;

@@ -234,7 +234,7 @@ export class StateFlusher {
         const batch = this.#cache.takeFrozen();
         if (batch === undefined) this.#phase = "rest";
         else transaction.writeRecords(batch);
-      } else if (transaction.write(() => this.#writeRest(frozen, deadlineMs))) {
+      } else if (transaction.write(() => this.#writeRest(frozen))) {
         this.#phase = "committing";
         continue;
       }
@@ -252,11 +252,9 @@ export class StateFlusher {
       : new LocalTransaction(this.#tables.sql, this.#records);
   }
 
-  /** Writes all that is not in the cache. Returns false when the time is up before the end. */
-  #writeRest(frozen: FrozenState, deadlineMs: number): boolean {
-    for (const table of this.#sideTables) {
-      while (!table.writeSome()) if (this.#now() >= deadlineMs) return false;
-    }
+  /** Writes a part of what is not in the cache. Returns true when all of it is written. */
+  #writeRest(frozen: FrozenState): boolean {
+    if (!this.#sideTables.every((table) => table.writeSome())) return false;
     for (const [db, row] of frozen.databases.entries()) this.#tables.setDatabase(db, row);
     for (const slot of frozen.purges) this.#tables.addPurge(slot);
     for (const owner of frozen.ownerPurges) this.#tables.pages.addPurge(owner);

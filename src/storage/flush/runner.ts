@@ -1,4 +1,5 @@
 import { assert } from "../../base/assert.ts";
+import { freeMemory } from "../../base/bytes.ts";
 import { crashPoint } from "../crash_point.ts";
 import { rollBack } from "../sqlite/read_transaction.ts";
 import { RecordingReader } from "../sqlite/recording.ts";
@@ -78,5 +79,6 @@ export class FlushRunner {
     for (const reader = new RecordingReader(part); !reader.isAtEnd; this.#outcome.progress()) {
       this.#statements[reader.statement()].run(...reader.params());
     }
+    freeMemory(new Uint8Array(part.data));
   }
 }

@@ -18,7 +18,7 @@ void run(parentPort, workerData as StateWorkerData);
  * With this large cache, pages are written at the commit. That makes it longer, but it does not
  * block the main thread.
  */
-const PAGE_CACHE_BYTES = 8 * 1024 * 1024;
+const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 
 async function run(port: MessagePort, { path, driver, memory }: StateWorkerData): Promise<void> {
   // With several nodes on few cores, their flushes would hold up the loops.

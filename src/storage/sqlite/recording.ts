@@ -35,7 +35,7 @@ const TEXT_APART = 6;
 const BLOB_APART = 7;
 
 /** The memory that is kept for the next recording. Only the pages that are used take any. */
-const KEPT_BYTES = 64 * 1024;
+const KEPT_BYTES = 256 * 1024;
 
 /** Makes recordings, one after the other. */
 export class RecordingWriter {
