@@ -20,7 +20,7 @@ export async function startServer(config: ServeConfig, logger: Logger): Promise<
   const driver = await loadSqlite(config.sqliteDriver === "auto" ? undefined : config.sqliteDriver);
   const { dataDirectory: path, cacheBytes, changesBytes, logWriter } = config;
   const logCacheBytes = cacheBytes * LOG_CACHE_SHARE;
-  const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes };
+  const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes, logger };
   let storage = openNodeStorage(driver, options);
   if (isToJoin(config, storage)) {
     logger.info("alone and never written to: it begins anew, to join", {

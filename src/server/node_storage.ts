@@ -1,7 +1,9 @@
 import { assert } from "../base/assert.ts";
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { drawRun, type Entropy, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
+import type { Logger } from "../base/log.ts";
 import { SpillFile } from "../storage/cache/spill_file.ts";
+import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import type { Disk } from "../storage/disk_interface.ts";
@@ -93,6 +95,8 @@ export interface NodeStorageOptions {
   readonly outside?: StorageOutside;
   /** Size of the change feed; without it, all changes are kept. */
   readonly changesBytes?: number;
+  /** Takes the progress of converting the data of an earlier release. */
+  readonly logger?: Logger;
 }
 
 /** Opens or creates the data directory. In a new one the log has no identity yet. */
@@ -142,6 +146,7 @@ function open(
       snapshots.install(directory.statePath);
       state = openState(driver, directory.statePath);
     }
+    convertState(state, { logger: options.logger, clock });
     const beside = makeBesideKeys(options.changesBytes);
     const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = beside;
     const ops = new SqlRedisOperations(state, {
@@ -155,7 +160,8 @@ function open(
       changes: changes.recorder,
     });
     ops.retry.reserve = reserve;
-    return assemble(driver, outside, directory, { log, snapshots, ops, beside, reserve });
+    const parts = { log, snapshots, ops, beside, reserve };
+    return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
   } catch (error) {
     state?.close();
     log?.close();
@@ -190,12 +196,12 @@ function reaches(state: SqlDatabase, log: RaftLog, snapshots: SnapshotStore): bo
 
 function assemble(
   driver: SqliteDriver,
-  outside: StorageOutside,
+  outside: StorageOutside & Pick<NodeStorageOptions, "logger">,
   directory: DataDirectory,
   open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "beside" | "reserve">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
-  const { disk, clock } = outside;
+  const { disk, clock, logger } = outside;
   const { log, ops, snapshots } = open;
   const rdb = new RdbFiles({
     ops,
@@ -224,6 +230,12 @@ function assemble(
         file.close();
         snapshots.install(statePath);
         const sql = openState(driver, statePath);
+        try {
+          convertState(sql, { logger, clock });
+        } catch (error) {
+          sql.close();
+          throw error;
+        }
         return { sql, checkpointer: outside.checkpointer(sql, driver) };
       });
     },

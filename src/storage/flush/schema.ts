@@ -6,6 +6,8 @@ import { createViews } from "./views.ts";
 export const STATE_FORMAT = 6;
 /** Files from this format on are converted when they are opened. */
 const STATE_FORMAT_OLDEST = 2;
+/** The format of a file whose conversion is not complete. */
+export const STATE_FORMAT_CONVERTING = 1000 + STATE_FORMAT;
 
 /** The page cache for state.db. A larger one makes commits longer, see README.md. */
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
@@ -30,7 +32,7 @@ export const SLOT_COUNT = 2 ** 53 / SLOT_STRIDE;
  * `database`. Rows of the slots in `purge` and pages of the owners in `purge_owner` are deleted
  * in the background.
  */
-const TABLES = `
+export const TABLES = `
 CREATE TABLE applied(
   id INTEGER PRIMARY KEY CHECK (id = 1),
   log_index INTEGER NOT NULL,
@@ -85,6 +87,7 @@ export function formatOf(sql: SqlDatabase): number {
   if (applicationId !== APPLICATION_ID) {
     throw new Error(`Cannot open ${sql.path}: it is a database of another program`);
   }
+  if (format === STATE_FORMAT_CONVERTING) return format;
   if (format >= STATE_FORMAT_OLDEST && format <= STATE_FORMAT) return format;
   throw new Error(
     `Cannot open ${sql.path}: its format is ${format}, this program reads ` +

@@ -219,6 +219,6 @@ export class PagedProducedIds implements ProducedIds {
 const AFTER_NUMBERS = "\xff";
 
 /** The start of the names of a producer's entries. It is not the start of another producer's. */
-function prefixOf(producer: Bytes): Bytes {
+export function prefixOf(producer: Bytes): Bytes {
   return `${producer.length}:${producer}`;
 }

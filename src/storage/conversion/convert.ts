@@ -1,0 +1,198 @@
+import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import { DETAILS_BYTES, TREE } from "../cache/record.ts";
+import { assertStored } from "../errors.ts";
+import { isDiskFull } from "../files.ts";
+import { detailsFromSql, detailsToSql, setDetails } from "../flush/details.ts";
+import { formatOf, STATE_FORMAT, STATE_FORMAT_CONVERTING } from "../flush/schema.ts";
+import { bytesFromSql } from "../sqlite/bytes.ts";
+import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
+import type { KeyType } from "../types.ts";
+import { OldRows, type OldTable, packedRows } from "./old_rows.ts";
+import { beginSchema, finishSchema } from "./old_schema.ts";
+import { recordFor, TreeBuilder } from "./tree_builder.ts";
+import { noTotals, type Totals, ValueReader } from "./value_reader.ts";
+
+export interface ConversionOptions {
+  readonly logger?: Logger;
+  readonly clock?: Clock;
+  /** The approximate memory for the elements of one transaction. */
+  readonly stepBytes?: number;
+}
+
+const STEP_BYTES = 4 * 1024 * 1024;
+/** What a row counts towards the size of a transaction, beside its strings. */
+const ROW_BYTES = 100;
+const KEYS_PER_READ = 64;
+const REPORT_MS = 5000;
+
+/**
+ * Converts a state.db of an earlier release in place, or continues to. It does nothing with a new
+ * or current file. After an error or a crash, the next call continues from the last transaction.
+ */
+export function convertState(sql: SqlDatabase, options: ConversionOptions = {}): void {
+  const { logger, clock = SYSTEM_CLOCK, stepBytes = STEP_BYTES } = options;
+  const format = formatOf(sql);
+  if (format === 0 || format === STATE_FORMAT) return;
+  const { path } = sql;
+  const startMs = clock.monotonicMs();
+  logger?.warn(
+    "converting state.db to the format of this release: earlier releases cannot open it " +
+      "afterwards, so this node cannot go back. If it is interrupted, the next start continues",
+    { path },
+  );
+  try {
+    if (format !== STATE_FORMAT_CONVERTING) transact(sql, () => beginSchema(sql));
+    const conversion = new Conversion(sql, stepBytes);
+    for (let reportedMs = startMs; !transact(sql, () => conversion.step());) {
+      if (clock.monotonicMs() - reportedMs < REPORT_MS) continue;
+      reportedMs = clock.monotonicMs();
+      logger?.info("converting state.db", { ...conversion.progress });
+    }
+    transact(sql, () => finishSchema(sql));
+  } catch (cause) {
+    if (!isDiskFull(cause)) throw cause;
+    throw new Error(
+      `Cannot convert ${path}: the disk is full. No data are lost: delete other files or enlarge ` +
+        "the volume, and start this release again to continue",
+      { cause },
+    );
+  }
+  logger?.info("state.db is converted", { tookMs: Math.round(clock.monotonicMs() - startMs) });
+}
+
+function transact<T>(sql: SqlDatabase, run: () => T): T {
+  sql.exec("BEGIN IMMEDIATE");
+  try {
+    const result = run();
+    sql.exec("COMMIT");
+    return result;
+  } catch (error) {
+    try {
+      sql.exec("ROLLBACK");
+    } catch {
+      // SQLite has rolled back by itself.
+    }
+    throw error;
+  }
+}
+
+/** The keys that have an owner, in the order of their ids. */
+class Conversion {
+  /** The keys that were left at the start, those converted since, and the old rows that were read. */
+  readonly progress: { keys: number; converted: number; rows: number };
+  readonly #rows: OldRows;
+  readonly #builder: TreeBuilder;
+  readonly #stepBytes: number;
+  readonly #record = recordFor(DETAILS_BYTES);
+  /** The last key that is converted, and the totals of the next one if it is begun. */
+  #lastId: number;
+  #unfinished: Totals | undefined;
+  /** What the running transaction may still take. */
+  #leftBytes = 0;
+
+  constructor(sql: SqlDatabase, stepBytes: number) {
+    this.#rows = new OldRows(sql);
+    this.#builder = new TreeBuilder(sql);
+    this.#stepBytes = stepBytes;
+    this.#record.flags = TREE;
+    const { last_id, unfinished } = sql.prepare("SELECT * FROM conversion").get() as SqlRow;
+    this.#lastId = Number(last_id);
+    this.#unfinished = JSON.parse(String(unfinished)) ?? undefined;
+    const left = sql.prepare("SELECT count(owner) AS keys FROM keys WHERE id > ?").get(last_id);
+    this.progress = { keys: Number(left?.keys), converted: 0, rows: 0 };
+  }
+
+  /** Does the work of one transaction. Returns true when none is left. */
+  step(): boolean {
+    const rows = this.#rows;
+    const next = rows.query(
+      "SELECT id, type, owner, details, value, slot IN (SELECT slot FROM purge) AS is_purged " +
+        `FROM keys WHERE id > ? AND owner IS NOT NULL ORDER BY id LIMIT ${KEYS_PER_READ}`,
+    );
+    for (this.#leftBytes = this.#stepBytes; this.#purge();) {
+      const keys = next.all(this.#lastId);
+      if (keys.length === 0) return true;
+      for (const key of keys) {
+        if (key.is_purged) this.#delete(key);
+        else if (this.#leftBytes <= 0 || !this.#convert(key)) break;
+        this.#lastId = Number(key.id);
+        this.progress.converted++;
+      }
+    }
+    rows.query("UPDATE conversion SET last_id = ?, unfinished = ?")
+      .run(this.#lastId, JSON.stringify(this.#unfinished ?? null));
+    return false;
+  }
+
+  /** Deletes the elements of deleted values. Returns whether the transaction can take more. */
+  #purge(): boolean {
+    const rows = this.#rows;
+    const isFull = (): boolean => this.#leftBytes <= 0;
+    while (!isFull()) {
+      const row = rows.query("SELECT * FROM old_purge_owner LIMIT 1").get();
+      if (row === undefined) return true;
+      if (!rows.take(valueIn(row), (_table, _row, bytes) => this.#spend(bytes), isFull)) break;
+      rows.query("DELETE FROM old_purge_owner WHERE owner = ?").run(row.owner);
+      this.#spend(0);
+    }
+    return false;
+  }
+
+  #spend(bytes: number): void {
+    this.#leftBytes -= ROW_BYTES + bytes;
+    this.progress.rows++;
+  }
+
+  /** Deletes a key of a flushed database. */
+  #delete({ id, owner, type, value }: SqlRow): void {
+    this.#rows.query("INSERT OR IGNORE INTO old_purge_owner VALUES (?, ?)").run(owner, type);
+    this.#rows.query("DELETE FROM keys WHERE id = ?").run(id);
+    this.#spend(bytesFromSql(value).length);
+  }
+
+  /** Converts a key, or a part of it. Returns false if it needs another transaction. */
+  #convert(key: SqlRow): boolean {
+    const { type, owner } = valueIn(key);
+    const old = detailsFromSql(key);
+    const totals = this.#unfinished ??= noTotals();
+    const reader = new ValueReader(this.#rows, owner, totals);
+    const packed = bytesFromSql(key.value);
+    let readBytes = 0;
+    const read = (table: OldTable, row: SqlRow, bytes: number): void => {
+      reader.read(table, row);
+      readBytes += ROW_BYTES + bytes;
+      this.progress.rows++;
+    };
+    const isEnough = (): boolean => Math.max(readBytes, reader.bytes) >= this.#stepBytes;
+    const isRead = packed !== "" || this.#rows.take({ type, owner }, read, isEnough);
+    if (packed !== "") {
+      packedRows(type, old.size, packed).forEach((row) => read(type as OldTable, row, 0));
+    }
+    if (isRead) reader.finish();
+    this.#leftBytes -= ROW_BYTES + Math.max(readBytes, reader.bytes);
+    let root: Uint8Array | undefined;
+    if (isRead && !this.#builder.hasRuns) root = this.#builder.build(owner, reader.entries);
+    else {
+      if (readBytes > 0) this.#builder.addRun(reader.entries);
+      else root = this.#builder.merge(owner, this.#stepBytes);
+      this.#leftBytes = 0;
+    }
+    if (root === undefined) return false;
+    // The size of a long string was the number of its rows.
+    assertStored(type === "string" || totals.size === old.size, "a value has all its elements");
+    const { size, lastPlace } = totals;
+    // The memory of a document is counted as before, and only parsing would tell it.
+    const { elementBytes } = type === "ReJSON-RL" ? old : totals;
+    this.#record.encoding = old.encoding;
+    setDetails(this.#record, { ...old, size, lastPlace, elementBytes });
+    this.#rows.query("UPDATE keys SET value = ?, details = ? WHERE id = ?")
+      .run(root, detailsToSql(this.#record), key.id);
+    this.#unfinished = undefined;
+    return true;
+  }
+}
+
+function valueIn(row: SqlRow): { readonly type: KeyType; readonly owner: number } {
+  return { type: row.type as KeyType, owner: Number(row.owner) };
+}

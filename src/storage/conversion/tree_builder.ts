@@ -1,0 +1,184 @@
+import { pushAll } from "../../base/arrays.ts";
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { CacheRecord, HEADER_BYTES } from "../cache/record.ts";
+import { aligned, Segment } from "../cache/segment.ts";
+import {
+  entrySize,
+  type EntryValue,
+  PackedPage,
+  PAGE_BYTES,
+  PAGE_HEADER_BYTES,
+} from "../pages/page.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+
+/** An entry of a page: see ../pages/page.ts. */
+export interface Entry {
+  readonly section: number;
+  readonly key: number;
+  readonly name: Bytes;
+  readonly tag: number;
+  readonly value: EntryValue;
+}
+
+/** The pages of sorted runs that wait to be merged, each with the position of its first entry. */
+export const RUN_TABLE = `
+CREATE TABLE conversion_run(id INTEGER PRIMARY KEY, level, section, key, name, data);
+CREATE INDEX conversion_run_in_order ON conversion_run(level, section, key, name);
+`;
+
+/** The approximate memory of an Entry without its strings. */
+const ENTRY_OBJECT_BYTES = 100;
+/** An inner page takes this many children, however long their bounds are. */
+const CHILDREN_MIN = 4;
+
+/** The approximate memory of an entry, in bytes. */
+export function memoryOf({ name, tag, value }: Entry): number {
+  return ENTRY_OBJECT_BYTES + entrySize(name, tag, value);
+}
+
+/** Builds one tree at a time from its leaves up, by an external merge sort: see README.md. */
+export class TreeBuilder {
+  readonly #addRun: SqlStatement;
+  readonly #firstRun: SqlStatement;
+  readonly #deleteRun: SqlStatement;
+  readonly #addPage: SqlStatement;
+  readonly #page = new PackedPage();
+  readonly #record = recordFor(PAGE_BYTES);
+  #lastId: number;
+
+  constructor(sql: SqlDatabase) {
+    this.#addRun = sql.prepare("INSERT INTO conversion_run VALUES (NULL, ?, ?, ?, ?, ?)");
+    this.#firstRun = sql.prepare(
+      "SELECT id, level, data FROM conversion_run ORDER BY level, section, key, name LIMIT 1",
+    );
+    this.#deleteRun = sql.prepare("DELETE FROM conversion_run WHERE id = ?");
+    this.#addPage = sql.prepare("INSERT INTO page VALUES (?, ?, ?)");
+    this.#lastId = Number(sql.prepare("SELECT max(id) AS id FROM page").get()?.id ?? 0);
+  }
+
+  get hasRuns(): boolean {
+    return this.#firstRun.get() !== undefined;
+  }
+
+  /** Sorts entries and stores them for `merge`. */
+  addRun(entries: Entry[], level = 0): void {
+    for (const some of paginate(entries.sort(compare), level)) {
+      const [{ section, key, name }] = some;
+      // Not all drivers can bind an empty BLOB.
+      this.#addRun.run(level, section, key, toBuffer("n" + name), this.#encode(some, level));
+    }
+  }
+
+  /** Merges about `bytes` of the runs. Returns the root when the tree is complete. */
+  merge(owner: number, bytes: number): Uint8Array | undefined {
+    const entries: Entry[] = [];
+    let next = this.#firstRun.get();
+    const level = Number(next?.level);
+    for (let pages = 0; next?.level === level && (bytes > 0 || pages < CHILDREN_MIN); pages++) {
+      const some = this.#decode(next.data as Uint8Array);
+      for (const entry of some) bytes -= memoryOf(entry);
+      pushAll(entries, some);
+      this.#deleteRun.run(next.id);
+      next = this.#firstRun.get();
+    }
+    if (next === undefined) return this.build(owner, entries, level);
+    entries.sort(compare);
+    if (next.level === level) {
+      // Entries of other runs may come between those after the first entry that is left.
+      const [bound] = this.#decode(next.data as Uint8Array);
+      const end = entries.findIndex((entry) => compare(entry, bound) > 0);
+      if (end >= 0) this.addRun(entries.splice(end), level);
+    }
+    this.addRun(this.#write(owner, paginate(entries, level), level), level + 1);
+    return undefined;
+  }
+
+  /** Writes a tree with all entries of a level. Returns its root, valid until the next call. */
+  build(owner: number, entries: Entry[], level = 0): Uint8Array {
+    const pages = paginate(entries.sort(compare), level);
+    const isRoot = level === 0 ? sizeOf(entries) <= PAGE_BYTES : pages.length === 1;
+    if (isRoot) return this.#encode(entries, level);
+    return this.build(owner, this.#write(owner, pages, level), level + 1);
+  }
+
+  /** Stores consecutive pages. Returns their entries for the next level. */
+  #write(owner: number, pages: readonly Entry[][], level: number): Entry[] {
+    return pages.map((entries, at) => {
+      this.#addPage.run(++this.#lastId, owner, this.#encode(entries, level));
+      const [first] = entries;
+      const before = level === 0 ? pages[at - 1]?.at(-1) : undefined;
+      const name = before === undefined ? first.name : nameBetween(before, first);
+      const count = entries.reduce((sum, { value }) => sum + (level === 0 ? 1 : Number(value)), 0);
+      return { section: first.section, key: first.key, name, tag: this.#lastId, value: count };
+    });
+  }
+
+  #open(bytes: number): CacheRecord {
+    return bytes <= PAGE_BYTES ? this.#record : recordFor(bytes);
+  }
+
+  #encode(entries: readonly Entry[], level: number): Uint8Array {
+    const record = this.#open(sizeOf(entries));
+    const page = this.#page.clear(record, level);
+    for (const { section, key, name, tag, value } of entries) {
+      page.insert(page.count, section, key, name, tag, value);
+    }
+    return new Uint8Array(record.segment.bytes.buffer, record.valueAt, record.valueLength);
+  }
+
+  #decode(data: Uint8Array): Entry[] {
+    const record = this.#open(data.length);
+    record.segment.bytes.set(data, record.valueAt);
+    const page = this.#page.open(record);
+    return Array.from({ length: page.count }, (_, at) => ({
+      section: page.section(at),
+      key: page.key(at),
+      name: page.name(at),
+      tag: page.tag(at),
+      value: page.level === 0 ? page.value(at) : page.number(at),
+    }));
+  }
+}
+
+/** A record outside of any cache, with space for a value of this size. */
+export function recordFor(bytes: number): CacheRecord {
+  return new CacheRecord(new Segment(new ArrayBuffer(aligned(HEADER_BYTES + bytes))), 0);
+}
+
+function compare(a: Entry, b: Entry): number {
+  if (a.section !== b.section) return a.section - b.section;
+  if (a.key !== b.key) return a.key < b.key ? -1 : 1;
+  return a.name < b.name ? -1 : Number(a.name > b.name);
+}
+
+/** The shortest name for a bound that is after one entry, and not after the next. */
+function nameBetween(before: Entry, next: Entry): Bytes {
+  if (before.section !== next.section || before.key !== next.key) return "";
+  let common = 0;
+  while (before.name.charCodeAt(common) === next.name.charCodeAt(common)) common++;
+  return next.name.slice(0, common + 1);
+}
+
+function sizeOf(entries: readonly Entry[]): number {
+  let bytes = PAGE_HEADER_BYTES;
+  for (const { name, tag, value } of entries) bytes += entrySize(name, tag, value);
+  return bytes;
+}
+
+/** Divides sorted entries into full pages. */
+function paginate(entries: readonly Entry[], level: number): Entry[][] {
+  const pages: Entry[][] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    const size = entrySize(entry.name, entry.tag, entry.value);
+    const last = pages.at(-1);
+    bytes += size;
+    if (last !== undefined && (bytes <= PAGE_BYTES || (level > 0 && last.length < CHILDREN_MIN))) {
+      last.push(entry);
+    } else {
+      pages.push([entry]);
+      bytes = PAGE_HEADER_BYTES + size;
+    }
+  }
+  return pages;
+}
