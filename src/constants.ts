@@ -19,6 +19,8 @@ export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
  * changes only with it: 1 is the first release, and a cluster rises when all its members know more.
  */
 export const STATE_VERSION_NEWEST = 6;
+/** Releases that know only earlier versions cannot open the state.db of this one. */
+export const SNAPSHOT_VERSION_MIN = 6;
 
 // --- requests ----------------------------------------------------------------------------------
 /** A bulk string of this many bytes, or more, is refused (proto-max-bulk-len). */

@@ -195,6 +195,7 @@ export class NodeCore {
           storage.ops.growthBytes + diskReserveBytes(storage.disk, storage.directory.path),
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
+      outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
       certificate,
       apart: () => this.cluster.apart,
     });

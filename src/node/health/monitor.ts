@@ -35,6 +35,7 @@ export interface HealthMonitorOptions {
   /** `snapshotBytes`: the free space that it takes to receive a snapshot of the present data. */
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
   readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
+  readonly outdatedPeers: () => NodeId[];
   readonly certificate: () => CertificateFacts | undefined;
   readonly apart: () => string | undefined;
 }
@@ -152,6 +153,7 @@ export class HealthMonitor {
       applied: ops.applied.index,
       digest: ops.applied.digest,
       ...this.#space,
+      outdatedPeers: this.#options.outdatedPeers(),
       exceededLimits: dataLimits.all.filter((limit) => dataLimits.refusesWrites(limit))
         .map(({ databases: [db, ...more], maxBytes }) =>
           more.length === 0 ? { db, maxBytes } : { maxBytes }

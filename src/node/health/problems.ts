@@ -25,6 +25,7 @@ export const SEVERITIES = {
   member_lagging: "warning",
   two_voters: "warning",
   upgrade_incomplete: "warning",
+  upgrade_required: "warning",
   disk_full: "warning",
   disk_space_low: "warning",
   snapshot_blocked: "warning",
@@ -154,7 +155,17 @@ function* members(facts: HealthFacts): Problems {
   }
 }
 
-function* versions({ status: { members, version } }: HealthFacts): Problems {
+function* versions(facts: HealthFacts): Problems {
+  const { members, version } = facts.status;
+  const outdated = reports(facts).flatMap(([, own]) => own.outdatedPeers ?? []);
+  for (const member of members.filter(({ id }) => outdated.includes(id))) {
+    yield problem(
+      "upgrade_required",
+      `${nameOf(member)} cannot catch up: it needs a snapshot that its release cannot read`,
+      "Upgrade this node next, with the same data directory.",
+      member.id,
+    );
+  }
   const newest = maxOf(members.map(({ knows = 0 }) => knows));
   const holding = members.filter(({ knows = 0 }) => knows <= version);
   if (newest <= version || holding.length === 0) return;

@@ -19,6 +19,8 @@ const NodeFactsSchema = v.object({
   snapshotSpace: optionalSpace,
   /** Absent unless the node needs a snapshot now, and has refused it for lack of space. */
   blockedSnapshot: optionalSpace,
+  /** The nodes that need a snapshot from this one, and whose release cannot read it. */
+  outdatedPeers: v.optional(v.array(number)),
   /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */

@@ -3,7 +3,7 @@ import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
-import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
+import { SNAPSHOT_IDLE_MS, SNAPSHOT_VERSION_MIN } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { NodeId, PeerStatus, SnapshotMeta } from "../../raft/types.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
@@ -56,6 +56,9 @@ const RETRY_MS_MAX = 10_000;
 const RETRY_MAKINGS = 4;
 /** An interrupted transfer keeps its snapshot open for this long, so that it can resume. */
 const RESUME_MS = 30_000;
+/** A peer counts as waiting for its upgrade for this long after it last needed a snapshot. */
+const WITHHELD_MS = 3 * RETRY_MS_MAX;
+const TOO_OLD = "its release cannot read the snapshots of this one. Upgrade it: it then catches up";
 const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
 /** Pause between checks whether the log is written, before a snapshot replaces it. */
@@ -84,6 +87,8 @@ export class Snapshots implements SnapshotService {
   readonly #interrupted = new Map<NodeId, { reader: SnapshotReader; untilMs: number }>();
   readonly #transfers = new Map<NodeId, Transfer>();
   readonly #retryMs = new Map<NodeId, number>();
+  /** When a snapshot was last withheld from a peer of an earlier release. */
+  readonly #withheldMs = new Map<NodeId, number>();
   #server: Server | undefined;
   #usedMs = 0;
   #isInstalling = false;
@@ -122,6 +127,11 @@ export class Snapshots implements SnapshotService {
     return hold;
   }
 
+  /** The peers that need a snapshot from this node, and must be upgraded to read it. */
+  get outdatedPeers(): NodeId[] {
+    return [...this.#withheldMs.keys()];
+  }
+
   tick(nowMs: number): void {
     const server = this.#server;
     if (server === undefined) return;
@@ -133,6 +143,10 @@ export class Snapshots implements SnapshotService {
       if (transfer.isOver && !isWanted) this.#transfers.delete(id);
     }
     for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
+    for (const [id, atMs] of this.#withheldMs) {
+      const isOutdated = this.#isTooOld(server.features.versions.knownBy(id));
+      if (!isOutdated || nowMs - atMs >= WITHHELD_MS) this.#withheldMs.delete(id);
+    }
     this.#source.tick(nowMs);
     this.missingSpace = this.#findMissingSpace();
     // Refused offers do not count: an earlier snapshot may be what takes the space.
@@ -376,7 +390,11 @@ export class Snapshots implements SnapshotService {
   }
 
   async #send(peer: NodeId, transfer: Transfer): Promise<SnapshotInfo> {
-    const { storage: { log }, open, clock } = this.#options;
+    const { storage: { log }, clock } = this.#options;
+    if (this.#isTooOld(this.#server!.features.versions.knownBy(peer))) {
+      this.#withheldMs.set(peer, this.#server!.monotonicMs());
+      throw new PeerRefusal(TOO_OLD);
+    }
     // The log must continue from the snapshot.
     const reader = await this.#source.open(({ index, term }) => log.term(index) === term);
     const { info } = reader;
@@ -389,7 +407,11 @@ export class Snapshots implements SnapshotService {
       const { index, bytes } = info;
       transfer.index = index;
       this.#repeated.tell("info", "sending a snapshot", { node: peer, index, bytes });
-      transfer.sender = new SnapshotSender((handler) => open(peer, handler), reader, clock);
+      transfer.sender = new SnapshotSender(
+        (handler) => this.#connect(peer, handler),
+        reader,
+        clock,
+      );
       await transfer.sender.run();
       this.#release(peer);
       return info;
@@ -402,6 +424,20 @@ export class Snapshots implements SnapshotService {
         this.#interrupted.set(peer, { reader, untilMs: clock.monotonicMs() + RESUME_MS });
       } else reader.close();
     }
+  }
+
+  /** Checks the release again, as the peer may have restarted, or have had no other connection. */
+  async #connect(peer: NodeId, handler: FrameHandler): Promise<PeerConnection> {
+    const connection = await this.#options.open(peer, handler);
+    if (!this.#isTooOld(connection.remote.knows)) return connection;
+    connection.close(TOO_OLD);
+    throw new PeerRefusal(TOO_OLD);
+  }
+
+  /** Whether a peer that knows this version would install a snapshot, and then fail to open it. */
+  #isTooOld(knows = Infinity): boolean {
+    return knows < SNAPSHOT_VERSION_MIN &&
+      this.#server!.features.versions.newest >= SNAPSHOT_VERSION_MIN;
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */

@@ -73,6 +73,11 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
   ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
   [
+    "a node of an earlier release needs a snapshot",
+    factsOf([{ knows: 6, own: { outdatedPeers: [3] } }, {}, {}]),
+    "upgrade_required@3 upgrade_incomplete",
+  ],
+  [
     "maxmemory on all nodes",
     factsOf(THREE.map(() => ({ own: { exceededLimits: [{ maxBytes: 1 }] } }))),
     "maxmemory_reached",
