@@ -31,6 +31,8 @@ export interface ClusterOptions {
   readonly clocks?: readonly TestClock[];
   /** The data directories; new ones when absent. */
   readonly data?: readonly string[];
+  /** See ClusterNode. */
+  readonly program?: readonly string[];
 }
 
 /** The fields of INFO by name, such as `raft_*`. */
@@ -57,6 +59,8 @@ export class ClusterNode {
   readonly data: string;
   /** The runtime for the next start. */
   runtime: Runtime;
+  /** The command of another release, for the next start. */
+  program: readonly string[] | undefined;
   /** The flags for the next start. */
   args: readonly string[];
   readonly #options: ClusterNodeOptions;
@@ -98,7 +102,7 @@ export class ClusterNode {
    * Starts the process with additional environment variables, without waiting until it is ready.
    */
   start(more: Readonly<Record<string, string>> = {}): void {
-    const command = balsaCommand(this.runtime);
+    const command = this.program ?? balsaCommand(this.runtime);
     if (command === undefined) throw new Error(`Cannot start: no ${this.runtime} here`);
     const { wrapper = [], env } = this.#options;
     const words = [...wrapper, ...command, "serve", "--data", this.data, "--host", this.host];
@@ -209,7 +213,10 @@ export class TestCluster {
       })
     );
     const cluster = new TestCluster(nodes, options.env);
-    for (const node of nodes) node.start();
+    for (const node of nodes) {
+      node.program = options.program;
+      node.start();
+    }
     await cluster.leader();
     return cluster;
   }

@@ -1,0 +1,223 @@
+import { afterAll, expect } from "bun:test";
+import { join } from "node:path";
+import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
+import { Generator } from "../compat/generator.ts";
+import { type ClusterNode, orThrow, TestCluster } from "../system/cluster/cluster.ts";
+import {
+  balsaCommand,
+  bunPath,
+  cleanupAll,
+  DEFAULT_RUNTIME,
+  runToEnd,
+  scratchDirectory,
+  sleep,
+  startBalsa,
+  until,
+} from "../system/harness.ts";
+import { type Decoded, RespClient, RespError } from "../system/resp_client.ts";
+import { checkOut, testWithRelease } from "./release.ts";
+import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
+
+afterAll(cleanupAll);
+
+const SMALL_LOG = { BALSA_TEST_LOG_BYTES: String(256 * 1024) };
+
+/** Starts three nodes of the release, with values of every form. */
+async function releasedCluster(env?: Readonly<Record<string, string>>): Promise<TestCluster> {
+  const program = [bunPath(), join(checkOut(), "cli/main.ts")];
+  const cluster = await TestCluster.start({ program, env });
+  const leader = await cluster.leader();
+  await until(async () => await versionOf(leader) === 4, "the version of the release");
+  (await (await leader.client()).pipeline(everyForm(1300))).forEach(orThrow);
+  return cluster;
+}
+
+async function statusOf(node: ClusterNode): Promise<Decoded[]> {
+  return orThrow(await node.command("RAFT.CLUSTER", "STATUS")) as Decoded[];
+}
+
+async function versionOf(node: ClusterNode): Promise<Decoded> {
+  const status = await statusOf(node);
+  return status[status.indexOf("version") + 1];
+}
+
+async function upgrade(node: ClusterNode): Promise<void> {
+  if (node.isRunning) expect(await node.stop()).toBe(0);
+  node.program = undefined;
+  node.start();
+  await node.ready();
+  expect(node.output).toMatch(/cannot go back[^]*state.db is converted/);
+}
+
+async function lead(cluster: TestCluster, node: ClusterNode): Promise<void> {
+  const id = (await node.info())!.raft_node_id;
+  await until(async () => {
+    const leader = await cluster.leader();
+    if (leader !== node) await leader.command("RAFT.TRANSFER_LEADER", id);
+    return leader === node;
+  }, "the transfer of the leadership");
+}
+
+/** The data of the first database. Hashes and sets are sorted, as their order may change. */
+async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
+  const client = await RespClient.open(port);
+  const view: Record<string, Decoded[]> = {};
+  for (const key of await client.command("KEYS", "*") as string[]) {
+    const type = String(await client.command("TYPE", key));
+    view[key] = (await client.pipeline(readsOf(key, type))).map(orThrow);
+    if (type === "hash" || type === "set") (view[key][0] as string[]).sort();
+  }
+  client.close();
+  return view;
+}
+
+/** Expects equal digests of all replies, and equal data as each node has them. */
+async function expectAgreement(cluster: TestCluster): Promise<void> {
+  await cluster.converged();
+  const views: Record<string, Decoded[]>[] = [];
+  for (const { port } of cluster.nodes) views.push(await viewOf(port));
+  for (const view of views) expect(view).toEqual(views[0]);
+  expect(cluster.output).not.toMatch(/digest|differ/i);
+}
+
+/** Sends random commands to the nodes in turn, some of them in transactions with WATCH. */
+class Load {
+  readonly counts = { written: 0, committed: 0, aborted: 0 };
+  readonly failures: string[] = [];
+  away: ClusterNode | undefined;
+  readonly #generator = new Generator(1, ON_EVERY_FORM, 0);
+  #isOver = false;
+  #turn: Promise<void> = Promise.resolve();
+  readonly #done: Promise<void>;
+
+  constructor(nodes: readonly ClusterNode[]) {
+    this.#done = (async () => {
+      for (let at = 0; !this.#isOver; at++) {
+        const present = nodes.filter((node) => node !== this.away);
+        await (this.#turn = this.#write(present[at % present.length]));
+      }
+    })();
+  }
+
+  async avoid(node: ClusterNode | undefined): Promise<void> {
+    this.away = node;
+    await this.#turn;
+  }
+
+  async more(): Promise<void> {
+    const { written } = this.counts;
+    await Promise.race([this.#done, until(() => this.counts.written > written + 150, "writes")]);
+  }
+
+  stop(): Promise<void> {
+    this.#isOver = true;
+    return this.#done;
+  }
+
+  #next(): readonly string[] {
+    for (;;) {
+      const argv = this.#generator.next();
+      // Keys that expire meanwhile would make the nodes' data differ when they are compared.
+      if (!/EXPIRE/i.test(argv[0])) return argv;
+    }
+  }
+
+  async #write(node: ClusterNode): Promise<void> {
+    const client = await RespClient.open(node.port);
+    const watched = ["set:0", "hash:0", "list:0", "stream:0", "long:0", "zset:3"];
+    orThrow(await client.command("WATCH", ...watched));
+    const replies = await client.pipeline([
+      ...Array.from({ length: 4 }, () => this.#next()),
+      ["MULTI"],
+      ["SPOP", "integers:2"],
+      ["INCR", "committed"],
+      ["EXEC"],
+    ]);
+    client.close();
+    for (const reply of replies) {
+      const isRefused = reply instanceof RespError && !/^(ERR|WRONGTYPE|NOGROUP)/.test(reply.text);
+      if (isRefused) this.failures.push(reply.text);
+    }
+    this.counts[replies.at(-1) === null ? "aborted" : "committed"]++;
+    this.counts.written += 5;
+    await sleep(2);
+  }
+}
+
+testWithRelease("a cluster of the release is upgraded node by node under writes", async () => {
+  const cluster = await releasedCluster();
+  let load = new Load(cluster.nodes);
+  let [committed, aborted] = [0, 0];
+  for (const node of cluster.nodes) {
+    await load.more();
+    await load.avoid(node);
+    await upgrade(node);
+    await load.avoid(undefined);
+    await load.more();
+    await lead(cluster, node);
+    await load.more();
+    await load.stop();
+    expect(load.failures).toEqual([]);
+    committed += load.counts.committed;
+    aborted += load.counts.aborted;
+    await expectAgreement(cluster);
+    const isLast = node === cluster.nodes.at(-1);
+    expect(await versionOf(node)).toBe(isLast ? STATE_VERSION_NEWEST : 4);
+    expect(await node.command("GET", "committed")).toBe(`${committed}`);
+    if (!isLast) load = new Load(cluster.nodes);
+  }
+  expect(Math.min(committed, aborted)).toBeGreaterThan(0);
+  await cluster.stop();
+});
+
+/** Stops a node, and purges the entries that it lacks from the logs of the others. */
+async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<void> {
+  await node.stop();
+  const leader = await cluster.leader();
+  const last = Number((await leader.info())!.raft_last_index);
+  await until(async () => {
+    orThrow(await leader.command("SET", "filler", "x".repeat(200_000)));
+    orThrow(await leader.command("SPOP", "integers:2"));
+    return Number((await leader.info())!.raft_snapshot_index) > last + 1;
+  }, "the log to be purged");
+}
+
+testWithRelease("snapshots go from the release to this one, and never back", async () => {
+  const cluster = await releasedCluster(SMALL_LOG);
+  const oldLeader = await cluster.leader();
+  const [upgraded, behind] = await cluster.followers();
+  await leaveBehind(cluster, upgraded);
+  await upgrade(upgraded);
+  await until(() => /converted[^]*converted[^]*snapshot installed/.test(upgraded.output), "it");
+  await expectAgreement(cluster);
+
+  await lead(cluster, upgraded);
+  await leaveBehind(cluster, behind);
+  behind.start();
+  const isReported = async () => /upgrade_required/.test(JSON.stringify(await statusOf(upgraded)));
+  await until(isReported, "the problem");
+  expect(upgraded.output).toMatch(/snapshot not sent.*Upgrade it/);
+  expect(await behind.stop()).toBe(0);
+  expect(behind.output).not.toMatch(/snapshot (received|installed)/);
+  await upgrade(behind);
+  await until(async () => !await isReported(), "the end of the problem");
+  await expectAgreement(cluster);
+
+  // The data of this backup are still at the version of the release.
+  const [backup, data] = [join(scratchDirectory(), "backup"), join(scratchDirectory(), "data")];
+  for (
+    const words of [["backup", backup, "-p", `${upgraded.port}`], [
+      "restore",
+      backup,
+      "--data",
+      data,
+    ]]
+  ) {
+    const { code, output } = await runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, ...words]);
+    expect(code, output).toBe(0);
+  }
+  const restored = await startBalsa({ data, http: false });
+  expect(await viewOf(restored.port)).toEqual(await viewOf(oldLeader.port));
+  await restored.stop();
+  await cluster.stop();
+});
