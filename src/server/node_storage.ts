@@ -15,7 +15,8 @@ import type { WorkLimits } from "../storage/keys/options.ts";
 import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
-import { type LogWriter, WorkerLogWriter } from "../storage/log/writer.ts";
+import type { LogWriter } from "../storage/log/types.ts";
+import { WorkerLogWriter } from "../storage/workers/log_writer.ts";
 import { DiskReserve } from "../storage/reserve.ts";
 import { checkStateAside, type CheckTask } from "../storage/snapshots/check.ts";
 import { SnapshotMaker } from "../storage/snapshots/maker.ts";
@@ -27,8 +28,12 @@ import {
 import { SnapshotStore } from "../storage/snapshots/store.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
 import { type BesideKeys, makeBesideKeys } from "./beside_keys.ts";
+import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb/rdb_files.ts";
 import { type RdbFile, type RdbTask, writeRdbAside } from "./rdb/task.ts";
+
+/** A log that is due for compaction fills this many of its databases. */
+const LOG_DATABASES = 4;
 
 /** The open storage of one node. */
 export interface NodeStorage {
@@ -65,7 +70,7 @@ export interface StorageOutside {
   readonly disk: Disk;
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
   checkpointer(state: SqlDatabase, driver: SqliteDriver): Checkpointer;
-  logWriter(log: SqlDatabase, driver: SqliteDriver): LogWriter;
+  logWriter(driver: SqliteDriver): LogWriter;
   stateFile(options: StateFileOptions): StateFile;
   checkState(task: CheckTask): Promise<void>;
   writeRdb(task: RdbTask): Promise<RdbFile>;
@@ -78,7 +83,7 @@ export const SYSTEM_STORAGE: StorageOutside = {
   disk: SYSTEM_DISK,
   openDirectory: openDataDirectory,
   checkpointer: (state, driver) => new WorkerCheckpointer(state, driver.name),
-  logWriter: (log, driver) => new WorkerLogWriter(log.path, driver.name),
+  logWriter: (driver) => new WorkerLogWriter(driver.name),
   stateFile: (options) => new SqliteStateFile(options),
   checkState: checkStateAside,
   writeRdb: writeRdbAside,
@@ -90,6 +95,8 @@ export interface NodeStorageOptions {
   readonly workLimits?: WorkLimits;
   /** Memory for recent entries of the log; has a default. */
   readonly logCacheBytes?: number;
+  /** The size at which the log is compacted. By default it depends on the file system. */
+  readonly logBytesMax?: number;
   /** Which thread writes the log; "inline" if absent. */
   readonly logWriter?: LogWriterMode;
   readonly outside?: StorageOutside;
@@ -124,9 +131,11 @@ function open(
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
+    const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     log = openRaftLog(driver, directory.logPath, {
       disk,
       cacheBytes: options.logCacheBytes,
+      databaseBytes: logBytesMax / LOG_DATABASES,
       writer: options.logWriter,
       makeWriter: outside.logWriter,
       reserve,
