@@ -79,8 +79,8 @@ function transact<T>(sql: SqlDatabase, run: () => T): T {
 
 /** The keys that have an owner, in the order of their ids. */
 class Conversion {
-  /** The keys that were left at the start, those converted since, and the old rows that were read. */
-  readonly progress: { keys: number; converted: number; rows: number };
+  /** The keys that are left, the old rows read since the start, and the pages of the file. */
+  readonly progress: { keysLeft: number; rowsRead: number; pagesWritten: number };
   readonly #rows: OldRows;
   readonly #builder: TreeBuilder;
   readonly #stepBytes: number;
@@ -100,7 +100,7 @@ class Conversion {
     this.#lastId = Number(last_id);
     this.#unfinished = JSON.parse(String(unfinished)) ?? undefined;
     const left = sql.prepare("SELECT count(owner) AS keys FROM keys WHERE id > ?").get(last_id);
-    this.progress = { keys: Number(left?.keys), converted: 0, rows: 0 };
+    this.progress = { keysLeft: Number(left?.keys), rowsRead: 0, pagesWritten: 0 };
   }
 
   /** Does the work of one transaction. Returns true when none is left. */
@@ -117,9 +117,10 @@ class Conversion {
         if (key.is_purged) this.#delete(key);
         else if (this.#leftBytes <= 0 || !this.#convert(key)) break;
         this.#lastId = Number(key.id);
-        this.progress.converted++;
+        this.progress.keysLeft--;
       }
     }
+    this.progress.pagesWritten = this.#builder.pages;
     rows.query("UPDATE conversion SET last_id = ?, unfinished = ?")
       .run(this.#lastId, JSON.stringify(this.#unfinished ?? null));
     return false;
@@ -141,7 +142,7 @@ class Conversion {
 
   #spend(bytes: number): void {
     this.#leftBytes -= ROW_BYTES + bytes;
-    this.progress.rows++;
+    this.progress.rowsRead++;
   }
 
   /** Deletes a key of a flushed database. */
@@ -162,7 +163,7 @@ class Conversion {
     const read = (table: OldTable, row: SqlRow, bytes: number): void => {
       reader.read(table, row);
       readBytes += ROW_BYTES + bytes;
-      this.progress.rows++;
+      this.progress.rowsRead++;
     };
     const isEnough = (): boolean => Math.max(readBytes, reader.bytes) >= this.#stepBytes;
     const isRead = packed !== "" || this.#rows.take({ type, owner }, read, isEnough);

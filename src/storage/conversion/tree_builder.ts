@@ -56,6 +56,11 @@ export class TreeBuilder {
     this.#lastId = Number(sql.prepare("SELECT max(id) AS id FROM page").get()?.id ?? 0);
   }
 
+  /** The number of pages that are written so far. */
+  get pages(): number {
+    return this.#lastId;
+  }
+
   get hasRuns(): boolean {
     return this.#firstRun.get() !== undefined;
   }
