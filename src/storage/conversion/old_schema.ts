@@ -56,7 +56,8 @@ export function finishSchema(sql: SqlDatabase): void {
   sql.exec(`UPDATE database SET data_bytes = (
     SELECT ifnull(sum(${KEY_BYTES} + length(key) + CASE WHEN owner IS NULL
       THEN ifnull(length(value), 0) ELSE json_extract(details, '$.data_bytes') END), 0)
-    FROM keys WHERE id > database.slot * ${SLOT_STRIDE} AND id < (database.slot + 1) * ${SLOT_STRIDE}
+    FROM keys
+    WHERE id > database.slot * ${SLOT_STRIDE} AND id < (database.slot + 1) * ${SLOT_STRIDE}
   )`);
   createViews(sql);
   sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);

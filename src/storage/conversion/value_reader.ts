@@ -77,7 +77,7 @@ export class ValueReader {
         return this.#json(bytesFromSql(row.data), Number(row.is_change) === 1);
       case "stream": {
         const { last_ms, last_seq, deleted_ms, deleted_seq, added } = row;
-        const value = packWide(last_ms, last_seq, deleted_ms, deleted_seq, added);
+        const value = packWide([last_ms, last_seq, deleted_ms, deleted_seq, added]);
         return this.#add(layout.COUNTERS, 0, "", 0, value);
       }
       case "stream_entry": {
@@ -89,7 +89,7 @@ export class ValueReader {
           .forEach((each) => this.read("stream_entry", each));
       case "stream_node": {
         const id = idOf(row);
-        const value = packWide(row.live, row.deleted, row.bytes, row.last_ms, row.last_seq) +
+        const value = packWide([row.live, row.deleted, row.bytes, row.last_ms, row.last_seq]) +
           bytesFromSql(row.fields);
         return this.#add(layout.NODES, layout.idKey(id), layout.idRest(id), 0, value);
       }
@@ -97,7 +97,7 @@ export class ValueReader {
         return this.#pending(row);
       case "stream_consumer": {
         // Redis does the same for data from before 7.2.
-        const value = packWide(row.seen_at_ms, row.active_at_ms ?? row.seen_at_ms);
+        const value = packWide([row.seen_at_ms, row.active_at_ms ?? row.seen_at_ms]);
         const [group, number] = [
           this.#number(row.group_name),
           this.#number(row.group_name, row.name),
@@ -107,7 +107,7 @@ export class ValueReader {
       case "stream_group": {
         const [name, value] = [
           bytesFromSql(row.name),
-          packWide(row.last_ms, row.last_seq, row.read),
+          packWide([row.last_ms, row.last_seq, row.read]),
         ];
         return this.#groupItem(layout.GROUPS, 0, name, this.#number(row.name), value);
       }
@@ -149,7 +149,7 @@ export class ValueReader {
     this.#named(name, place, bytesFromSql(row.value));
     if (row.expire_at_ms === null) return;
     this.#add(FIELD_EXPIRIES, keyOfName(name), name, 0, Number(row.expire_at_ms));
-    this.#add(BY_EXPIRY, Number(row.expire_at_ms), packNumbers(place) + name);
+    this.#add(BY_EXPIRY, Number(row.expire_at_ms), packNumbers([place]) + name);
   }
 
   #stringPart(data: Bytes): void {
@@ -174,7 +174,8 @@ export class ValueReader {
   }
 
   /** The number of a group or of one of its consumers. The first use stores it in their row. */
-  #number(...key: [group: SqlValue] | [group: SqlValue, consumer: SqlValue]): number {
+  #number(group: SqlValue, consumer?: SqlValue): number {
+    const key = consumer === undefined ? [group] : [group, consumer];
     const [table, where] = key.length === 1
       ? ["stream_group", "WHERE owner = ? AND name = ?"]
       : ["stream_consumer", "WHERE owner = ? AND group_name = ? AND name = ?"];
@@ -219,12 +220,12 @@ export class ValueReader {
       const limits = find.get(this.#owner, "", "limits") ??
         { ms: PRODUCED_LIMITS.durationS, seq: PRODUCED_LIMITS.sizeMax };
       const counts = find.get(this.#owner, "", "counts") ?? { ms: 0, seq: 0 };
-      const value = packWide(limits.ms, limits.seq, counts.ms, counts.seq);
+      const value = packWide([limits.ms, limits.seq, counts.ms, counts.seq]);
       return this.#add(layout.PRODUCER_LIMITS, 0, "", 0, value);
     }
     const [prefix, place] = [prefixOf(producer), Number(row.place)];
-    this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide(row.ms, row.seq));
-    this.#add(layout.PRODUCED_IN_TURN, 0, prefix + packNumbers(place), 0, iid);
+    this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide([row.ms, row.seq]));
+    this.#add(layout.PRODUCED_IN_TURN, 0, prefix + packNumbers([place]), 0, iid);
     if (!isFirst) return;
     const newest = this.#rows.query(`SELECT max(place) AS n ${own}`).get(this.#owner, row.producer);
     this.#add(layout.PRODUCERS, Number(newest?.n), producer);
@@ -236,8 +237,8 @@ function wideOf(value: SqlValue): Uint64 {
   return typeof value === "string" ? BigInt(value.slice(1)) : Number(value);
 }
 
-function packWide(...values: SqlValue[]): Bytes {
-  return packNumbers(...values.map(wideOf));
+function packWide(values: readonly SqlValue[]): Bytes {
+  return packNumbers(values.map(wideOf));
 }
 
 function idOf(row: SqlRow): StreamId {
