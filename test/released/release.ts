@@ -8,9 +8,11 @@ import { ROOT, scratchDirectory } from "../system/harness.ts";
 /** The last release that stored elements in rows. */
 export const RELEASE = "2f0abcb";
 
+export const hasRelease = spawnSync("git", ["cat-file", "-e", RELEASE], { cwd: ROOT }).status === 0;
+
 /** `test` for tests that run the release. */
 export const testWithRelease = testWhere(
-  spawnSync("git", ["cat-file", "-e", RELEASE], { cwd: ROOT }).status === 0,
+  hasRelease,
   `the commit ${RELEASE}: git fetch --unshallow`,
 );
 

@@ -2,7 +2,12 @@ import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
 import { Generator } from "../compat/generator.ts";
-import { type ClusterNode, orThrow, TestCluster } from "../system/cluster/cluster.ts";
+import {
+  type ClusterNode,
+  type ClusterOptions,
+  orThrow,
+  TestCluster,
+} from "../system/cluster/cluster.ts";
 import {
   balsaCommand,
   bunPath,
@@ -20,12 +25,13 @@ import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 
 afterAll(cleanupAll);
 
+const TIMEOUT_MS = 300_000;
 const SMALL_LOG = { BALSA_TEST_LOG_BYTES: String(256 * 1024) };
 
 /** Starts three nodes of the release, with values of every form. */
-async function releasedCluster(env?: Readonly<Record<string, string>>): Promise<TestCluster> {
+async function releasedCluster(options: ClusterOptions): Promise<TestCluster> {
   const program = [bunPath(), join(checkOut(), "cli/main.ts")];
-  const cluster = await TestCluster.start({ program, env });
+  const cluster = await TestCluster.start({ ...options, program });
   const leader = await cluster.leader();
   await until(async () => await versionOf(leader) === 4, "the version of the release");
   (await (await leader.client()).pipeline(everyForm(1300))).forEach(orThrow);
@@ -39,6 +45,29 @@ async function statusOf(node: ClusterNode): Promise<Decoded[]> {
 async function versionOf(node: ClusterNode): Promise<Decoded> {
   const status = await statusOf(node);
   return status[status.indexOf("version") + 1];
+}
+
+async function backedUpIndex(node: ClusterNode): Promise<number> {
+  const status = await statusOf(node);
+  const backup = status[status.indexOf("backup") + 1] as Decoded[];
+  const field = (name: string) => Number(backup[backup.indexOf(name) + 1]);
+  return field("snapshot_index") > 0 ? field("index") : 0;
+}
+
+async function run(...words: string[]): Promise<void> {
+  const { code, output } = await runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, ...words]);
+  expect(code, output).toBe(0);
+}
+
+async function expectRestored(
+  from: readonly string[],
+  view: Record<string, Decoded[]>,
+): Promise<void> {
+  const data = join(scratchDirectory(), "data");
+  await run("restore", ...from, "--data", data);
+  const restored = await startBalsa({ data, http: false });
+  expect(await viewOf(restored.port)).toEqual(view);
+  await restored.stop();
 }
 
 async function upgrade(node: ClusterNode): Promise<void> {
@@ -118,7 +147,7 @@ class Load {
     for (;;) {
       const argv = this.#generator.next();
       // Keys that expire meanwhile would make the nodes' data differ when they are compared.
-      if (!/EXPIRE/i.test(argv[0])) return argv;
+      if (!/EXPIRE/i.test(argv[0]) && !argv.includes("PX")) return argv;
     }
   }
 
@@ -145,7 +174,8 @@ class Load {
 }
 
 testWithRelease("a cluster of the release is upgraded node by node under writes", async () => {
-  const cluster = await releasedCluster();
+  const backups = `file://${scratchDirectory()}`;
+  const cluster = await releasedCluster({ args: ["--backup-to", backups] });
   let load = new Load(cluster.nodes);
   let [committed, aborted] = [0, 0];
   for (const node of cluster.nodes) {
@@ -164,11 +194,14 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
     const isLast = node === cluster.nodes.at(-1);
     expect(await versionOf(node)).toBe(isLast ? STATE_VERSION_NEWEST : 4);
     expect(await node.command("GET", "committed")).toBe(`${committed}`);
+    const index = (await node.info())!.raft_applied;
+    await until(async () => await backedUpIndex(node) >= Number(index), "the backup");
+    await expectRestored([backups, "--at", index], await viewOf(node.port));
     if (!isLast) load = new Load(cluster.nodes);
   }
   expect(Math.min(committed, aborted)).toBeGreaterThan(0);
   await cluster.stop();
-});
+}, TIMEOUT_MS);
 
 /** Stops a node, and purges the entries that it lacks from the logs of the others. */
 async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<void> {
@@ -183,7 +216,7 @@ async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<voi
 }
 
 testWithRelease("snapshots go from the release to this one, and never back", async () => {
-  const cluster = await releasedCluster(SMALL_LOG);
+  const cluster = await releasedCluster({ env: SMALL_LOG });
   const oldLeader = await cluster.leader();
   const [upgraded, behind] = await cluster.followers();
   await leaveBehind(cluster, upgraded);
@@ -204,20 +237,8 @@ testWithRelease("snapshots go from the release to this one, and never back", asy
   await expectAgreement(cluster);
 
   // The data of this backup are still at the version of the release.
-  const [backup, data] = [join(scratchDirectory(), "backup"), join(scratchDirectory(), "data")];
-  for (
-    const words of [["backup", backup, "-p", `${upgraded.port}`], [
-      "restore",
-      backup,
-      "--data",
-      data,
-    ]]
-  ) {
-    const { code, output } = await runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, ...words]);
-    expect(code, output).toBe(0);
-  }
-  const restored = await startBalsa({ data, http: false });
-  expect(await viewOf(restored.port)).toEqual(await viewOf(oldLeader.port));
-  await restored.stop();
+  const backup = join(scratchDirectory(), "backup");
+  await run("backup", backup, "-p", `${upgraded.port}`);
+  await expectRestored([backup], await viewOf(oldLeader.port));
   await cluster.stop();
-});
+}, TIMEOUT_MS);

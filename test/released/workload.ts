@@ -103,6 +103,8 @@ const SCRIPT = `
   redis.call('RPUSH', 'seen', seen)
   return seen`;
 
+const RESTORE = "redis.call('RESTORE', KEYS[2], 0, redis.call('DUMP', KEYS[1]) or '', 'REPLACE')";
+
 /** Commands on the keys of `everyForm`. */
 export const ON_EVERY_FORM: CommandMakers = ([
   (g) => ["EVAL", SCRIPT, "2", keyOf(g, "set"), keyOf(g, "hash"), few(g)],
@@ -145,6 +147,14 @@ export const ON_EVERY_FORM: CommandMakers = ([
   (g) => ["JSON.SET", keyOf(g, "json"), `$.b${few(g)}`, `[${few(g)}]`],
   (g) => ["JSON.ARRPOP", keyOf(g, "json"), "$.a"],
   (g) => ["SETRANGE", keyOf(g, "long"), `${g.prng.below(1_300_000)}`, name(g)],
+  (g) => ["SETBIT", keyOf(g, "long"), `${g.prng.below(10_000_000)}`, g.pick(["0", "1"])],
+  (g) => ["BITFIELD", keyOf(g, "long"), "SET", "u8", "9000000", few(g), "INCRBY", "u8", "0", "1"],
+  (g) => ["BITOP", "OR", "long:3", keyOf(g, "long"), keyOf(g, "long")],
+  (g) => ["SET", "long:3", "x".repeat(2 ** 20), ...g.pick([[], ["KEEPTTL"], ["PX", `1${few(g)}`]])],
+  (g) => {
+    const type = g.pick(TYPES);
+    return ["EVAL", RESTORE, "2", keyOf(g, type), `${type}:3`];
+  },
   (g) => ["APPEND", keyOf(g, "long"), name(g)],
   (g) => {
     const type = g.pick(TYPES);
