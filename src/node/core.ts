@@ -197,6 +197,7 @@ export class NodeCore {
           storage.ops.growthBytes + diskReserveBytes(storage.disk, storage.directory.path),
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
+      outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
       certificate,
       consolePorts,
       apart: () => this.cluster.apart,
