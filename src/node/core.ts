@@ -137,7 +137,7 @@ export class NodeCore {
     if (server === undefined) return;
     const nowMs = this.#options.outside.clock.monotonicMs();
     this.#lookForRoom(server, nowMs);
-    server.features.clusterRoom.tick(nowMs);
+    server.group.clusterRoom.tick(nowMs);
     server.tick();
     this.cluster.tick(nowMs);
     this.#housekeeper.tick(nowMs);
@@ -292,10 +292,10 @@ export class NodeCore {
       this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_MS;
     } else if (nowMs >= this.#handOverAtMs) {
       this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_RETRY_MS;
-      const heir = server.features.clusterRoom.heir(nowMs);
-      if (heir === undefined) return;
-      this.#options.logger.warn("disk full: another node is asked to lead", { node: heir });
-      server.transferLeader(heir);
+      const target = server.group.clusterRoom.transferTarget(nowMs);
+      if (target === undefined) return;
+      this.#options.logger.warn("disk full: another node is asked to lead", { node: target });
+      server.transferLeader(target);
     }
   }
 }

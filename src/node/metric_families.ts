@@ -272,7 +272,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "maxmemory_bytes",
     "The limit of maxmemory; 0: none.",
-    ({ server }) => server.features.dataLimits.maxBytes,
+    ({ server }) => server.group.dataLimits.maxBytes,
   ),
   counter(
     "expired_keys_total",
@@ -302,7 +302,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "cluster_disk_full",
     "1 while too few voters have room on their disks, and data are refused everywhere.",
-    ({ server }) => server.features.clusterRoom.takesData ? 0 : 1,
+    ({ server }) => server.group.clusterRoom.takesData ? 0 : 1,
   ),
 ];
 

@@ -334,8 +334,8 @@ export class Node implements RunningServer {
       const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
       while (!server.quiet && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
     }
-    server?.features.migrations.stop();
-    server?.features.source.stop();
+    server?.connections.migrations.stop();
+    server?.group.source.stop();
     for (const listener of this.#respListeners) listener.closeAll(false);
     await httpStopped;
     await sleep(clock, 5);
@@ -371,7 +371,7 @@ export class Node implements RunningServer {
       const { freeBytes } = this.#core;
       return readHistorySource({ server, storage: this.#storage, loopLateMs, freeBytes });
     });
-    if (row !== undefined) server.features.pubsubPeers.tellFigures(row);
+    if (row !== undefined) server.connections.pubsubPeers.tellFigures(row);
   }
 
   #fatal(error: unknown): void {
@@ -383,15 +383,16 @@ export class Node implements RunningServer {
 
   /** Connects the server with this node's settings. Returns what local commands see of both. */
   #view(server: Server): NodeView {
-    const { access, events, tracking } = server.features;
+    const { access, events, tracking } = server.connections;
     const { services } = this.#core;
-    server.features.pubsubPeers.onFigures = (from, row) =>
+    server.connections.pubsubPeers.onFigures = (from, row) =>
       services.run(HISTORY, () => this.#history.received(from, row));
     access.nodePassword = () => this.#limits.password;
     access.listeners.add(() => this.#http?.usersChanged());
     access.logMax = () => this.#parameters.number("acllog-max-len");
     server.answers.unread.bytesMax = this.#config.repliesBytes;
-    const { dataLimits, replicaLimit, clientMemory, source, replicas } = server.features;
+    const { dataLimits, replicaLimit, source, replicas } = server.group;
+    const { clientMemory } = server.connections;
     const { rdb, disk } = this.#storage;
     replicas.rdb = { write: (target) => rdb.write(false, target), disk };
     source.credentials = () => this.#credentials();
@@ -405,7 +406,7 @@ export class Node implements RunningServer {
     const follow = () => {
       replicaLimit.min = this.#limits.replicasMin;
       replicas.pingMs = 1000 * (this.#parameters.number("repl-ping-replica-period") || 10);
-      server.features.memoryBudget.configure(this.#parameters.number("command-memory-limit"));
+      server.group.memoryBudget.configure(this.#parameters.number("command-memory-limit"));
       clientMemory.maxBytes = this.#limits.clientBytesMax;
       source.servesStale = this.#parameters.flag("replica-serve-stale-data");
       source.priority = this.#parameters.number("replica-priority");
@@ -444,7 +445,7 @@ export class Node implements RunningServer {
     const cluster = this.#core.cluster.view(server);
     const sentinel = new SentinelNames(
       utf8Encode(this.#config.sentinelName),
-      server.features.pubsub,
+      server.connections.pubsub,
       cluster,
     );
     this.#sentinel = sentinel;

@@ -64,13 +64,13 @@ export class ServerNodeView implements NodeView {
     this.dumps = options.dumps;
     const { server } = options;
     this.pubsub = {
-      subscription: (client) => server.features.subscriptionOf(client as Session),
+      subscription: (client) => server.connections.subscriptionOf(client as Session),
       publish: (...message) => {
-        server.features.replicas.publish(...message);
-        return server.features.pubsub.publish(...message);
+        server.group.replicas.publish(...message);
+        return server.connections.pubsub.publish(...message);
       },
-      names: (space) => server.features.pubsub.names(space),
-      count: (...name) => server.features.pubsub.count(...name),
+      names: (space) => server.connections.pubsub.names(space),
+      count: (...name) => server.connections.pubsub.count(...name),
     };
   }
 
@@ -87,7 +87,7 @@ export class ServerNodeView implements NodeView {
   }
 
   get #access(): AccessControl {
-    return this.#options.server.features.access;
+    return this.#options.server.connections.access;
   }
 
   get acl(): AclView {
@@ -97,7 +97,7 @@ export class ServerNodeView implements NodeView {
       user: (name) => access.user(name),
       checkPassword: (...pair) => access.checkPassword(...pair),
       restToken: (...pair) =>
-        this.#options.server.features.restTokens.issue(...pair, randomBytes(32).toString("hex")),
+        this.#options.server.connections.restTokens.issue(...pair, randomBytes(32).toString("hex")),
       log: { entries: access.log, reset: () => access.log = [] },
       randomHex: (digits) => randomBytes(Math.ceil(digits / 2)).toString("hex").slice(0, digits),
       nodePassword: access.nodePassword(),
@@ -136,7 +136,7 @@ export class ServerNodeView implements NodeView {
   configResetStat(): void {
     const { server, infoSources } = this.#options;
     server.metrics.reset();
-    server.features.clientMemory.evicted = 0;
+    server.connections.clientMemory.evicted = 0;
     server.metrics.keysBefore = server.keyFigures;
     server.metrics.freedBefore = infoSources().cache().freedObjects;
   }
@@ -158,7 +158,7 @@ export class ServerNodeView implements NodeView {
   }
 
   setActiveExpire(on: boolean): void {
-    this.#options.server.features.expiresActively = on;
+    this.#options.server.group.expiresActively = on;
   }
 
   reload(): void {
@@ -182,31 +182,31 @@ export class ServerNodeView implements NodeView {
   }
 
   replicate(client: ClientView, place?: readonly [id: Bytes, offset: number]): void {
-    this.#options.server.features.replicas.begin(client as Session, place);
+    this.#options.server.group.replicas.begin(client as Session, place);
   }
 
   configureReplica(client: ClientView, words: readonly Bytes[]): void {
-    this.#options.server.features.replicas.configure(client as Session, words);
+    this.#options.server.group.replicas.configure(client as Session, words);
   }
 
   follow(address?: readonly [host: Bytes, port: number]): Promise<Reply> {
-    const { source } = this.#options.server.features;
+    const { source } = this.#options.server.group;
     return address === undefined ? source.leave() : source.follow(...address);
   }
 
   migrate(db: number, request: MigrateRequest): Promise<Reply> {
-    return this.#options.server.features.migrations.run(db, request);
+    return this.#options.server.connections.migrations.run(db, request);
   }
 
   readonly tracking = {
     enable: (client: ClientView, options: TrackingOptions) =>
-      this.#options.server.features.tracking.enable(client as Session, options),
+      this.#options.server.connections.tracking.enable(client as Session, options),
     disable: (client: ClientView) =>
-      this.#options.server.features.tracking.disable(client as Session),
+      this.#options.server.connections.tracking.disable(client as Session),
   };
 
   monitor(client: ClientView): void {
-    this.#options.server.features.monitor(client as Session);
+    this.#options.server.connections.monitor(client as Session);
   }
 
   async unblockClient(id: number, reply: "timeout" | "error"): Promise<boolean> {
@@ -215,7 +215,7 @@ export class ServerNodeView implements NodeView {
 
   pauseClients(timeoutMs: number, mode: "write" | "all"): void {
     const { server } = this.#options;
-    server.features.pause.set(server.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode);
+    server.connections.pause.set(server.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode);
   }
 }
 

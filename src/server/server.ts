@@ -22,17 +22,21 @@ import { readTogether, type RedisOperations } from "../storage/redis_operations.
 import { Answers } from "./clients/answers.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { nextForgettingMs } from "./beside_keys.ts";
-import { ClientFeatures } from "./clients/features.ts";
+import { Admission } from "./admission.ts";
+import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
+import { LongWrites } from "./clients/long_writes.ts";
+import { Connections } from "./connections.ts";
+import { MemoryLimit } from "./eviction/memory_limit.ts";
+import { RaftGroup } from "./group.ts";
 import { type PeerRun } from "./cluster/peer_run.ts";
 import { DigestHistory, DivergenceError } from "./cluster/digest_check.ts";
-import { DISK_FULL, NOT_AUTHENTICATED, STOPPING } from "./errors.ts";
+import { DISK_FULL, STOPPING } from "./errors.ts";
 import { type KeyFigures, keyFiguresOf } from "./monitoring/key_figures.ts";
 import type { Leadership } from "./cluster/leadership.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metrics } from "./monitoring/metrics.ts";
 import { RaftDriver } from "./cluster/raft_driver.ts";
-import { Patience } from "./patience.ts";
-import { notForSubscriber } from "./clients/subscriber_mode.ts";
+import { RequestTimeouts } from "./request_timeouts.ts";
 import { Reads } from "./reads/reads.ts";
 import type { ServerOptions } from "./options.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
@@ -42,6 +46,9 @@ import { type LogPosition, StateMachine } from "./writes/state_machine.ts";
 import { Turns } from "./turns.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import { isShort } from "./writes/disk_guard.ts";
+import { DiskLimit } from "./writes/disk_limit.ts";
+import { withUser } from "./writes/run_as.ts";
+import { WriteThrottle } from "./writes/throttle.ts";
 import { Writes } from "./writes/writes.ts";
 
 /**
@@ -51,7 +58,9 @@ import { Writes } from "./writes/writes.ts";
  */
 export class Server {
   readonly answers: Answers;
-  readonly features: ClientFeatures;
+  readonly group: RaftGroup;
+  readonly connections: Connections;
+  readonly throttle: WriteThrottle;
   readonly driver: RaftDriver;
   readonly ops: RedisOperations;
   readonly time: LogClock;
@@ -61,7 +70,11 @@ export class Server {
 
   readonly #options: ServerOptions;
   readonly #digests: DigestHistory;
-  readonly #patience: Patience;
+  readonly #timeouts: RequestTimeouts;
+  readonly #admission: Admission;
+  readonly #memoryLimit: MemoryLimit;
+  readonly #diskLimit: DiskLimit;
+  readonly #longWrites: LongWrites;
   readonly #turns: Turns;
   readonly #machine: StateMachine;
   readonly #waiters = new AppliedWaiters();
@@ -71,57 +84,121 @@ export class Server {
   #role: Role = "follower";
   #stopping = false;
 
-  /** Each part is made from the parts before it. Parts call back into the loop by its methods. */
+  /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: ServerOptions) {
-    this.#options = options;
-    this.#patience = new Patience(options.requestTimeoutMs);
-    this.#turns = new Turns(options, () => this.#turn());
-    const { raft, ops, beside, clock, link, log, snapshots } = options;
+    const { raft, ops, beside, clock, time, link, log, logger, snapshots } = options;
+    const { requestTimeoutMs, unwritten, room, diskRoom, fatal } = options;
     const { identity } = log;
     assert(identity !== undefined, "a node that runs has an identity");
+    this.#options = options;
     this.ops = ops;
-    this.time = options.time;
+    this.time = time;
+    this.#timeouts = new RequestTimeouts(requestTimeoutMs);
+    this.#turns = new Turns({ schedule: options.schedule, fatal }, () => this.#turn());
     this.#digests = new DigestHistory(raft, link);
     this.#leadership = { isLeader: false, term: raft.status().term, leader: 0 };
-    const loop = {
-      schedule: () => this.#turns.schedule(),
-      leadership: () => this.#leadership,
-      node: () => this.node,
-      prng: new Prng(options.seed),
-    };
-    const answers = this.answers = new Answers({ ...options, ...loop });
+    const prng = new Prng(options.seed);
+    const schedule = () => this.#turns.schedule();
+    const leadership = () => this.#leadership;
+    const node = () => this.node;
+    const runStep: RunStep = (command, argv) => this.runStep(command, argv);
+    const memoryBytes = () => this.group.memoryBudget.bytes;
+    const takesData = () => this.group.clusterRoom.takesData;
+    const { scripting } = beside;
+
+    const answers = this.answers = new Answers({ clock, schedule, fatal, node });
     const writes = this.#writes = new Writes({
-      ...options,
-      ...loop,
+      raft,
+      ops,
+      clock,
+      time,
+      prng,
+      link,
       identity,
+      leadership,
+      schedule,
+      pieceBytes: options.pieceBytes,
       advance: () => this.driver.advance(),
-      hasRoomFor: (bytes) => this.features.clusterRoom.spare.hasRoomFor(bytes),
-      isHeldBack: () =>
-        options.room() === "crowded" ||
-        (options.unwritten().reserveBytes < 0 && this.features.clusterRoom.takesData),
-      stillWaits: (...waiter) => this.features.blocking.waitsInSnapshot(...waiter),
+      hasRoomFor: (bytes) => this.group.clusterRoom.freeSpace.hasRoomFor(bytes),
+      isHeldBack: () => room() === "crowded" || (unwritten().reserveBytes < 0 && takesData()),
+      stillWaits: (...waiter) => this.connections.blocking.waitsInSnapshot(...waiter),
       giveUp: (pending, reply) => {
         if (!pending.isAbandoned) pending.session.onGiveUp?.();
         this.#completeLogged(pending, reply, 0);
       },
     });
-    const features = this.features = new ClientFeatures({
-      ...options,
-      ...loop,
+    const group = this.group = new RaftGroup({
+      raft,
+      identity,
+      link,
+      ops,
+      beside,
+      writes,
+      clock,
+      prng,
+      logger,
+      stateVersion: options.stateVersion,
+      commandMemoryBytes: options.commandMemoryBytes,
+      unwritten,
+      room,
+      diskRoom,
+      schedule,
+      runStep,
+      isEvictionAwaited: () => this.#memoryLimit.heldCount > 0,
+      countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
+    });
+    const connections = this.connections = new Connections({
+      sessions: this.sessions,
       answers,
       identity,
-      writes,
-      sessions: this.sessions,
+      clock,
+      logger,
+      link,
+      requestTimeoutMs,
+      node,
+      schedule,
+      fatal,
+      ops,
+      users: beside.users,
+      settings: beside.settings,
+      scripting,
+      versions: group.versions,
+      touches: group.touches,
+      waiters: group.waiters,
+      memoryBytes,
+      submit: (session, command, argv) => this.#submit(session, command, argv),
+      runStep,
+      enqueue: (pending) => writes.enqueue(pending),
       setNotifier: (notifier) => this.#machine.notifier = this.#reads.notifier = notifier,
-      submit: (...request) => this.#submit(...request),
     });
-    const { blocking } = features;
-    const machine = this.#machine = new StateMachine(ops, beside, features.waiters, {
+
+    const letGo = (session: Session) => answers.touch(session);
+    const { dataLimits: limits, clusterRoom: cluster } = group;
+    this.#memoryLimit = new MemoryLimit({ limits, scripting, writes, letGo, requestTimeoutMs });
+    this.#diskLimit = new DiskLimit({ room, diskRoom, cluster, writes, letGo });
+    this.#longWrites = new LongWrites({ clock, raft }, letGo);
+    this.throttle = new WriteThrottle({ ops, unwritten, takesData }, letGo);
+    this.#admission = new Admission({
+      answers,
+      access: connections.access,
+      versions: group.versions,
+      replicaLimit: group.replicaLimit,
+      source: group.source,
+      diskLimit: this.#diskLimit,
+      memoryLimit: this.#memoryLimit,
+      pause: connections.pause,
+      longWrites: this.#longWrites,
+      throttle: this.throttle,
+      dispatch: (session, command, argv) => this.#dispatch(session, command, argv),
+    });
+
+    const { blocking } = connections;
+    const machine = this.#machine = new StateMachine(ops, beside, group.waiters, {
       node: identity.nodeId,
       incarnation: identity.incarnation,
       blocking,
-      audience: features.audience,
-      effects: features.effects,
+      notifications: connections.notifications,
+      effects: group.effects,
       settle: (sequence) => writes.settle(sequence),
       reply: (pending, reply, durationMs) => this.#completeLogged(pending, reply, durationMs),
       expired: (durationMs) => {
@@ -130,16 +207,25 @@ export class Server {
       },
       applied: (session) => {
         writes.large.otherApplied();
-        features.applied(session);
+        this.throttle.applied(session);
+        this.#longWrites.applied(session);
       },
       monotonicMs: () => clock.monotonicMs(),
-    }, options);
+    }, { log, logger });
     const reads = this.#reads = new Reads({
-      ...options,
-      ...loop,
+      raft,
+      ops,
+      clock,
+      time,
+      prng,
+      link,
+      scripting,
+      beside,
+      leadership,
+      schedule,
+      memoryBytes,
       incarnation: identity.incarnation,
       unread: answers.unread,
-      scripting: beside.scripting,
       complete: (...reply) => answers.complete(...reply, "wait"),
       giveUp: (pending, reply) => {
         pending.session.onGiveUp?.();
@@ -148,7 +234,6 @@ export class Server {
       toLog: (pending) => this.#enqueue(pending),
       readWaiting: (...read) => blocking.read(...read),
       undo: () => machine.undo,
-      memoryBytes: () => features.memoryBudget.bytes,
     });
     this.driver = new RaftDriver(
       raft,
@@ -163,9 +248,9 @@ export class Server {
         install: (snapshot) => snapshots?.install(snapshot),
       },
       clock,
-      options.diskRoom,
+      diskRoom,
     );
-    log.onWritten = loop.schedule;
+    log.onWritten = schedule;
     this.node = options.view(this);
   }
 
@@ -174,7 +259,7 @@ export class Server {
     return readinessOf(this, this.#stopping);
   }
 
-  /** Whether the disk has no room for more: writes must be refused. */
+  /** Whether the disk is full, so that writes must be rejected. */
   get isDiskFull(): boolean {
     return this.driver.diskFull || isShort(this.#options.room());
   }
@@ -183,7 +268,7 @@ export class Server {
     return this.answers.metrics;
   }
 
-  /** The place in the log of the command that was applied last, also while its reply is given. */
+  /** The log position of the command that was applied last, also while its reply is given. */
   get position(): LogPosition {
     return this.#machine.position;
   }
@@ -194,7 +279,7 @@ export class Server {
     return this.#waiters.wait(index, this.monotonicMs() + this.#options.requestTimeoutMs);
   }
 
-  /** This node's role in the cluster, in Raft's words. */
+  /** This node's role in the Raft group. */
   get role(): Role {
     return this.#role;
   }
@@ -253,28 +338,25 @@ export class Server {
     if (command instanceof ErrorReply) return this.answers.unresolved(session, request, command);
     const prepared = command.path === "write" && command.prepare?.(request, this.node, session);
     const argv = withNodeLimits(command, prepared || request);
-    if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
-      return this.answers.reject(session, command, NOT_AUTHENTICATED);
-    }
-    if (session.restriction === undefined) return this.#take(session, command, argv);
-    const checked = this.features.access.checked(session, command, argv);
-    return typeof checked === "boolean" ? checked : this.#take(session, ...checked);
+    return this.#admission.admit(session, command, argv);
   }
 
-  #take(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    const refusal = notForSubscriber(session, command) ??
-      this.features.refusal(session, command, argv);
-    if (refusal !== undefined) return this.answers.reject(session, command, refusal);
-    if (this.features.holdsBack(session, command, argv)) return false;
-    const marked = this.features.marked(session, command, argv);
-    if (marked !== undefined) [command, argv] = marked;
+  /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */
+  async runStep(command: DataCommand, argv: readonly Bytes[]): Promise<Reply> {
+    const submit: Submit = (...request) => this.#submit(...request);
+    const [reply] = await new InnerSession(submit, 0, this.answers.nowMs).run([[command, argv]]);
+    return reply;
+  }
+
+  /** Sends an admitted request on its path: transaction queue, read, log or local. */
+  #dispatch(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     if (session.transaction !== undefined) {
-      return this.features.transactions.take(session, command, argv);
+      return this.connections.transactions.take(session, command, argv);
     }
     const read = asReadOfScript(this.#options.beside.scripting, command, argv);
     if (read !== undefined) return this.#submit(session, ...read);
     if (command.path !== "local") return this.#submit(session, asReader(command, argv), argv);
-    if (command.name === "watch") return this.features.transactions.watch(session, argv);
+    if (command.name === "watch") return this.connections.transactions.watch(session, argv);
     return this.answers.runLocal(session, command, argv);
   }
 
@@ -320,17 +402,22 @@ export class Server {
       const mayTick = this.#leadership.isLeader && !this.#stopping && !this.driver.diskFull;
       const nextMs = Math.min(this.ops.nextExpiryMs(), nextForgettingMs(beside));
       const nowMs = this.answers.nowMs = clock.monotonicMs();
-      const isExpiring = this.features.expiresActively && !beside.source.isFollowing;
+      const isExpiring = this.group.expiresActively && !beside.source.isFollowing;
       const dueMs = isExpiring ? nextMs : Infinity;
       if (this.time.tick(this.#leadership.isLeader, dueMs) && mayTick) this.#writes.proposeTick();
-      const overdueMs = this.#patience.overdueMs(nowMs);
+      const overdueMs = this.#timeouts.overdueMs(nowMs);
       this.#writes.abandonOverdue(overdueMs);
       this.#reads.abandonOverdue(overdueMs);
       // Without disk space, the entries that reads wait for would not come in time.
       const isStuck = this.driver.diskFull || this.#options.snapshots?.missingSpace !== undefined;
       if (isStuck) this.#reads.refuseUnapplied(nowMs);
       this.#waiters.tick(isStuck ? Infinity : nowMs);
-      this.features.tick(nowMs);
+      this.connections.tick(nowMs);
+      this.throttle.tick();
+      this.#longWrites.tick(nowMs);
+      this.#diskLimit.tick();
+      this.group.tick(nowMs);
+      this.#dataChanged();
       this.metrics.sample(nowMs);
       this.driver.tick(nowMs);
       if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.ops.applied);
@@ -344,9 +431,9 @@ export class Server {
     this.#turns.guard(() => {
       this.driver.poll();
       this.#reads.start();
-      if (this.features.proposeOwn()) this.#writes.send();
+      if (this.group.proposeOwn()) this.#writes.send();
       this.driver.advance();
-      this.features.tracking.flush();
+      this.connections.tracking.flush();
       this.answers.flush();
     });
     // The next command may come after a long stall.
@@ -354,11 +441,13 @@ export class Server {
   }
 
   #pending(session: Session, command: DataCommand, argv: readonly Bytes[]): Pending {
-    if (session.tracking !== undefined) command = this.features.tracking.noting(session, command);
+    if (session.tracking !== undefined) {
+      command = this.connections.tracking.noting(session, command);
+    }
     const startMs = this.answers.turnMs();
     const times = { startMs, deadlineMs: startMs + this.#options.requestTimeoutMs };
     const pending = makePending(session, command, argv, times);
-    if (command.waiting?.mayWait(argv)) this.features.blocking.begins(pending);
+    if (command.waiting?.mayWait(argv)) this.connections.blocking.begins(pending);
     return pending;
   }
 
@@ -368,14 +457,22 @@ export class Server {
     if (this.#stopping) return STOPPING;
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.driver.diskFull) return DISK_FULL;
-    return this.#writes.refusal(argv, this.features.memoryBudget.bytes);
+    return this.#writes.refusal(argv, this.group.memoryBudget.bytes);
   }
 
   #enqueue(pending: Pending): void {
     pending.session.loggedBegins(pending.command.path === "read");
-    if (pending.command.waiting !== undefined) pending = this.features.withUser(pending);
+    if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
     this.#writes.take(asLogged(pending, this.answers.unread));
     this.#turns.schedule();
+  }
+
+  /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */
+  #withUser(pending: Pending): Pending {
+    const { session, command, argv } = pending;
+    const isNamed = this.group.versions.current >= 5 && command.path === "write" &&
+      command.waiting?.mayWait(argv);
+    return isNamed ? { ...pending, argv: withUser(session.user, argv) } : pending;
   }
 
   #apply(entries: readonly Entry[]): void {
@@ -391,17 +488,25 @@ export class Server {
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#turns.schedule();
     this.#waiters.applied(this.ops.applied.index);
     this.#reads.runConfirmed();
-    this.features.dataChanged();
+    this.#dataChanged();
+  }
+
+  /** The size of the data may have changed: evicts keys, or resumes writes that waited for that. */
+  #dataChanged(): void {
+    const { dataLimits, evictor } = this.group;
+    if (dataLimits.all.length === 0 && this.#memoryLimit.heldCount === 0) return;
+    evictor.look();
+    this.#memoryLimit.look();
   }
 
   #completeLogged(pending: Pending, reply: Reply, durationMs: number): void {
     if (pending.isAbandoned) return;
     pending.session.loggedEnds();
-    this.features.longWrites.took(pending, durationMs);
+    this.#longWrites.took(pending, durationMs);
     this.answers.complete(pending, reply, durationMs);
   }
 
-  /** A session's output has room again: runs the reads that waited for it. */
+  /** A session's output buffer has drained: runs the reads that waited for that. */
   resumeReads(session: Session): void {
     if (session.deferredReads.length === 0) return;
     this.#reads.addAgain(session, this.monotonicMs() + this.#options.requestTimeoutMs);
@@ -414,7 +519,7 @@ export class Server {
     this.#role = role;
     this.#writes.leaderChanged();
     this.#reads.leaderChanged();
-    this.features.roleChanged(role === "leader");
+    this.group.roleChanged(role === "leader");
     this.#options.logger.info("role changed", { role, term, leader });
     this.#turns.schedule();
   }
@@ -434,7 +539,7 @@ export class Server {
   snapshotInstalled(index: number): void {
     this.#turns.guard(() => {
       this.#digests.applied(this.ops.applied);
-      this.features.snapshotInstalled();
+      this.connections.snapshotInstalled();
       this.#writes.snapshotInstalled();
       this.#machine.snapshotInstalled();
       this.driver.snapshotInstalled(index);
@@ -469,16 +574,17 @@ export class Server {
 
   /** A connection to a node is up: sends again what the last connection lost. */
   peerConnected(peer: PeerRun): void {
-    this.features.peerConnected(peer);
+    this.group.peerConnected(peer);
+    this.connections.pubsubPeers.connected(peer.nodeId);
     this.#turns.schedule();
     if (peer.nodeId !== this.#leadership.leader) return;
     this.#writes.outbox.resend();
     this.#reads.leaderChanged();
   }
 
-  /** Handles pub/sub words from another node. */
+  /** Handles a pub/sub message from another node. */
   receivePubSub(from: NodeId, words: Uint8Array): void {
-    this.features.pubsubPeers.receive(from, words);
+    this.connections.pubsubPeers.receive(from, words);
   }
 
   /** The leader's digest at an applied index. If this node has another one, its data are wrong. */
@@ -507,7 +613,8 @@ export class Server {
   }
 
   peerDisconnected(id: NodeId): void {
-    this.features.peerDisconnected(id, this.#leadership.isLeader);
+    this.connections.pubsubPeers.disconnected(id);
+    this.group.peerDisconnected(id, this.#leadership.isLeader);
     this.driver.raft.reportUnreachable(id);
     if (id === this.#leadership.leader) this.#reads.leaderChanged();
     this.#turns.schedule();

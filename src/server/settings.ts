@@ -120,14 +120,14 @@ export class Settings {
   }
 
   async #setForAll(
-    { features }: Server,
+    server: Server,
     changes: readonly ConfigChange[],
     shared: readonly ConfigChange[],
   ): Promise<ErrorReply | undefined> {
     const { config, storage } = this.#options;
     const words = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
-    if (features.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
-      const refusal = await features.versions.refusalInTime(CHANGE_SETTINGS, words);
+    if (server.group.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
+      const refusal = await server.group.versions.refusalInTime(CHANGE_SETTINGS, words);
       if (refusal !== undefined) return refusal;
     }
     const own = ownValues(changes);
@@ -138,7 +138,7 @@ export class Settings {
     const visible = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
     const former = visible.map(({ parameter }) => config.text(parameter.name));
     config.apply(visible);
-    const reply = await features.runStep(CHANGE_SETTINGS, words);
+    const reply = await server.runStep(CHANGE_SETTINGS, words);
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
       this.#password = password?.value ?? this.#password;

@@ -5,7 +5,7 @@ import type { Reply } from "../../src/resp/reply.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { type Clock, SYSTEM_CLOCK, type Timer } from "../../src/base/clock.ts";
 import type { Logger } from "../../src/base/log.ts";
-import type { Audience } from "../../src/server/writes/state_machine.ts";
+import type { Notifications } from "../../src/server/writes/state_machine.ts";
 import type { PeerLink } from "../../src/server/cluster/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
 import type { LogStore } from "../../src/storage/log/types.ts";
@@ -151,8 +151,8 @@ export const NOBODY_WAITS: LocalBlocking = {
   serveReads() {},
 };
 
-/** An audience that ignores what is applied. */
-export const NO_AUDIENCE: Audience = {
+/** Notifications that ignore what is applied. */
+export const NO_NOTIFICATIONS: Notifications = {
   current: undefined,
   isHolding: false,
   hasMessages: false,

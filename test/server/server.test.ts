@@ -74,7 +74,10 @@ beforeEach(() => {
     diskRoom: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, tidyUp: () => {} },
     view: (server) => ({
       pauseClients: (timeoutMs, mode) =>
-        server.features.pause.set(server.monotonicMs() + timeoutMs, timeoutMs > 0 ? mode : "none"),
+        server.connections.pause.set(
+          server.monotonicMs() + timeoutMs,
+          timeoutMs > 0 ? mode : "none",
+        ),
       shutdown: () => new Promise(() => {}),
     } as Partial<NodeView> as NodeView),
   });
@@ -149,10 +152,10 @@ test("commands behind a CLIENT UNPAUSE are answered behind it", () => {
 });
 
 test("a command without a connection goes on when CLIENT PAUSE is over", async () => {
-  server.features.pause.set(server.monotonicMs() + 1000, "all");
+  server.connections.pause.set(server.monotonicMs() + 1000, "all");
   const replies = new BatchSession(server, [["PING"]], OPTIONS).run();
   run();
-  server.features.pause.set(0, "none");
+  server.connections.pause.set(0, "none");
   run();
   expect(await Promise.race([replies, "still held"])).toMatchObject({ replies: [PONG] });
 });
@@ -161,22 +164,22 @@ test("a CLIENT PAUSE does not end sooner for a shorter one behind it", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 WRITE\r\nCLIENT PAUSE 1 WRITE\r\n"));
   session.receive(Buffer.from("SET k v\r\n"));
   run();
-  server.features.pause.tick(server.monotonicMs() + 30_000);
-  expect(server.features.pause.heldCount).toBe(1);
-  server.features.pause.tick(server.monotonicMs() + 61_000);
-  expect(server.features.pause.heldCount).toBe(0);
+  server.connections.pause.tick(server.monotonicMs() + 30_000);
+  expect(server.connections.pause.heldCount).toBe(1);
+  server.connections.pause.tick(server.monotonicMs() + 61_000);
+  expect(server.connections.pause.heldCount).toBe(0);
 });
 
 test("a client that wrote more than state.db takes waits until it has that", () => {
   cache.dirtyBytes = 95_000;
-  server.features.throttle.applied(session);
+  server.throttle.applied(session);
   session.receive(Buffer.from("SET k v\r\nGET k\r\n"));
   run();
-  expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([0, 1]);
+  expect([session.pendingLog, server.throttle.heldCount]).toEqual([0, 1]);
   cache.dirtyBytes = 0;
   server.tick();
   run();
-  expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([2, 0]);
+  expect([session.pendingLog, server.throttle.heldCount]).toEqual([2, 0]);
 });
 
 test("a stop does not wait for the SHUTDOWN that asked for it", () => {

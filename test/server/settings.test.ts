@@ -27,12 +27,10 @@ function make(version: number, reply: Reply = null) {
   };
   const refusal = () => version < 2 ? tooEarly(2) : undefined;
   const server = {
-    features: {
-      versions: { refusal, refusalInTime: () => Promise.resolve(refusal()) },
-      runStep: (_: unknown, argv: readonly string[]) => {
-        logged.push(argv);
-        return Promise.resolve(reply);
-      },
+    group: { versions: { refusal, refusalInTime: () => Promise.resolve(refusal()) } },
+    runStep: (_: unknown, argv: readonly string[]) => {
+      logged.push(argv);
+      return Promise.resolve(reply);
     },
   } as unknown as Server;
   const end = () => rmSync(path, { recursive: true });

@@ -19,9 +19,9 @@ export function simulateReplicas(world: World, isOver: () => boolean): void {
     if (isOver()) return;
     const node = world.nodes[random.below(world.nodes.length)];
     const words = [STREAM_NAME, STEPS[random.below(STEPS.length)]];
-    const features = node.server?.features;
-    if (features !== undefined && features.versions.refusal(STREAM, words) === undefined) {
-      node.process?.enter(() => void features.runStep(STREAM, words));
+    const { server } = node;
+    if (server !== undefined && server.group.versions.refusal(STREAM, words) === undefined) {
+      node.process?.enter(() => void server.runStep(STREAM, words));
     }
     later();
   };

@@ -90,7 +90,7 @@ export function watch(
     if (storage.ops.applied.term === leadership.term) inherited();
     return applied(leadership, exactMs);
   };
-  const { blocking } = server.features;
+  const { blocking } = server.connections;
   const read = blocking.read.bind(blocking);
   blocking.read = (context, pending, command) => {
     const reply = read(context, pending, command);

@@ -62,14 +62,14 @@ export class BatchSession extends Session {
   #runAs(user: Bytes | undefined): void {
     if (user === undefined) return;
     this.user = user;
-    this.restriction = this.#server.features.access.restrictionOf(user);
+    this.restriction = this.#server.connections.access.restrictionOf(user);
   }
 
   /** Runs the commands. */
   run(): Promise<Outcome> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
-      this.#server.features.access.listeners.add(this.#onUsersChanged);
+      this.#server.connections.access.listeners.add(this.#onUsersChanged);
       this.#work();
     });
   }
@@ -150,7 +150,7 @@ export class BatchSession extends Session {
   }
 
   #end(): void {
-    this.#server.features.access.listeners.delete(this.#onUsersChanged);
+    this.#server.connections.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
     for (const held of this.#held) held.release();

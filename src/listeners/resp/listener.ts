@@ -145,8 +145,8 @@ function accept(
       ? addressOf(socket.localAddress, socket.localPort)
       : `${options.path}:0`,
     isSecure: options.tls !== undefined,
-    passwordRequired: () => server.features.access.passwordRequired,
-    restriction: () => server.features.access.restrictionOf("default"),
+    passwordRequired: () => server.connections.access.passwordRequired,
+    restriction: () => server.connections.access.restrictionOf("default"),
     readLevel: readLevelOf(server),
   }, options);
   sessions.add(session);

@@ -94,7 +94,7 @@ export class RespSession extends Session {
     this.#server.metrics.socketReads++;
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
-    this.#server.features.clientMemory.grew(chunk.length);
+    this.#server.connections.clientMemory.grew(chunk.length);
     this.#exhausted = false;
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
@@ -295,7 +295,7 @@ export class RespSession extends Session {
     this.#server.metrics.recentOutputBytes.add(bytes);
     const besideReplies = bytes - this.#queue.replyBytes;
     if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#cutOff();
-    else this.#server.features.clientMemory.grew(addedBytes);
+    else this.#server.connections.clientMemory.grew(addedBytes);
   }
 
   get #outputLimit(): OutputLimit {

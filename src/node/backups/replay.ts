@@ -110,7 +110,7 @@ const NOBODY: LocalReplies = {
     dropped() {},
     rewaited() {},
   },
-  audience: {
+  notifications: {
     current: undefined,
     isHolding: false,
     hasMessages: false,

@@ -53,7 +53,7 @@ export class HealthMonitor {
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
-    options.server.features.pubsubPeers.onHealth = (from, json) =>
+    options.server.connections.pubsubPeers.onHealth = (from, json) =>
       options.services.run(SERVICE, () => this.#receive(from, json));
   }
 
@@ -88,7 +88,7 @@ export class HealthMonitor {
   #check(nowMs: number): void {
     const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
-    if (isDue) this.#options.server.features.memoryBudget.review();
+    if (isDue) this.#options.server.group.memoryBudget.review();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
     if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
       this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
@@ -108,7 +108,7 @@ export class HealthMonitor {
     if (!isDue && summary === this.#sent.summary) return;
     this.#sent = { summary, atMs: nowMs };
     const report: HealthReport = { facts, verdict };
-    this.#options.server.features.pubsubPeers.sendHealth(utf8Encode(JSON.stringify(report)));
+    this.#options.server.connections.pubsubPeers.sendHealth(utf8Encode(JSON.stringify(report)));
   }
 
   #checkDisk(): void {
@@ -133,7 +133,7 @@ export class HealthMonitor {
     if (isKnown && from === server.leadership.leader) this.#options.onBackupIndex(index);
     const { applied, digest, commandMemoryBytes } = report.facts;
     if (commandMemoryBytes !== undefined) {
-      server.features.memoryBudget.reported(from, commandMemoryBytes);
+      server.group.memoryBudget.reported(from, commandMemoryBytes);
     }
     if (server.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
@@ -146,8 +146,8 @@ export class HealthMonitor {
   }
 
   #ownFacts(): NodeFacts {
-    const { server: { ops, features }, services, backup, certificate } = this.#options;
-    const { dataLimits, replicaLimit, replicas: { problem } } = features;
+    const { server: { ops, group }, services, backup, certificate } = this.#options;
+    const { dataLimits, replicaLimit, replicas: { problem } } = group;
     return {
       applied: ops.applied.index,
       digest: ops.applied.digest,
@@ -159,7 +159,7 @@ export class HealthMonitor {
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
       backupPlace: backup()?.place,
-      commandMemoryBytes: features.memoryBudget.ownBytes,
+      commandMemoryBytes: group.memoryBudget.ownBytes,
       stoppedServices: [
         ...services.stopped,
         ...problem === "" ? [] : [{ name: "Redis replicas", error: utf8Decode(problem) }],
@@ -169,7 +169,7 @@ export class HealthMonitor {
 
   #facts(status: ClusterStatus): HealthFacts {
     const { server, apart } = this.#options;
-    const { clusterRoom, source: { table: { isFollowing, state } } } = server.features;
+    const { clusterRoom, source: { table: { isFollowing, state } } } = server.group;
     const { peers } = server.driver.raft.status();
     const nowMs = server.monotonicMs();
     const factsOf = (id: NodeId): MemberFacts => {

@@ -54,15 +54,15 @@ export function makeHttpExecutor(
         (json) => ({ json }),
         (error) => ({ error: error instanceof Error ? error.message : String(error) }),
       ),
-    users: makeHttpUsers(() => current()?.features, nodePassword),
+    users: makeHttpUsers(() => current()?.connections, nodePassword),
     get unread() {
       return current()?.answers.unread;
     },
     get monitors() {
-      return current()?.features.monitors;
+      return current()?.connections.monitors;
     },
     get pubsub() {
-      return current()?.features.pubsub;
+      return current()?.connections.pubsub;
     },
     get copies() {
       return current()?.node.cluster.copies;

@@ -2,20 +2,20 @@ import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
 import { type Access, equalInConstantTime, type HttpUsers } from "../../listeners/http/auth.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { ClientFeatures } from "../../server/clients/features.ts";
+import type { Connections } from "../../server/connections.ts";
 
 const DEFAULT = "default";
 
 /**
  * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user by its
- * password as a token. `features` returns undefined until the node runs; then the node's own password
+ * password as a token. `connections` returns undefined until the node runs; then the node's own password
  * counts.
  */
 export function makeHttpUsers(
-  features: () => Pick<ClientFeatures, "access" | "restTokens"> | undefined,
+  connections: () => Pick<Connections, "access" | "restTokens"> | undefined,
   nodePassword: Bytes,
 ): HttpUsers {
-  const access = () => features()?.access;
+  const access = () => connections()?.access;
   const accessOf = (name: Bytes): Access =>
     access()?.restrictionOf(name) === undefined ? "all" : { user: name };
   return {
@@ -30,7 +30,7 @@ export function makeHttpUsers(
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
       }
       if (control === undefined) return "none";
-      const user = features()?.restTokens.userOf(token);
+      const user = connections()?.restTokens.userOf(token);
       if (user !== undefined) return accessOf(user);
       const isPassword = control.hasUsers && !control.user(DEFAULT)!.noPass &&
         control.checkPassword(DEFAULT, token);

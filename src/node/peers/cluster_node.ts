@@ -176,7 +176,7 @@ export class ClusterNode {
   attach(server: Server): void {
     this.#server = server;
     this.clientPorts.noteOwn();
-    server.features.clientPorts = this.clientPorts.byNode;
+    server.group.clientPorts = this.clientPorts.byNode;
     this.link.attach(this.#peers, server);
     this.snapshots.attach(server);
     this.#times.attach(this.#peers, server);

@@ -224,11 +224,11 @@ export class Feed {
   }
 
   /** The connected node at the address, which may name its port for nodes or for clients. */
-  #find({ features, leadership }: Server): NodeId {
+  #find({ group, leadership }: Server): NodeId {
     const { from, peers } = this.#options;
     const found = peers().connected().find(({ nodeId, address, knows }) => {
       if (knows < 2 || nodeId === leadership.leader) return false;
-      const port = features.clientPorts.get(nodeId)?.port;
+      const port = group.clientPorts.get(nodeId)?.port;
       return address === from ||
         (port !== undefined && joinAddress(splitAddress(address).host, port) === from);
     });

@@ -16,7 +16,7 @@ export interface LinkReceiver {
   receiveReadPoint(id: number, index: number): void;
   receiveDigest(from: NodeId, index: number, digest: number): void;
   receivePubSub(from: NodeId, words: Uint8Array): void;
-  readonly features: {
+  readonly group: {
     readonly clusterRoom: { received(from: NodeId, said: number): void };
     readonly useReports: { received(hashes: Iterable<number>): void };
   };
@@ -113,13 +113,13 @@ export class ClusterLink implements PeerLink {
       } else if (type === FRAME.pubsub) {
         receiver.receivePubSub(from, payload);
       } else if (type === FRAME.room) {
-        receiver.features.clusterRoom.received(from, payload.readDoubleBE(0));
+        receiver.group.clusterRoom.received(from, payload.readDoubleBE(0));
       } else if (type === FRAME.reads) {
         const hashes = Array.from(
           { length: Math.floor(payload.length / HASH_BYTES) },
           (_, i) => payload.readUInt32BE(i * HASH_BYTES),
         );
-        receiver.features.useReports.received(hashes);
+        receiver.group.useReports.received(hashes);
       }
     } catch (error) {
       if (!(error instanceof DecodeError || error instanceof RangeError)) throw error;

@@ -366,7 +366,7 @@ export class Snapshots implements SnapshotService {
   /** Waits until the next attempt, or until a peer whose disk was full has room again. */
   async #pause(peer: NodeId, pauseMs: number): Promise<void> {
     const { clock } = this.#options;
-    const { clusterRoom } = this.#server!.features;
+    const { clusterRoom } = this.#server!.group;
     const endMs = clock.monotonicMs() + pauseMs;
     const wasShort = clusterRoom.isShort(peer);
     while (!this.#isStopped && clock.monotonicMs() < endMs) {

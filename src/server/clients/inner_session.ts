@@ -6,7 +6,10 @@ import { Session } from "./session.ts";
 /** Submits a data command of a session. Returns false if its commands in progress come first. */
 export type Submit = (session: Session, command: DataCommand, argv: readonly Bytes[]) => boolean;
 
-/** A data command, with its words in the log. */
+/** Runs one data command without a client. Resolves to its reply. */
+export type RunStep = (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
+
+/** A data command, with its arguments in the log. */
 export type InnerCall = readonly [command: DataCommand, argv: readonly Bytes[]];
 
 /** A session without a client. It runs the data commands that a command of the node consists of. */

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { EventClass, Notifier } from "../../commands/data_context.ts";
 import type { TouchKind } from "../../storage/beside_keys/change_recorder.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Audience } from "./audience.ts";
+import type { ClientNotifications } from "./notifications.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 
@@ -26,7 +26,7 @@ const ALL = "g$lshzxetd";
 
 export interface KeyspaceEventsOptions {
   readonly pubsub: PubSub;
-  readonly audience: Audience;
+  readonly notifications: ClientNotifications;
   readonly touches: Touches;
   readonly ops: RedisOperations;
   /** Tells commands where to send keyspace events; undefined: nowhere. */
@@ -67,11 +67,11 @@ export class KeyspaceEvents implements TouchListener {
 
   readonly #notify: Notifier = (eventClass, event, key, db) => {
     if (!this.#letters.has(LETTERS[eventClass])) return;
-    const { pubsub, audience } = this.#options;
+    const { pubsub, notifications } = this.#options;
     const send = (channel: Bytes, payload: Bytes) =>
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
-        : audience.publish("channel", channel, payload);
+        : notifications.publish("channel", channel, payload);
     if (eventClass !== "miss" && !pubsub.isHeard) return;
     if (this.#letters.has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (this.#letters.has("E")) send(`__keyevent@${db}__:${event}`, key);

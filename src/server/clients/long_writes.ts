@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
 import type { Pending, Session } from "./session.ts";
 
 /** A command with fewer words takes long by chance only, as for a collection of garbage. */
@@ -51,8 +52,8 @@ export class LongWrites {
   }
 
   /** Whether the session's writes must wait. It is resumed when they need not any more. */
-  isPausing(session: Session): boolean {
-    return this.#pausing.size > 0 && this.#pausing.has(session);
+  holdsBack(session: Session, { path }: Pick<RunnableCommand, "path">): boolean {
+    return this.#pausing.size > 0 && path === "write" && this.#pausing.has(session);
   }
 
   /** `nowMs` is monotonic time. */

@@ -1,28 +1,28 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CallOutlet, ScriptOutlets } from "../../commands/scripting/surroundings.ts";
-import type { Audience } from "./audience.ts";
+import type { ClientNotifications } from "./notifications.ts";
 
 const LOG_TEXT_MAX = 1024;
 
 /** What scripts cause on this node besides their reply. */
 export class Outlets implements ScriptOutlets {
-  readonly #audience: Audience;
+  readonly #notifications: ClientNotifications;
   readonly #logger: Logger;
   readonly calls: CallOutlet;
 
-  constructor(audience: Audience, logger: Logger, calls: CallOutlet) {
+  constructor(notifications: ClientNotifications, logger: Logger, calls: CallOutlet) {
     this.calls = calls;
-    this.#audience = audience;
+    this.#notifications = notifications;
     this.#logger = logger;
   }
 
   publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    this.#audience.publish(space, channel, message);
+    this.#notifications.publish(space, channel, message);
   }
 
   log(level: number, text: Bytes): void {
-    if (this.#audience.isSilent) return;
+    if (this.#notifications.isSilent) return;
     const fields = { text: utf8Decode(text.slice(0, LOG_TEXT_MAX)) };
     if (level >= 3) this.#logger.warn("script log", fields);
     else if (level === 2) this.#logger.info("script log", fields);

@@ -1,19 +1,19 @@
 import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
 import type { PeerRun } from "./peer_run.ts";
 import { type DiskRoom, isShort, type Room } from "../writes/disk_guard.ts";
-import { ClusterSpare } from "./cluster_spare.ts";
+import { ClusterFreeSpace } from "./free_space.ts";
 import type { PeerLink } from "./peer_link.ts";
 
 /** What a node reports of itself, as bits: its disk is nearly full … */
 const IS_SHORT = 1;
 /** … and, as the leader, that the cluster accepts no more data. */
 const REFUSES = 2;
-/** The bits above tell how much room there is. */
-const SPARE_PLACE = 4;
+/** The higher bits hold the free space. */
+const FREE_SPACE_FACTOR = 4;
 
 /** An unchanged report is repeated after this time. */
 const REPEAT_MS = 1000;
-/** A disk counts as full until it has had room for this long. */
+/** A disk stays marked full for this long after space returns. */
 const SHORT_MS_MIN = 1000;
 /** A node of the first release does not report its disk: it is asked to lead at most this often. */
 const BLIND_MS = 300_000;
@@ -26,56 +26,56 @@ export interface ClusterRoomOptions {
 }
 
 /**
- * Which nodes have room on their disks, as they report to each other. A leader without room hands
- * over to a voter with room, and keeps leading if there is none. The cluster accepts data while
- * enough voters can write it.
+ * Tracks which nodes have free disk space, from their reports. A leader with a full disk transfers
+ * leadership to a voter with free space, and keeps leading if there is none. The cluster accepts
+ * data while a majority of voters can write it.
  */
 export class ClusterRoom {
   readonly #options: ClusterRoomOptions;
-  readonly spare: ClusterSpare;
+  readonly freeSpace: ClusterFreeSpace;
   /** The number of voters at the last tick. */
   votersCount = 1;
   /** The connected nodes and their reports; undefined: none yet. */
-  readonly #said = new Map<NodeId, number | undefined>();
+  readonly #reports = new Map<NodeId, number | undefined>();
   /** The connected nodes of the first release, which never report. */
   readonly #silent = new Set<NodeId>();
   #own = 0;
   #leader: NodeId = 0;
   #shortMs = -Infinity;
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
   #blindMs = -Infinity;
 
   constructor(options: ClusterRoomOptions) {
     this.#options = options;
-    this.spare = new ClusterSpare(options);
+    this.freeSpace = new ClusterFreeSpace({ diskRoom: options.diskRoom });
   }
 
-  /** Whether the cluster has room for more data, as far as this node knows. */
+  /** Whether the cluster has free space for more data, as far as this node knows. */
   get takesData(): boolean {
-    return ((this.#said.get(this.#leader) ?? this.#own) & REFUSES) === 0;
+    return ((this.#reports.get(this.#leader) ?? this.#own) & REFUSES) === 0;
   }
 
   /** Whether another node has reported that its disk is nearly full. */
   isShort(node: NodeId): boolean {
-    return ((this.#said.get(node) ?? 0) & IS_SHORT) !== 0;
+    return ((this.#reports.get(node) ?? 0) & IS_SHORT) !== 0;
   }
 
   connected({ nodeId, knows }: PeerRun): void {
-    this.#said.set(nodeId, undefined);
+    this.#reports.set(nodeId, undefined);
     if (knows < 2) this.#silent.add(nodeId);
     else this.#options.link.tellRoom(nodeId, this.#report);
   }
 
   disconnected(node: NodeId): void {
-    this.#said.delete(node);
+    this.#reports.delete(node);
     this.#silent.delete(node);
-    this.spare.disconnected(node);
+    this.freeSpace.disconnected(node);
   }
 
-  received(from: NodeId, said: number): void {
-    if (!this.#said.has(from)) return;
-    this.#said.set(from, said % SPARE_PLACE);
-    this.spare.received(from, Math.floor(said / SPARE_PLACE));
+  received(from: NodeId, report: number): void {
+    if (!this.#reports.has(from)) return;
+    this.#reports.set(from, report % FREE_SPACE_FACTOR);
+    this.freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
   /** `nowMs` on a monotonic clock. */
@@ -85,7 +85,7 @@ export class ClusterRoom {
     const { id, leader, configuration, peers } = status;
     this.#leader = leader;
     this.votersCount = configuration.voters.length;
-    this.spare.tick(status, (node) => this.#said.has(node));
+    this.freeSpace.tick(status, (node) => this.#reports.has(node));
     if (isShort(room())) this.#shortMs = nowMs;
     const before = this.#own;
     this.#own = nowMs - this.#shortMs < SHORT_MS_MIN ? IS_SHORT : 0;
@@ -93,26 +93,26 @@ export class ClusterRoom {
       const { voters } = configuration;
       const short = voters.filter((voter) => voter === id ? this.#own !== 0 : this.isShort(voter));
       const isQuorumLeft = (voters.length - short.length) * 2 > voters.length;
-      const isToStay = this.#own !== 0 && this.#withRoom(peers, voters) === undefined;
+      const isToStay = this.#own !== 0 && this.#bestWithFreeSpace(peers, voters) === undefined;
       if (!isQuorumLeft || isToStay) this.#own |= REFUSES;
     }
-    const isNews = this.#own !== before || this.spare.isNews;
-    if (!isNews && nowMs - this.#toldMs < REPEAT_MS) return;
-    this.#toldMs = nowMs;
-    this.spare.reported();
-    for (const node of this.#said.keys()) {
+    const hasChanged = this.#own !== before || this.freeSpace.hasChanged;
+    if (!hasChanged && nowMs - this.#reportedMs < REPEAT_MS) return;
+    this.#reportedMs = nowMs;
+    this.freeSpace.reported();
+    for (const node of this.#reports.keys()) {
       if (!this.#silent.has(node)) link.tellRoom(node, this.#report);
     }
   }
 
   get #report(): number {
-    return this.#own + this.spare.units * SPARE_PLACE;
+    return this.#own + this.freeSpace.units * FREE_SPACE_FACTOR;
   }
 
   /** The voter that should lead in place of this node, whose disk is full; undefined: none. */
-  heir(nowMs: number): NodeId | undefined {
+  transferTarget(nowMs: number): NodeId | undefined {
     const { configuration: { voters }, peers } = this.#options.raft.status();
-    const known = this.#withRoom(peers, voters);
+    const known = this.#bestWithFreeSpace(peers, voters);
     if (known !== undefined || nowMs - this.#blindMs < BLIND_MS) return known;
     const silent = peers.find(({ id, active }) =>
       active && this.#silent.has(id) && voters.includes(id)
@@ -121,12 +121,12 @@ export class ClusterRoom {
     return silent?.id;
   }
 
-  /** The voter with most of the log, among those that have reported room. */
-  #withRoom(peers: readonly PeerStatus[], voters: readonly NodeId[]): NodeId | undefined {
+  /** The voter with the longest log among those that have reported free space. */
+  #bestWithFreeSpace(peers: readonly PeerStatus[], voters: readonly NodeId[]): NodeId | undefined {
     let best: PeerStatus | undefined;
     for (const peer of peers) {
-      const said = this.#said.get(peer.id);
-      if (said === undefined || (said & IS_SHORT) !== 0) continue;
+      const report = this.#reports.get(peer.id);
+      if (report === undefined || (report & IS_SHORT) !== 0) continue;
       if (!peer.active || !voters.includes(peer.id)) continue;
       if (best === undefined || peer.match > best.match) best = peer;
     }

@@ -101,12 +101,12 @@ export class Cluster implements ClusterView {
           lag: status.lastIndex - peer.match,
           state: peer.isFed ? "fed" : peer.state,
         }),
-        clientPort: server.features.clientPorts.get(id)?.port,
-        clientTlsPort: server.features.clientPorts.get(id)?.tlsPort,
-        knows: server.features.versions.knownBy(id),
+        clientPort: server.group.clientPorts.get(id)?.port,
+        clientTlsPort: server.group.clientPorts.get(id)?.tlsPort,
+        knows: server.group.versions.knownBy(id),
         isDiskFull: id === identity.nodeId
           ? server.isDiskFull
-          : server.features.clusterRoom.isShort(id),
+          : server.group.clusterRoom.isShort(id),
       };
     });
     return this.#options.withHealth({
@@ -120,7 +120,7 @@ export class Cluster implements ClusterView {
       lastIndex: status.lastIndex,
       snapshotIndex: server.snapshotIndex,
       digest: server.ops.applied.digest.toString(16).padStart(8, "0"),
-      version: server.features.versions.current,
+      version: server.group.versions.current,
       members,
     });
   }
@@ -337,7 +337,7 @@ export class Cluster implements ClusterView {
       ? admission?.id ?? JOINED_ID_BASE + status.lastIndex + 1
       : request.id;
     const isForReplica = request.kind === "join" && request.replica === true;
-    if (isForReplica && server.features.versions.current < REPLICAS_SINCE) {
+    if (isForReplica && server.group.versions.current < REPLICAS_SINCE) {
       return { ok: false, error: TOO_EARLY_FOR_REPLICAS };
     }
     const change: MembershipChange = request.kind === "join" || request.kind === "add"
@@ -377,7 +377,7 @@ export class Cluster implements ClusterView {
     const isClose = peer?.active && peer.state === "replicate" &&
       lastIndex - peer.match <= PROMOTE_LAG_MAX;
     if (!isClose) return "it has not caught up";
-    return this.#options.server.features.clusterRoom.isShort(id) ? "its disk is full" : undefined;
+    return this.#options.server.group.clusterRoom.isShort(id) ? "its disk is full" : undefined;
   }
 
   async #transfer(to: NodeId, deadlineMs: number): Promise<ClusterAnswer> {

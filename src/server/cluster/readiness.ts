@@ -14,7 +14,7 @@ interface Sources {
   readonly driver: { readonly raft: Pick<RaftCore, "status"> };
   /** This node's disk has no room for more data. */
   readonly isDiskFull: boolean;
-  readonly features: { readonly clusterRoom: Pick<ClusterRoom, "takesData"> };
+  readonly group: { readonly clusterRoom: Pick<ClusterRoom, "takesData"> };
 }
 
 const NO_ROOM = "disk full";
@@ -34,5 +34,5 @@ function obstacle(server: Sources, isStopping: boolean): string {
   if (server.leadership.leader === 0) return "no leader";
   const { applied, commit } = server.driver.raft.status();
   if (applied < commit || applied === 0) return "applying the log";
-  return server.isDiskFull || !server.features.clusterRoom.takesData ? NO_ROOM : "";
+  return server.isDiskFull || !server.group.clusterRoom.takesData ? NO_ROOM : "";
 }

@@ -12,7 +12,7 @@ import type { Server } from "../server.ts";
 export function roleOf(server: Server): RoleView {
   const { configuration, peers, applied, commit } = server.driver.raft.status();
   const { isLeader, leader } = server.leadership;
-  const { table: source } = server.features.source;
+  const { table: source } = server.group.source;
   if (source.isFollowing) {
     const { host, port, link, offset } = source.state;
     return {
@@ -25,10 +25,10 @@ export function roleOf(server: Server): RoleView {
   }
   const placeOf = (id: NodeId) => {
     const { host, port } = splitPeerAddress(configuration.addresses[id] ?? "");
-    return { host, port: server.features.clientPorts.get(id)?.port ?? port };
+    return { host, port: server.group.clientPorts.get(id)?.port ?? port };
   };
   if (isLeader) {
-    const { replicas: { id, offset, online } } = server.features;
+    const { replicas: { id, offset, online } } = server.group;
     const isStreaming = id !== undefined;
     const offsetAt = (index: number) => isStreaming ? offset - Math.max(0, applied - index) : index;
     const silentSeconds = (heardMs: number) =>

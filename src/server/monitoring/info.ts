@@ -121,11 +121,11 @@ function noEffectLines({ withoutEffect }: InfoSources): Lines {
 }
 
 function clientsSection({ server, limits }: InfoSources): Lines {
-  let blocked = server.features.pause.heldCount;
+  let blocked = server.connections.pause.heldCount;
   let subscribed = 0;
   let watching = 0;
   const watched = new Set<string>();
-  const blocking = server.features.waiters.keyCounts;
+  const blocking = server.group.waiters.keyCounts;
   for (const session of server.sessions.values()) {
     if (session.blocked !== undefined) blocked++;
     if (session.type === "pubsub") subscribed++;
@@ -140,8 +140,8 @@ function clientsSection({ server, limits }: InfoSources): Lines {
     ["client_recent_max_input_buffer", server.metrics.recentInputBytes.value],
     ["client_recent_max_output_buffer", server.metrics.recentOutputBytes.value],
     ["blocked_clients", blocked],
-    ["throttled_clients", server.features.throttle.heldCount],
-    ["tracking_clients", server.features.tracking.clientCount],
+    ["throttled_clients", server.throttle.heldCount],
+    ["tracking_clients", server.connections.tracking.clientCount],
     ["pubsub_clients", subscribed],
     ["watching_clients", watching],
     ["clients_in_timeout_table", 0],
@@ -180,7 +180,7 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
     ["aof_last_bgrewrite_status", "ok"],
     ["aof_last_write_status", server.driver.diskFull ? "err" : "ok"],
     ["disk_full", server.isDiskFull ? 1 : 0],
-    ["cluster_disk_full", server.features.clusterRoom.takesData ? 0 : 1],
+    ["cluster_disk_full", server.group.clusterRoom.takesData ? 0 : 1],
     // The log is Redis's append-only file, and state.db its base.
     ["aof_current_size", log.bytes + stateBytes()],
     ["aof_base_size", stateBytes()],
@@ -212,13 +212,13 @@ function backupLines(backup: BackupStatus | undefined): Lines {
 function statsSection({ server }: InfoSources): Lines {
   const { metrics } = server;
   const keyFigures = figuresSince(metrics.keysBefore, server.keyFigures);
-  const { refused } = server.features.access;
-  const { syncs } = server.features.replicas;
+  const { refused } = server.connections.access;
+  const { syncs } = server.group.replicas;
   return [
     ["total_connections_received", metrics.connectionsReceived],
-    ["tracking_total_keys", server.features.tracking.keyCount],
-    ["tracking_total_items", server.features.tracking.itemCount],
-    ["tracking_total_prefixes", server.features.tracking.prefixCount],
+    ["tracking_total_keys", server.connections.tracking.keyCount],
+    ["tracking_total_items", server.connections.tracking.itemCount],
+    ["tracking_total_prefixes", server.connections.tracking.prefixCount],
     ["total_commands_processed", metrics.commandsProcessed],
     ["instantaneous_ops_per_sec", metrics.operationsPerSecond],
     ["clock_jumps", server.time.jumps],
@@ -244,10 +244,10 @@ function statsSection({ server }: InfoSources): Lines {
     ["evicted_keys", keyFigures.evictedKeys],
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
     ["client_output_buffer_limit_disconnections", metrics.largeOutputs],
-    ["evicted_clients", server.features.clientMemory.evicted],
+    ["evicted_clients", server.connections.clientMemory.evicted],
     ["keyspace_hits", keyFigures.hits],
     ["keyspace_misses", keyFigures.misses],
-    ["migrate_cached_sockets", server.features.migrations.connections.idleCount],
+    ["migrate_cached_sockets", server.connections.migrations.connections.idleCount],
     ["acl_access_denied_auth", refused.auth],
     ["acl_access_denied_cmd", refused.command],
     ["acl_access_denied_key", refused.key],
@@ -256,9 +256,9 @@ function statsSection({ server }: InfoSources): Lines {
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
     ["total_command_defects", keyFigures.defects],
-    ["pubsub_channels", server.features.pubsub.names("channel").size],
-    ["pubsub_patterns", server.features.pubsub.names("pattern").size],
-    ["pubsubshard_channels", server.features.pubsub.names("shard").size],
+    ["pubsub_channels", server.connections.pubsub.names("channel").size],
+    ["pubsub_patterns", server.connections.pubsub.names("pattern").size],
+    ["pubsubshard_channels", server.connections.pubsub.names("shard").size],
   ];
 }
 
@@ -268,7 +268,7 @@ function kib(bytes: number): string {
 
 /** The link to the leader, or to the server that the cluster follows. */
 function linkLines(server: InfoSources["server"]): [string, string | number][] {
-  const { source } = server.features;
+  const { source } = server.group;
   const { isFollowing, state: { link, problem } } = source.table;
   if (!isFollowing) return leaderLinkLines(server);
   const isUp = link === "connected";
@@ -294,7 +294,7 @@ function leaderLinkLines(server: InfoSources["server"]): [string, number][] {
 
 function replicationSection({ server, log }: InfoSources): Lines {
   const view = roleOf(server);
-  const { source, replicas: { id, offset, backlog, problem } } = server.features;
+  const { source, replicas: { id, offset, backlog, problem } } = server.group;
   const { isFollowing } = source.table;
   const votes = isVoter(server.driver.raft.status().configuration, log.identity!.nodeId);
   const lines: [string, string | number][] = view.role === "master"
@@ -321,7 +321,7 @@ function replicationSection({ server, log }: InfoSources): Lines {
       ]);
     }
   }
-  const { min, connectedCount } = server.features.replicaLimit;
+  const { min, connectedCount } = server.group.replicaLimit;
   if (min > 0) lines.push(["min_slaves_good_slaves", connectedCount]);
   if (problem !== "") lines.push(["repl_stream_problem", oneLine(problem)]);
   return [
@@ -411,8 +411,8 @@ function raftSection({ server, log }: InfoSources): Lines {
     ["raft_snapshot_term", log.snapshot.term],
     ["raft_log_bytes", log.bytes],
     ["raft_digest", server.ops.applied.digest.toString(16).padStart(8, "0")],
-    ["raft_state_version", server.features.versions.current],
-    ["raft_state_version_known", server.features.versions.newest],
+    ["raft_state_version", server.group.versions.current],
+    ["raft_state_version_known", server.group.versions.newest],
     ["raft_log_time_ms", server.ops.applied.logTimeMs],
     ["raft_wall_ahead_ms", server.ops.applied.wall.offsetMs],
     ["raft_log_writer", log.writer],

@@ -8,7 +8,7 @@ import type { InfoLines, InfoSources } from "./info_sources.ts";
 export function memorySection(sources: InfoSources): InfoLines {
   const { server, config, cache, logCacheBytes, programBytes } = sources;
   const { heldBytes, dirtyBytes, freedObjects } = cache();
-  const { scripting, dataLimits } = server.features;
+  const { scripting, dataLimits } = server.group;
   const { rss, heapTotal, heapUsed } = process.memoryUsage();
   // Bun counts buffers beside the heap as used, but not in its size.
   const active = Math.max(heapTotal, heapUsed);
@@ -40,7 +40,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["total_system_memory_human", human(totalmem())],
     [
       "command_memory_limit",
-      Math.min(sources.server.features.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
+      Math.min(sources.server.group.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
     ],
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],

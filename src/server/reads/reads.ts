@@ -111,7 +111,8 @@ export class Reads {
     this.#context.callObserver = this.#calls;
     this.noops = new Noops(options.ops, options.beside.source);
     this.#roomWaiters = new RoomWaiters({
-      ...options,
+      unread: options.unread,
+      giveUp: options.giveUp,
       goOn: (session, deadlineMs) => {
         this.addAgain(session, deadlineMs);
         options.schedule();

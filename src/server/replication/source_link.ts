@@ -7,7 +7,6 @@ import { COMMAND_MEMORY_VERSION } from "../../commands/memory_limit.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SourceTable } from "../../storage/beside_keys/source.ts";
-import type { Answers } from "../clients/answers.ts";
 import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import { CannotFollow } from "./full_sync.ts";
@@ -30,9 +29,10 @@ const MASTER_DOWN = new ErrorReply(
 export interface SourceLinkOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly beside: { readonly source: SourceTable };
+  readonly table: SourceTable;
   readonly versions: StateVersions;
-  readonly answers: Pick<Answers, "metrics">;
+  /** Counts bytes received from the source. */
+  readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
   /** Whether so many changes are not in state.db yet that further ones must wait. */
@@ -78,7 +78,7 @@ export class SourceLink {
 
   constructor(options: SourceLinkOptions) {
     this.#options = options;
-    this.table = options.beside.source;
+    this.table = options.table;
   }
 
   /** For how long the source has sent nothing; 0 on a node that does not lead. */
@@ -204,7 +204,7 @@ export class SourceLink {
       sleep: (ms) => sleep(this.#options.clock, ms),
       run: (words) => this.#step(words),
       nowMs: () => this.#options.clock.monotonicMs(),
-      received: (bytes) => this.#options.answers.metrics.sourceBytesIn += bytes,
+      received: this.#options.received,
     });
     this.#session = session;
     if (state.problem === "") logger.info("connecting to the server that is followed", fields);

@@ -94,7 +94,9 @@ export class DiskLimit {
     }
     const bytes = session.transaction?.bytes ?? commandBytes(argv);
     // The other nodes' clients may have as much on its way as this node's.
-    if (cluster.spare.hasRoomFor(writes.waitingBytes * cluster.votersCount + bytes)) return true;
+    if (cluster.freeSpace.hasRoomFor(writes.waitingBytes * cluster.votersCount + bytes)) {
+      return true;
+    }
     if (bytes > SMALL_ENTRY_BYTES) return false;
     return !SCRIPTS.has(command.name) && !addsData(session, command, argv);
   }

@@ -31,8 +31,8 @@ import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import { type LocalBlocking, WaitingCommands } from "../blocked_clients/waiting_commands.ts";
 
-/** Is told on this node what the commands of the log do, as they are applied. */
-export interface Audience {
+/** Notifies this node's clients of the effects of commands as they are applied. */
+export interface Notifications {
   /** The session whose command is being applied; only set while somebody listens to changes. */
   current: Session | undefined;
   /** Databases were emptied, even if they had no keys. */
@@ -54,7 +54,7 @@ export interface LocalReplies {
   readonly node: number;
   readonly incarnation: number;
   readonly blocking: LocalBlocking;
-  readonly audience: Audience;
+  readonly notifications: Notifications;
   /** Makes the stream for replicas that speak Redis's protocol. */
   readonly effects?: Effects;
   /** Milliseconds of a monotonic clock. */
@@ -120,7 +120,7 @@ export class StateMachine implements Applying {
     this.#pieces = new Pieces(beside.pieces);
     this.#context = new DataContext(ops, new Prng(0), beside);
     this.#local = local;
-    this.#context.onFlush = () => local.audience.flushed();
+    this.#context.onFlush = () => local.notifications.flushed();
     this.#prefetcher = new KeyPrefetcher(ops);
     this.#timer = new CallTimer(() => local.monotonicMs());
     this.#waiters = waiters;
@@ -163,7 +163,7 @@ export class StateMachine implements Applying {
    * throws is undone, and answered with an error.
    */
   apply(entry: Entry): void {
-    this.#local.audience.isHolding = true;
+    this.#local.notifications.isHolding = true;
     for (let isDone = false; !isDone;) {
       try {
         this.applyOnce(entry);
@@ -177,7 +177,7 @@ export class StateMachine implements Applying {
         this.undo.threw({ index: this.#index, step: this.#step, pending }, error, refusal);
       }
     }
-    this.#local.audience.isHolding = false;
+    this.#local.notifications.isHolding = false;
     this.undo.renew();
     // A node that catches up applies entries faster than it flushes, and each may take much.
     this.#ops.flushBeyond?.(this.#context.memoryBytes);
@@ -243,10 +243,10 @@ export class StateMachine implements Applying {
     const { expiredKeys, expiredFields, evictedKeys } = this;
     if (isSilent) {
       this.#told = { expiredKeys, expiredFields, evictedKeys };
-      this.#local.audience.retract();
+      this.#local.notifications.retract();
       this.#context.interrupted();
     } else Object.assign(this, this.#told);
-    this.#local.audience.isSilent = isSilent;
+    this.#local.notifications.isSilent = isSilent;
   }
 
   /** A step begins. Returns the reply if it failed before, and must not run again. */
@@ -263,7 +263,7 @@ export class StateMachine implements Applying {
   #ends(): void {
     this.#running = undefined;
     this.#limit.end();
-    if (this.#local.audience.hasMessages) this.#local.audience.release();
+    if (this.#local.notifications.hasMessages) this.#local.notifications.release();
   }
 
   /** The state is now a snapshot's: it may have data that blocked reads of this node wait for. */
@@ -354,7 +354,7 @@ export class StateMachine implements Applying {
       context.callObserver = calls;
       // Other nodes leave out reads, so these must not use the random numbers of the entry.
       context.prng = context.isLocal ? context.readPrng : this.#prng;
-      if (recorder.listener !== undefined) this.#local.audience.current = pending.session;
+      if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;
       this.#running = pending;
       if (command.path === "write") this.#limit.begin(applied.argv);
       const reply = command.waiting === undefined
@@ -368,7 +368,7 @@ export class StateMachine implements Applying {
       }
       if (recorder.listener !== undefined) this.#serveWoken();
       // Reset even if nobody listens any more, so that no later command gets this session.
-      this.#local.audience.current = undefined;
+      this.#local.notifications.current = undefined;
     }
   }
 
@@ -419,7 +419,7 @@ export class StateMachine implements Applying {
   #serveWoken(): void {
     const context = this.#context;
     context.effects?.endCommand(context);
-    this.#local.audience.current = undefined;
+    this.#local.notifications.current = undefined;
     if (this.#waiters.hasReady) {
       context.isLocal = false;
       context.prng = this.#prng;

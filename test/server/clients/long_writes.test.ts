@@ -17,8 +17,8 @@ function pauseMs({ tookMs = 40, argv = MANY_WORDS, hasOtherVoters = true, agoMs 
   writes.tick(nowMs = agoMs);
   writes.applied(session);
   writes.took({ session, argv }, tookMs);
-  expect(writes.isPausing(other)).toBe(false);
-  while (writes.isPausing(session)) writes.tick(nowMs += 10);
+  expect(writes.holdsBack(other, { path: "write" })).toBe(false);
+  while (writes.holdsBack(session, { path: "write" })) writes.tick(nowMs += 10);
   expect(letGo).toEqual(nowMs > agoMs ? [session] : []);
   return nowMs - agoMs;
 }

@@ -62,17 +62,17 @@ test("a full leader hands over to a voter with room, and data is taken meanwhile
   connect();
   nodes[0].room = "low";
   pass(100);
-  expect([nodes[0].cluster.heir(nowMs), takers()]).toEqual([3, [1, 2, 3]]);
+  expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([3, [1, 2, 3]]);
   nodes[2].room = "low";
   pass(100);
-  expect(nodes[0].cluster.heir(nowMs)).toBe(2);
+  expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
 });
 
 test("without enough voters with room no data is taken anywhere, and leadership stays", () => {
   connect();
   for (const node of nodes) node.room = "low";
   pass(100);
-  expect([nodes[0].cluster.heir(nowMs), takers()]).toEqual([undefined, []]);
+  expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([undefined, []]);
   nodes[0].room = nodes[1].room = "ample";
   pass(100);
   // Room that comes and goes does not count.
@@ -86,13 +86,16 @@ test("a node that says nothing of its disk is asked to lead, and not again and a
   connect();
   nodes[0].room = "low";
   pass(100);
-  expect(nodes[0].cluster.heir(nowMs)).toBe(2);
-  expect(nodes[0].cluster.heir(nowMs + 60_000)).toBeUndefined();
-  expect(nodes[0].cluster.heir(nowMs + 400_000)).toBe(2);
+  expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
+  expect(nodes[0].cluster.transferTarget(nowMs + 60_000)).toBeUndefined();
+  expect(nodes[0].cluster.transferTarget(nowMs + 400_000)).toBe(2);
 });
 
 test("a node that is alone takes no data on a full disk", () => {
   nodes[0].room = "low";
   pass(100);
-  expect([nodes[0].cluster.heir(nowMs), nodes[0].cluster.takesData]).toEqual([undefined, false]);
+  expect([nodes[0].cluster.transferTarget(nowMs), nodes[0].cluster.takesData]).toEqual([
+    undefined,
+    false,
+  ]);
 });

@@ -17,7 +17,7 @@ import { StateMachine } from "../../../src/server/writes/state_machine.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
-import { FakeSession, NO_AUDIENCE, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
+import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
 
 /** A node that applies entries. Node 1 has clients that wait for replies. */
 class TestMachine {
@@ -37,7 +37,7 @@ class TestMachine {
       new Waiters(() => {}, this.beside.waiters),
       {
         blocking: NOBODY_WAITS,
-        audience: NO_AUDIENCE,
+        notifications: NO_NOTIFICATIONS,
         node,
         incarnation: 1,
         settle: (sequence) => this.waiting.get(sequence),

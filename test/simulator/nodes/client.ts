@@ -266,7 +266,7 @@ class SimSession extends Session {
   /** The client caches what it reads, and is told when that changes. */
   track(): void {
     const rules = { bcast: false, optin: false, optout: false, noloop: false };
-    this.node.server?.features.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
+    this.node.server?.connections.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
     this.protocol = 3;
     this.#world.trackers.add(this);
   }

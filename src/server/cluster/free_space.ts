@@ -2,44 +2,44 @@ import type { NodeId, RaftStatus } from "../../raft/types.ts";
 import type { DiskRoom } from "../writes/disk_guard.ts";
 
 const UNIT_BYTES = 64 * 1024;
-/** With more room than this, nobody needs to know how much. */
+/** Free space above this is reported as unlimited. */
 const UNITS_MAX = 16 * 1024;
-/** The room is reported again when it has changed by this share. */
+/** Free space is reported again when it has changed by this share. */
 const CHANGE_SHARE = 1 / 16;
 
-/** The room for commands that a node had when the log of this node ended at `loggedBytes`. */
-interface Spare {
+/** The free space that a node had when the log of this node ended at `loggedBytes`. */
+interface Report {
   readonly bytes: number;
   readonly loggedBytes: number;
 }
 
-export interface ClusterSpareOptions {
+export interface ClusterFreeSpaceOptions {
   readonly diskRoom: Pick<DiskRoom, "spareBytes" | "loggedBytes">;
 }
 
 /**
- * How large the commands may be that the cluster still has room for. All nodes need to know, since
- * the clients of all fill the same disks. Followers report their own room, and the leader that of a
- * majority, which is enough to commit.
+ * The disk space that the cluster has left for commands. Every node tracks it, since the clients of
+ * all nodes fill the same disks. Followers report their own free space. The leader reports that of
+ * a majority, which is enough to commit.
  */
-export class ClusterSpare {
-  readonly #options: ClusterSpareOptions;
-  readonly #reported = new Map<NodeId, Spare>();
-  #leader: Spare | undefined;
+export class ClusterFreeSpace {
+  readonly #options: ClusterFreeSpaceOptions;
+  readonly #reported = new Map<NodeId, Report>();
+  #leader: Report | undefined;
   #isOwnNeeded = true;
-  #toldUnits = 0;
+  #reportedUnits = 0;
 
-  constructor(options: ClusterSpareOptions) {
+  constructor(options: ClusterFreeSpaceOptions) {
     this.#options = options;
   }
 
-  /** Whether there is room for commands of this size that are not in the log yet. */
+  /** Whether there is space for commands of this size that are not in the log yet. */
   hasRoomFor(bytes: number): boolean {
     if (this.#isOwnNeeded && bytes >= this.#options.diskRoom.spareBytes) return false;
     return this.#leader === undefined || bytes < this.#left(this.#leader);
   }
 
-  /** A node has reported its room. 0: it is of a release that does not tell. */
+  /** A node has reported its free space. 0: its release does not report it. */
   received(from: NodeId, units: number): void {
     if (units === 0) return;
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
@@ -50,7 +50,7 @@ export class ClusterSpare {
     this.#reported.delete(node);
   }
 
-  /** Looks at the cluster again. `isConnected`: whether this node can reach another. */
+  /** Updates the estimate. `isConnected`: whether this node can reach another. */
   tick({ id, leader, configuration }: RaftStatus, isConnected: (node: NodeId) => boolean): void {
     this.#isOwnNeeded = leader === id || leader === 0;
     if (leader !== id) {
@@ -60,8 +60,8 @@ export class ClusterSpare {
     const { voters } = configuration;
     const all = voters.filter((voter) => voter === id || isConnected(voter)).map((voter) => {
       if (voter === id) return this.#options.diskRoom.spareBytes;
-      const spare = this.#reported.get(voter);
-      return spare === undefined ? Infinity : this.#left(spare);
+      const report = this.#reported.get(voter);
+      return report === undefined ? Infinity : this.#left(report);
     });
     // Without a connected majority, commands fail for that reason, and not for lack of space.
     const bytes = all.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
@@ -76,16 +76,16 @@ export class ClusterSpare {
   }
 
   /** Whether that has changed much since the last report. */
-  get isNews(): boolean {
-    return Math.abs(this.units - this.#toldUnits) > this.#toldUnits * CHANGE_SHARE;
+  get hasChanged(): boolean {
+    return Math.abs(this.units - this.#reportedUnits) > this.#reportedUnits * CHANGE_SHARE;
   }
 
   reported(): void {
-    this.#toldUnits = this.units;
+    this.#reportedUnits = this.units;
   }
 
-  /** What is left of it: each node has written the same log since. */
-  #left({ bytes, loggedBytes }: Spare): number {
+  /** The space that is left of a report: each node has written the same log since. */
+  #left({ bytes, loggedBytes }: Report): number {
     return bytes - (this.#options.diskRoom.loggedBytes - loggedBytes);
   }
 }

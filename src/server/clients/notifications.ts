@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Audience as AudienceOfLog } from "../writes/state_machine.ts";
+import type { Notifications } from "../writes/state_machine.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Session } from "./session.ts";
@@ -7,7 +7,7 @@ import type { Touches } from "./touches.ts";
 import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
 
-export interface AudienceOptions {
+export interface ClientNotificationsOptions {
   readonly pubsub: PubSub;
   readonly touches: Touches;
   readonly tracking: Tracking;
@@ -16,16 +16,16 @@ export interface AudienceOptions {
 }
 
 /**
- * Tells this node's clients what others write: by messages, CLIENT TRACKING and WATCH. What one
- * command has caused can be taken back until the command is done.
+ * Notifies this node's clients of writes: pub/sub messages, CLIENT TRACKING and WATCH. The
+ * notifications of a command can be retracted until the command is complete.
  */
-export class Audience implements AudienceOfLog {
+export class ClientNotifications implements Notifications {
   isHolding = false;
-  readonly #options: AudienceOptions;
+  readonly #options: ClientNotificationsOptions;
   #held: (readonly [space: "channel" | "shard", channel: Bytes, message: Bytes])[] = [];
   #isSilent = false;
 
-  constructor(options: AudienceOptions) {
+  constructor(options: ClientNotificationsOptions) {
     this.#options = options;
   }
 

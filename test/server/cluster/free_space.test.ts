@@ -1,25 +1,25 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { RaftStatus } from "../../../src/raft/types.ts";
-import { ClusterSpare } from "../../../src/server/cluster/cluster_spare.ts";
+import { ClusterFreeSpace } from "../../../src/server/cluster/free_space.ts";
 
 const MIB = 1024 * 1024;
 const diskRoom = { spareBytes: 0, loggedBytes: 0 };
 const reachable = new Set([2, 3]);
-let spare: ClusterSpare;
+let space: ClusterFreeSpace;
 
 beforeEach(() => {
   Object.assign(diskRoom, { spareBytes: 10 * MIB, loggedBytes: 0 });
-  spare = new ClusterSpare({ diskRoom });
+  space = new ClusterFreeSpace({ diskRoom });
 });
 
 const tick = (leader: number, connected = reachable) => {
   const status = { id: 1, leader, configuration: { voters: [1, 2, 3] } } as unknown as RaftStatus;
-  spare.tick(status, (node) => connected.has(node));
+  space.tick(status, (node) => connected.has(node));
 };
 
 /** What a node with this room reports. */
 function unitsOf(spareBytes: number): number {
-  const other = new ClusterSpare({ diskRoom: { spareBytes, loggedBytes: 0 } });
+  const other = new ClusterFreeSpace({ diskRoom: { spareBytes, loggedBytes: 0 } });
   other.tick(
     { id: 2, leader: 1, configuration: { voters: [] } } as unknown as RaftStatus,
     () => true,
@@ -28,54 +28,54 @@ function unitsOf(spareBytes: number): number {
 }
 
 test("a leader counts on the room that a majority has, and on its own", () => {
-  spare.received(2, unitsOf(4 * MIB));
-  spare.received(3, unitsOf(0));
+  space.received(2, unitsOf(4 * MIB));
+  space.received(3, unitsOf(0));
   tick(1);
-  expect([spare.hasRoomFor(3 * MIB), spare.hasRoomFor(5 * MIB)]).toEqual([true, false]);
-  spare.received(3, unitsOf(Infinity));
+  expect([space.hasRoomFor(3 * MIB), space.hasRoomFor(5 * MIB)]).toEqual([true, false]);
+  space.received(3, unitsOf(Infinity));
   tick(1);
-  expect([spare.hasRoomFor(9 * MIB), spare.hasRoomFor(11 * MIB)]).toEqual([true, false]);
+  expect([space.hasRoomFor(9 * MIB), space.hasRoomFor(11 * MIB)]).toEqual([true, false]);
 });
 
 test("a follower counts on what the leader tells, less what the log has taken since", () => {
-  spare.received(2, unitsOf(4 * MIB));
+  space.received(2, unitsOf(4 * MIB));
   tick(2);
-  expect([spare.hasRoomFor(3 * MIB), spare.hasRoomFor(5 * MIB)]).toEqual([true, false]);
+  expect([space.hasRoomFor(3 * MIB), space.hasRoomFor(5 * MIB)]).toEqual([true, false]);
   diskRoom.loggedBytes = 2 * MIB;
-  expect([spare.hasRoomFor(1 * MIB), spare.hasRoomFor(3 * MIB)]).toEqual([true, false]);
+  expect([space.hasRoomFor(1 * MIB), space.hasRoomFor(3 * MIB)]).toEqual([true, false]);
 });
 
 test("nodes of earlier releases do not tell, and hold up nobody", () => {
-  spare.received(2, 0);
+  space.received(2, 0);
   tick(2);
-  expect(spare.hasRoomFor(1024 * MIB)).toBe(true);
+  expect(space.hasRoomFor(1024 * MIB)).toBe(true);
   tick(1);
-  expect(spare.hasRoomFor(9 * MIB)).toBe(true);
+  expect(space.hasRoomFor(9 * MIB)).toBe(true);
 });
 
 test("the room is news when it has changed much, and not while there is plenty", () => {
   tick(2);
-  spare.reported();
+  space.reported();
   diskRoom.spareBytes = 9.9 * MIB;
-  expect(spare.isNews).toBe(false);
+  expect(space.hasChanged).toBe(false);
   diskRoom.spareBytes = 5 * MIB;
-  expect(spare.isNews).toBe(true);
+  expect(space.hasChanged).toBe(true);
   diskRoom.spareBytes = 9000 * MIB;
-  spare.reported();
+  space.reported();
   diskRoom.spareBytes = 2000 * MIB;
-  expect(spare.isNews).toBe(false);
+  expect(space.hasChanged).toBe(false);
 });
 
 test("a lost majority or a missing leader is not reported as a lack of space", () => {
   tick(1, new Set());
-  expect(spare.hasRoomFor(9 * MIB)).toBe(true);
-  expect(spare.units).toBeGreaterThanOrEqual(unitsOf(10 * MIB));
+  expect(space.hasRoomFor(9 * MIB)).toBe(true);
+  expect(space.units).toBeGreaterThanOrEqual(unitsOf(10 * MIB));
   tick(0);
-  expect(spare.units).toBe(unitsOf(10 * MIB));
+  expect(space.units).toBe(unitsOf(10 * MIB));
 });
 
 test("a voter that is down does not stand in for one without space", () => {
-  spare.received(2, unitsOf(0));
+  space.received(2, unitsOf(0));
   tick(1, new Set([2]));
-  expect(spare.hasRoomFor(MIB)).toBe(false);
+  expect(space.hasRoomFor(MIB)).toBe(false);
 });
