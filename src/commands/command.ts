@@ -3,6 +3,7 @@ import type { Reply } from "../resp/reply.ts";
 import type { WaitingPart } from "./waiting_part.ts";
 import type { ClientView } from "./client_view.ts";
 import type { DataContext } from "./data_context.ts";
+import type { Rewrite } from "./rewrite.ts";
 import type { FoundKey } from "./found_key.ts";
 import type { LocalContext, NodeView } from "./local_context.ts";
 
@@ -27,6 +28,31 @@ interface CommandBase {
   readonly findKeys?: (argv: readonly Bytes[]) => readonly Bytes[];
   /** Returns the keys and their flags, where Redis's key specifications can't describe them. */
   readonly keysAndFlags?: (argv: readonly Bytes[]) => readonly FoundKey[];
+  /** Redis's DENYOOM: the command adds data, so it is rejected above maxmemory or on a full disk. */
+  readonly denyOom?: boolean;
+  /** Whether it counts as a write where writes are paused or rejected. Default: by `path`. */
+  readonly countsAsWrite?: boolean;
+  /**
+   * Whether it is rejected while the cluster follows another server. Default: by `path`. False for
+   * writes that change no keys, or whose inner commands are checked one by one.
+   */
+  readonly refusedOnReplica?: boolean;
+  /** After MULTI, the command runs at once or is rejected. Default: it is queued. */
+  readonly inMulti?: "immediate" | "refused";
+  /** Allowed on a RESP2 connection that has subscriptions. */
+  readonly allowedWhileSubscribed?: boolean;
+  /** The version of the state machine from which scripts may call the command. */
+  readonly inScriptsSince?: number;
+  /**
+   * Rejected over HTTP, where each request has its own session: the command would change that
+   * session, block it, or turn it into a stream. A function decides for each request.
+   */
+  readonly noHttp?: true | ((argv: readonly Bytes[]) => boolean);
+  /**
+   * Whether a read-only HTTP token may use it; a container decides for its subcommands. Default:
+   * true for reads. False for reads of the whole keyspace, which Upstash rejects too.
+   */
+  readonly readOnlyToken?: boolean;
 }
 
 /**
@@ -37,6 +63,20 @@ export interface DataCommand extends CommandBase {
   readonly path: "write" | "read";
   /** A part of another command. Only that command is counted and shown by MONITOR. */
   readonly isStep?: boolean;
+  /** Redis's NOSCRIPT: scripts may not call it. */
+  readonly noScript?: boolean;
+  /** Runs a script or a function, whose calls are not known in advance. */
+  readonly runsScript?: boolean;
+  /** Writes as much as it reads, however short the request is. */
+  readonly copiesData?: "always" | "with STORE";
+  /** The log stores the request with this node's stream-node-max-* settings. */
+  readonly usesNodeLimits?: boolean;
+  /** What Redis replicas receive for the command. Default: the new content of the changed keys. */
+  readonly rewrite?: Rewrite;
+  /** Changes only the expiry of a key, so replicas do not need its content. */
+  readonly changesExpiryOnly?: boolean;
+  /** Changes the function libraries, so it is replicated although it changes no key. */
+  readonly changesFunctions?: boolean;
   /** How the command blocks, for BLPOP and the like. */
   readonly waiting?: WaitingPart;
   /** The version of the state machine that introduced the whole command: see since.ts. */
@@ -70,15 +110,9 @@ export interface LocalCommand extends CommandBase {
   run(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply>;
 }
 
-/** Commands that Redis may replicate although they do not go through Balsa's log. */
-const MAY_REPLICATE: ReadonlySet<string> = new Set(["migrate", "publish", "spublish", "pfcount"]);
-
-/** These only change which scripts are known. */
-const OF_SCRIPTS: ReadonlySet<string> = new Set(["script|load", "script|flush"]);
-
-/** Whether the command counts as a write where writes are paused or refused. */
-export function countsAsWrite({ path, name }: RunnableCommand): boolean {
-  return (path === "write" && !OF_SCRIPTS.has(name)) || MAY_REPLICATE.has(name);
+/** Whether the command counts as a write where writes are paused or rejected. */
+export function countsAsWrite(command: RunnableCommand): boolean {
+  return command.countsAsWrite ?? command.path === "write";
 }
 
 /** A command whose first argument chooses another: OBJECT, CLIENT, CONFIG. */
@@ -120,6 +154,21 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     tries: from.tries,
     prepare: from.prepare,
     onData: from.onData,
+    denyOom: from.denyOom,
+    countsAsWrite: from.countsAsWrite,
+    refusedOnReplica: from.refusedOnReplica,
+    inMulti: from.inMulti,
+    allowedWhileSubscribed: from.allowedWhileSubscribed,
+    inScriptsSince: from.inScriptsSince,
+    noHttp: from.noHttp,
+    readOnlyToken: from.readOnlyToken,
+    noScript: from.noScript,
+    runsScript: from.runsScript,
+    copiesData: from.copiesData,
+    usesNodeLimits: from.usesNodeLimits,
+    rewrite: from.rewrite,
+    changesExpiryOnly: from.changesExpiryOnly,
+    changesFunctions: from.changesFunctions,
     since: from.since,
     keys: from.keys,
     findKeys: from.findKeys,

@@ -1,6 +1,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
-import type { DataCommand, KeyPositions, LocalCommand } from "./command.ts";
+import type { DataCommand, KeyPositions } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import { parsePositive } from "./parse.ts";
 
@@ -23,14 +23,17 @@ export type DataRun = (context: DataContext, argv: readonly Bytes[]) => Reply;
 /** See `DataCommand.noopReply`. */
 export type NoopReply = (context: DataContext, argv: readonly Bytes[]) => Reply | undefined;
 
+/** The optional fields of a data command's entry. */
+export type DataTraits = Omit<DataCommand, "name" | "arity" | "path" | "run">;
+
 /** Defines a command that changes nothing. */
 export function readCommand(
   name: string,
   arity: number,
   run: DataRun,
-  keys?: KeyPositions,
+  traits: DataTraits = {},
 ): DataCommand {
-  return { name, arity, path: "read", keys, run };
+  return { name, arity, path: "read", run, ...traits };
 }
 
 /** Defines a command that goes through the log. */
@@ -38,23 +41,15 @@ export function writeCommand(
   name: string,
   arity: number,
   run: DataRun,
-  keys?: KeyPositions,
+  traits: DataTraits = {},
 ): DataCommand {
-  return { name, arity, path: "write", keys, run };
+  return { name, arity, path: "write", run, ...traits };
 }
 
 /** Defines a read of the form `NAME numkeys key [key ...] …`. */
 export function countedReadCommand(name: string, arity: number, run: DataRun): DataCommand {
   const findKeys = (argv: readonly Bytes[]) => argv.slice(2, 2 + Number(argv[1]));
   return { name, arity, path: "read", findKeys, run };
-}
-
-/** Tells for a write command when a request changes nothing: see `DataCommand.noopReply`. */
-export function mayBeNoop(
-  command: DataCommand,
-  noopReply: NoopReply,
-): DataCommand {
-  return { ...command, noopReply };
 }
 
 /** A `noopReply` for commands that change nothing if their first key is missing. */
@@ -69,9 +64,4 @@ export function ifNothingToPop(one: Reply, many: Reply): NoopReply {
     if (argv.length === 2) return one;
     return parsePositive(argv[2]) instanceof ErrorReply ? undefined : many;
   };
-}
-
-/** Marks a command that takes about a microsecond for any data. */
-export function quick<C extends DataCommand | LocalCommand>(command: C): C {
-  return { ...command, isQuick: true };
 }

@@ -3,20 +3,31 @@ import type { ContainerCommand, DataCommand, LocalCommand } from "./command.ts";
 /** Runs a command on the connection or the node. */
 export type LocalRun = LocalCommand["run"];
 
-/** Defines a command on the connection or the node. `noAuth`: allowed before authentication. */
+/** The optional fields of a local command's entry. */
+export type LocalTraits = Omit<LocalCommand, "name" | "arity" | "path" | "run">;
+
+/** A local subcommand. Its name is without the container's. */
+export type Subcommand = readonly [
+  name: string,
+  arity: number,
+  run: LocalRun,
+  traits?: LocalTraits,
+];
+
+/** Defines a command on the connection or the node. */
 export function localCommand(
   name: string,
   arity: number,
   run: LocalRun,
-  noAuth = false,
+  traits: LocalTraits = {},
 ): LocalCommand {
-  return { name, arity, path: "local", run, noAuth };
+  return { name, arity, path: "local", run, ...traits };
 }
 
-/** Defines a container of local subcommands, each given as name, arity and function. */
+/** Defines a container of local subcommands. `more` adds subcommands that are defined already. */
 export function localContainer(
   name: string,
-  subcommands: readonly (readonly [name: string, arity: number, run: LocalRun])[],
+  subcommands: readonly Subcommand[],
   more: readonly (readonly [name: string, command: DataCommand | LocalCommand])[] = [],
 ): ContainerCommand {
   return {
@@ -24,8 +35,8 @@ export function localContainer(
     arity: -2,
     path: "container",
     subcommands: new Map<string, DataCommand | LocalCommand>([
-      ...subcommands.map(([sub, arity, run]) =>
-        [sub, localCommand(`${name}|${sub}`, arity, run)] as const
+      ...subcommands.map(([sub, arity, run, traits]) =>
+        [sub, localCommand(`${name}|${sub}`, arity, run, traits)] as const
       ),
       ...more,
     ]),

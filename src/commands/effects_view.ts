@@ -5,13 +5,16 @@ import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import type { Waiting } from "./waiting_part.ts";
 
-/** Is told of each write command that runs, also of those that scripts and EXEC run. */
+/** The fields of a command's entry that decide what Redis replicas receive. */
+export type Replicated = Pick<DataCommand, "rewrite" | "changesExpiryOnly" | "changesFunctions">;
+
+/** Receives each write command that runs, including those that scripts and EXEC run. */
 export interface EffectsView {
   /** The command has run in this database. */
   ran(
     context: DataContext,
     db: number,
-    name: string,
+    command: Replicated,
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void;
@@ -27,20 +30,20 @@ export interface EffectsView {
   add(command: readonly Bytes[]): void;
 }
 
-/** Runs a command, and tells who wants to know its effects. */
+/** Runs a command, and reports it to `context.effects`. */
 export function runNoted(
   context: DataContext,
   command: DataCommand,
   argv: readonly Bytes[],
 ): Reply {
   if (context.effects === undefined) return command.run(context, argv);
-  return noted(context, command.name, argv, () => command.run(context, argv));
+  return noted(context, command, argv, () => command.run(context, argv));
 }
 
-/** Like `runNoted`, for any way to run the command of this name. */
+/** Like `runNoted`, for any way to run the command. */
 export function noted<R extends Reply | Waiting>(
   context: DataContext,
-  name: string,
+  command: Replicated,
   argv: readonly Bytes[],
   run: () => R,
 ): R {
@@ -48,7 +51,7 @@ export function noted<R extends Reply | Waiting>(
   if (effects === undefined) return run();
   context.hasSeenExpired = false;
   const reply = run();
-  const note = () => effects.ran(context, db, name, argv, reply);
+  const note = () => effects.ran(context, db, command, argv, reply);
   // Not every node makes the stream for replicas.
   if (context.ops.work === undefined) note();
   else context.ops.work.memory.aside(Infinity, note);

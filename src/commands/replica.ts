@@ -19,12 +19,8 @@ export function runIfAllowed(
   return isRefused ? READ_ONLY : runNoted(context, command, argv);
 }
 
-/** Writes in the log that change no keys, or whose inner commands are checked one by one. */
-const MAY_RUN =
-  /^((acl|script|config)\|.+|eval|evalsha|fcall|exec|waiting|raise|retime|replicaof|psync)$/;
-
 /** Whether a replica refuses a client's request, as it may change keys or functions. */
 export function isRefusedAtReplica(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  if (command.path !== "write") return command.name === "migrate";
-  return !MAY_RUN.test(command.name) && command.onlyReads?.(argv) !== true;
+  if (command.path !== "write") return command.refusedOnReplica === true;
+  return command.refusedOnReplica !== false && command.onlyReads?.(argv) !== true;
 }

@@ -2,18 +2,17 @@ import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import type { KeyType } from "../storage/types.ts";
-import type { DataCommand, KeyPositions } from "./command.ts";
+import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
+import type { DataTraits } from "./define.ts";
 import { noted } from "./effects_view.ts";
 import { parseLongDouble } from "./numbers/long_double.ts";
 
-export interface BlockingOptions {
+export interface BlockingOptions extends DataTraits {
   /**
    * A `read` blocks on its own node only. A `write` blocks in the log, in one order for all nodes.
    */
   readonly path?: "read" | "write";
-  readonly keys?: KeyPositions;
-  readonly findKeys?: DataCommand["findKeys"];
   readonly type: KeyType;
   /** The reply where the command may not block: within EXEC, and over HTTP. */
   readonly nil: Reply;
@@ -22,6 +21,7 @@ export interface BlockingOptions {
   /** The request's timeout. Default: the last argument, in seconds. */
   readonly timeoutMs?: (argv: readonly Bytes[]) => number;
   readonly retryMs?: WaitingPart["retryMs"];
+  readonly putBack?: WaitingPart["putBack"];
 }
 
 /** Defines a command that blocks until it can be served. See README.md. */
@@ -31,8 +31,16 @@ export function blockingCommand(
   tryServe: TryServe,
   options: BlockingOptions,
 ): DataCommand {
-  const { path = "write", keys, findKeys, type, nil, mayWait = () => true } = options;
-  const { timeoutMs = (argv) => timeoutAt(argv, argv.length - 1) } = options;
+  const {
+    path = "write",
+    type,
+    nil,
+    mayWait = () => true,
+    timeoutMs = (argv) => timeoutAt(argv, argv.length - 1),
+    retryMs,
+    putBack,
+    ...traits
+  } = options;
   const run = (context: DataContext, argv: readonly Bytes[]) => {
     const served = tryServe(context, argv);
     return served instanceof Waiting ? nil : served;
@@ -41,15 +49,15 @@ export function blockingCommand(
     name,
     arity,
     path,
-    keys,
-    findKeys,
     run,
+    ...traits,
     waiting: {
-      tryServe: (context, argv) => noted(context, name, argv, () => tryServe(context, argv)),
+      tryServe: (context, argv) => noted(context, traits, argv, () => tryServe(context, argv)),
       type,
       mayWait,
       timeoutMs,
-      retryMs: options.retryMs,
+      retryMs,
+      putBack,
     },
   };
 }

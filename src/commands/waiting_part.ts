@@ -47,4 +47,12 @@ export interface WaitingPart {
   timeoutMs(argv: readonly Bytes[]): number;
   /** For how long no time that passes can serve the request; undefined: for ever. */
   retryMs?(context: DataContext, argv: readonly Bytes[]): number | undefined;
+  /**
+   * Returns the command that restores what was popped for a client that does not get the reply.
+   * Absent if the command removes nothing from the data, as BLMOVE.
+   */
+  putBack?(argv: readonly Bytes[], reply: Popped): readonly Bytes[];
 }
+
+/** The reply of a blocking pop. */
+export type Popped = readonly [key: Bytes, ...popped: Reply[]];

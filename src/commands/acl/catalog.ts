@@ -44,17 +44,11 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
   return catalog = made;
 }
 
-/** Redis commands that Balsa does not have. Rules may name them, without effect. */
-const NOT_OFFERED: ReadonlySet<Bytes> = new Set(
-  ("asking cluster module pfdebug pfselftest psync readonly readwrite replconf " +
-    "restore-asking sync").split(" "),
-);
-
 /** What kind of command a full name in lower case is. */
 export function kindOf(table: ReadonlyMap<string, Command>, name: Bytes): CommandKind {
   const [first, second, ...rest] = name.split("|");
   const command = table.get(first);
-  if (command === undefined) return NOT_OFFERED.has(name) ? "command" : undefined;
+  if (command === undefined) return undefined;
   if (rest.length > 0) return undefined;
   const isContainer = command.path === "container";
   if (second === undefined) return isContainer ? "container" : "command";

@@ -29,10 +29,14 @@ export function aclChangeCommands(
     "acl|setuser",
     -3,
     (context, argv) => change(table(), context, argv),
+    { refusedOnReplica: false, noScript: true },
   );
   return [
     ["setuser", { ...setUser, prepare: prepared }],
-    ["deluser", writeCommand("acl|deluser", -3, deleteUsers)],
+    [
+      "deluser",
+      writeCommand("acl|deluser", -3, deleteUsers, { refusedOnReplica: false, noScript: true }),
+    ],
   ];
 }
 

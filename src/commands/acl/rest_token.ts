@@ -23,6 +23,7 @@ export const SET_TOKEN_KEY: DataCommand = since(5, {
   name: "acl|resttoken",
   arity: 2,
   path: "write",
+  refusedOnReplica: false,
   isStep: true,
   run({ settings }, argv) {
     assert(settings !== undefined, "it runs where the state is changed");

@@ -17,6 +17,7 @@ import { type FoundKey, READS, READS_AND_WRITES } from "../found_key.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { readPart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
+import { verbatim } from "../rewrite.ts";
 
 const INVALID_TYPE = err(
   "Invalid bitfield type. Use something like i16 u8. " +
@@ -207,6 +208,11 @@ function bitfieldKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 
 /** The commands on integers of any width inside a string. */
 export const bitfieldCommands: readonly Command[] = [
-  { ...writeCommand("bitfield", -2, bitfield, FIRST_KEY), keysAndFlags: bitfieldKeys },
-  readCommand("bitfield_ro", -2, bitfieldRo, FIRST_KEY),
+  writeCommand("bitfield", -2, bitfield, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    keysAndFlags: bitfieldKeys,
+  }),
+  readCommand("bitfield_ro", -2, bitfieldRo, { keys: FIRST_KEY }),
 ];

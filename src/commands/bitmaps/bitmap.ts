@@ -19,6 +19,7 @@ import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
 import { lengthOf, readPart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
+import { type Commands, fromVersion, verbatim } from "../rewrite.ts";
 
 const OFFSET_RANGE = err("bit offset is not an integer or out of range");
 const BIT_RANGE = err("bit is not an integer or out of range");
@@ -297,15 +298,25 @@ function bitsOfOne(sources: readonly Bytes[]): Bytes {
   return fromUint8Array(any);
 }
 
+/** Redis 7.0 has only these four operations. */
+function rewriteBitop(argv: readonly Bytes[]): Commands | undefined {
+  return /^(and|or|xor|not)$/i.test(argv[1]) ? [argv] : undefined;
+}
+
 /** The commands on bitmaps, except BITFIELD. */
 export const bitmapCommands: readonly Command[] = [
-  writeCommand("setbit", 4, setbit, FIRST_KEY),
-  readCommand("getbit", 3, getbit, FIRST_KEY),
-  readCommand("bitcount", -2, bitcount, FIRST_KEY),
-  readCommand("bitpos", -3, bitpos, FIRST_KEY),
+  writeCommand("setbit", 4, setbit, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  readCommand("getbit", 3, getbit, { keys: FIRST_KEY }),
+  readCommand("bitcount", -2, bitcount, { keys: FIRST_KEY }),
+  readCommand("bitpos", -3, bitpos, { keys: FIRST_KEY }),
   since(
     2,
-    writeCommand("bitop", -4, bitop, BITOP_KEYS),
+    writeCommand("bitop", -4, bitop, {
+      keys: BITOP_KEYS,
+      denyOom: true,
+      copiesData: "always",
+      rewrite: fromVersion(5, rewriteBitop),
+    }),
     (argv) => NEWER_OPERATIONS.includes(optionName(argv[1])),
   ),
 ];

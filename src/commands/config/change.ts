@@ -18,6 +18,7 @@ export const CHANGE_SETTINGS: DataCommand = since(2, {
   name: "config|set",
   arity: -3,
   path: "write",
+  refusedOnReplica: false,
   isStep: true,
   run: change,
 });

@@ -219,7 +219,7 @@ export const clientCommand = localContainer("client", [
   ["no-evict", 3, noEvict],
   ["no-touch", 3, noTouch],
   ["consistency", -2, consistency],
-  ["reply", 3, reply],
+  ["reply", 3, reply, { noHttp: true }],
   ["pause", -3, pause],
   ["unpause", 2, unpause],
   ["unblock", -3, unblock],

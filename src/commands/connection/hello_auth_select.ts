@@ -14,7 +14,6 @@ import {
 } from "../../resp/reply.ts";
 import { clientCommand, INVALID_CLIENT_NAME, isClientAttribute } from "./client.ts";
 import type { Command } from "../command.ts";
-import { quick } from "../define.ts";
 import { localCommand } from "../define_local.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
@@ -137,12 +136,27 @@ function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 export const connectionCommands: readonly Command[] = [
-  quick({ ...localCommand("ping", -1, ping), isApart: true }),
-  quick({ ...localCommand("echo", 2, echo), isApart: true }),
-  localCommand("auth", -2, auth, true),
-  localCommand("hello", -1, hello, true),
-  localCommand("quit", -1, quit, true),
-  localCommand("reset", 1, reset, true),
-  { ...localCommand("select", 2, select), isApart: true },
+  localCommand("ping", -1, ping, {
+    isQuick: true,
+    allowedWhileSubscribed: true,
+    readOnlyToken: true,
+    isApart: true,
+  }),
+  localCommand("echo", 2, echo, { isQuick: true, readOnlyToken: true, isApart: true }),
+  localCommand("auth", -2, auth, { noAuth: true, noHttp: true }),
+  localCommand("hello", -1, hello, { noAuth: true, noHttp: true }),
+  localCommand("quit", -1, quit, {
+    noAuth: true,
+    inMulti: "immediate",
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("reset", 1, reset, {
+    noAuth: true,
+    inMulti: "immediate",
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("select", 2, select, { noHttp: true, isApart: true }),
   clientCommand,
 ];

@@ -2,7 +2,7 @@ import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import type { LocalRun } from "../define_local.ts";
+import type { Subcommand } from "../define_local.ts";
 import type { LocalContext, NodeView } from "../local_context.ts";
 import type { ClientView } from "../client_view.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -128,9 +128,9 @@ function trackingInfo({ client }: LocalContext): Reply {
 }
 
 /** The subcommands of CLIENT for tracking. */
-export const trackingSubcommands: readonly (readonly [string, number, LocalRun])[] = [
-  ["tracking", -3, tracking],
-  ["caching", 3, caching],
+export const trackingSubcommands: readonly Subcommand[] = [
+  ["tracking", -3, tracking, { noHttp: true }],
+  ["caching", 3, caching, { noHttp: true }],
   ["getredir", 2, getRedirection],
   ["trackinginfo", 2, trackingInfo],
 ];

@@ -146,7 +146,7 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
 /** Defines a subcommand of CLUSTER that reads data. */
 function onKeys(name: string, arity: number, run: DataRun): LocalCommand {
   const read = readCommand(name, arity, run);
-  return { ...localCommand(name, arity, () => OK), onData: () => read };
+  return localCommand(name, arity, () => OK, { onData: () => read });
 }
 
 const HELP = [
@@ -215,7 +215,7 @@ export const clusterCommands: readonly Command[] = [
     ["getkeysinslot", onKeys("cluster|getkeysinslot", 4, keysInSlot)],
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
-  localCommand("readonly", 1, () => OK),
-  localCommand("readwrite", 1, () => OK),
-  localCommand("asking", 1, () => OK),
+  localCommand("readonly", 1, () => OK, { noHttp: true }),
+  localCommand("readwrite", 1, () => OK, { noHttp: true }),
+  localCommand("asking", 1, () => OK, { noHttp: true }),
 ];

@@ -10,6 +10,7 @@ import { distanceMeters } from "./distance.ts";
 import { geohashText, type Position, positionOf, scoreOf } from "./geohash.ts";
 import { optionName } from "../parse.ts";
 import { addMembers } from "../sorted_sets/members.ts";
+import { verbatim } from "../rewrite.ts";
 
 /** GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...] */
 function geoadd(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -95,8 +96,8 @@ function roundHalfEven(value: number): number {
 
 /** The commands on positions, except searches. */
 export const geoCommands: readonly Command[] = [
-  writeCommand("geoadd", -5, geoadd, FIRST_KEY),
-  readCommand("geodist", -4, geodist, FIRST_KEY),
-  readCommand("geohash", -2, geohash, FIRST_KEY),
-  readCommand("geopos", -2, geopos, FIRST_KEY),
+  writeCommand("geoadd", -5, geoadd, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  readCommand("geodist", -4, geodist, { keys: FIRST_KEY }),
+  readCommand("geohash", -2, geohash, { keys: FIRST_KEY }),
+  readCommand("geopos", -2, geopos, { keys: FIRST_KEY }),
 ];

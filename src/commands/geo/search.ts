@@ -12,6 +12,7 @@ import { type Position, positionOf, type Shape, spansOf } from "./geohash.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { partialSort } from "../keys/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
+import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
 
 const NO_MEMBER = err("could not decode requested zset member");
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
@@ -282,15 +283,34 @@ const GEORADIUS_RO: Form = { fixed: "position", stores: undefined };
 const BY_MEMBER: Form = { fixed: "member", stores: "option" };
 const BY_MEMBER_RO: Form = { fixed: "member", stores: undefined };
 
+/** Servers differ in the last digits of distances, and in their choice among equally near members. */
+function rewriteSearch(argv: readonly Bytes[]): Commands | undefined {
+  return hasWord(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv];
+}
+
 /** The commands that search by position. */
 export const geoSearchCommands: readonly Command[] = [
-  readCommand("geosearch", -7, search(GEOSEARCH), FIRST_KEY),
-  writeCommand("geosearchstore", -8, search(GEOSEARCHSTORE), TWO_KEYS),
-  { ...writeCommand("georadius", -6, search(GEORADIUS), FIRST_KEY), keysAndFlags: georadiusKeys },
-  readCommand("georadius_ro", -6, search(GEORADIUS_RO), FIRST_KEY),
-  {
-    ...writeCommand("georadiusbymember", -5, search(BY_MEMBER), FIRST_KEY),
+  readCommand("geosearch", -7, search(GEOSEARCH), { keys: FIRST_KEY }),
+  writeCommand("geosearchstore", -8, search(GEOSEARCHSTORE), {
+    keys: TWO_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: fromVersion(5, rewriteSearch),
+  }),
+  writeCommand("georadius", -6, search(GEORADIUS), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    copiesData: "with STORE",
+    rewrite: fromVersion(5, rewriteSearch),
     keysAndFlags: georadiusKeys,
-  },
-  readCommand("georadiusbymember_ro", -5, search(BY_MEMBER_RO), FIRST_KEY),
+  }),
+  readCommand("georadius_ro", -6, search(GEORADIUS_RO), { keys: FIRST_KEY }),
+  writeCommand("georadiusbymember", -5, search(BY_MEMBER), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    copiesData: "with STORE",
+    rewrite: fromVersion(5, rewriteSearch),
+    keysAndFlags: georadiusKeys,
+  }),
+  readCommand("georadiusbymember_ro", -5, search(BY_MEMBER_RO), { keys: FIRST_KEY }),
 ];

@@ -17,6 +17,8 @@ import {
 } from "../keys/expiry_time.ts";
 import { findField } from "./living_field.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { fromVersion } from "../rewrite.ts";
+import { rewriteExpiries } from "./rewrites.ts";
 
 /** The latest expiry of a field that Redis accepts, in Unix milliseconds. */
 const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
@@ -185,13 +187,28 @@ const hpexpiretime = fieldTimes((atMs) => atMs);
 
 /** The commands on the expiry of hash fields. */
 export const hashExpireCommands: readonly Command[] = [
-  writeCommand("hexpire", -6, hexpire(EX, "hexpire"), FIRST_KEY),
-  writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), FIRST_KEY),
-  writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), FIRST_KEY),
-  writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), FIRST_KEY),
-  writeCommand("hpersist", -5, hpersist, FIRST_KEY),
-  readCommand("httl", -5, httl, FIRST_KEY),
-  readCommand("hpttl", -5, hpttl, FIRST_KEY),
-  readCommand("hexpiretime", -5, hexpiretime, FIRST_KEY),
-  readCommand("hpexpiretime", -5, hpexpiretime, FIRST_KEY),
+  writeCommand("hexpire", -6, hexpire(EX, "hexpire"), {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  writeCommand("hpersist", -5, hpersist, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  readCommand("httl", -5, httl, { keys: FIRST_KEY }),
+  readCommand("hpttl", -5, hpttl, { keys: FIRST_KEY }),
+  readCommand("hexpiretime", -5, hexpiretime, { keys: FIRST_KEY }),
+  readCommand("hpexpiretime", -5, hpexpiretime, { keys: FIRST_KEY }),
 ];

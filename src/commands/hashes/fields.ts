@@ -14,10 +14,12 @@ import type { HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, mayBeNoop, readCommand, writeCommand } from "../define.ts";
+import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
+import { rewriteIncrement, rewriteIncrementAsHset } from "./rewrites.ts";
 
 const HASH_NOT_INTEGER = err("hash value is not an integer");
 const HASH_NOT_FLOAT = err("hash value is not a float");
@@ -191,18 +193,27 @@ function hincrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on hashes, except iteration and field expiry. */
 export const hashCommands: readonly Command[] = [
-  writeCommand("hset", -4, hset, FIRST_KEY),
-  writeCommand("hmset", -4, hmset, FIRST_KEY),
-  mayBeNoop(writeCommand("hsetnx", 4, hsetnx, FIRST_KEY), hsetnxNoop),
-  readCommand("hget", 3, hget, FIRST_KEY),
-  readCommand("hmget", -3, hmget, FIRST_KEY),
-  mayBeNoop(writeCommand("hdel", -3, hdel, FIRST_KEY), hdelNoop),
-  readCommand("hexists", 3, hexists, FIRST_KEY),
-  readCommand("hlen", 2, hlen, FIRST_KEY),
-  readCommand("hstrlen", 3, hstrlen, FIRST_KEY),
-  readCommand("hkeys", 2, hkeys, FIRST_KEY),
-  readCommand("hvals", 2, hvals, FIRST_KEY),
-  readCommand("hgetall", 2, hgetall, FIRST_KEY),
-  writeCommand("hincrby", 4, hincrby, FIRST_KEY),
-  writeCommand("hincrbyfloat", 4, hincrbyfloat, FIRST_KEY),
+  writeCommand("hset", -4, hset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("hmset", -4, hmset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("hsetnx", 4, hsetnx, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: hsetnxNoop,
+  }),
+  readCommand("hget", 3, hget, { keys: FIRST_KEY }),
+  readCommand("hmget", -3, hmget, { keys: FIRST_KEY }),
+  writeCommand("hdel", -3, hdel, { keys: FIRST_KEY, rewrite: verbatim, noopReply: hdelNoop }),
+  readCommand("hexists", 3, hexists, { keys: FIRST_KEY }),
+  readCommand("hlen", 2, hlen, { keys: FIRST_KEY }),
+  readCommand("hstrlen", 3, hstrlen, { keys: FIRST_KEY }),
+  readCommand("hkeys", 2, hkeys, { keys: FIRST_KEY }),
+  readCommand("hvals", 2, hvals, { keys: FIRST_KEY }),
+  readCommand("hgetall", 2, hgetall, { keys: FIRST_KEY }),
+  writeCommand("hincrby", 4, hincrby, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("hincrbyfloat", 4, hincrbyfloat, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: fromVersion(5, rewriteIncrement, rewriteIncrementAsHset),
+  }),
 ];

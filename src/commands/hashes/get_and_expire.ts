@@ -9,6 +9,8 @@ import { fieldExpiry, FIELDS_MISMATCH, FIELDS_POSITIVE, NO_FIELDS, parseFields }
 import { findField } from "./living_field.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { fromVersion } from "../rewrite.ts";
+import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
 
 const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
   ["ex", EX],
@@ -163,7 +165,14 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that get or set fields together with their expiry. */
 export const hashGetSetCommands: readonly Command[] = [
-  writeCommand("hgetdel", -5, hgetdel, FIRST_KEY),
-  writeCommand("hgetex", -5, hgetex, FIRST_KEY),
-  writeCommand("hsetex", -6, hsetex, FIRST_KEY),
+  writeCommand("hgetdel", -5, hgetdel, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteExpiries),
+  }),
+  writeCommand("hgetex", -5, hgetex, { keys: FIRST_KEY, rewrite: fromVersion(5, rewriteExpiries) }),
+  writeCommand("hsetex", -6, hsetex, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: fromVersion(5, rewriteSetFields),
+  }),
 ];

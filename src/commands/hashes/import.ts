@@ -104,7 +104,7 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 const SET: DataCommand = {
-  ...since(2, writeCommand("himport|set", -5, set, SUBCOMMAND_KEY)),
+  ...since(2, writeCommand("himport|set", -5, set, { keys: SUBCOMMAND_KEY, denyOom: true })),
   prepare: ([command, step, key, name, ...values], _node, client) => {
     const fields = fieldsOf(client, name);
     if (fields === undefined) return [command, step, key, NO_FIELDS, ""];
@@ -115,7 +115,7 @@ const SET: DataCommand = {
 /** The command HIMPORT. */
 export const hashImportCommands: readonly Command[] = [
   localContainer("himport", [
-    ["prepare", -4, prepare],
+    ["prepare", -4, prepare, { denyOom: true }],
     ["discard", 3, discard],
     ["discardall", 2, discardAll],
   ], [["set", SET]]),

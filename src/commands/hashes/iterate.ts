@@ -93,6 +93,6 @@ function isCompact(
 
 /** The commands that iterate over a hash. */
 export const hashIterateCommands: readonly Command[] = [
-  readCommand("hrandfield", -2, hrandfield, FIRST_KEY),
-  readCommand("hscan", -3, hscan, FIRST_KEY),
+  readCommand("hrandfield", -2, hrandfield, { keys: FIRST_KEY }),
+  readCommand("hscan", -3, hscan, { keys: FIRST_KEY }),
 ];

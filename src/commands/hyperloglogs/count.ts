@@ -7,7 +7,6 @@ import {
   ALL_KEYS,
   type DataRun,
   FIRST_KEY,
-  mayBeNoop,
   readCommand,
   SUBCOMMAND_KEY,
   writeCommand,
@@ -15,6 +14,7 @@ import {
 import { errQuoting, quoted } from "../help.ts";
 import { cardinalityOf, CorruptHyperLogLog, HyperLogLog, isCounted, REGISTERS } from "./value.ts";
 import { optionName } from "../parse.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
 
 const NOT_HYPERLOGLOG = new ErrorReply(
   "WRONGTYPE Key is not a valid HyperLogLog string value.",
@@ -170,9 +170,22 @@ function guarded(run: DataRun): DataRun {
 
 /** The commands that estimate the number of distinct elements. */
 export const hyperloglogCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("pfadd", -2, guarded(pfadd), FIRST_KEY), pfaddNoop),
-  readCommand("pfcount", -2, guarded(pfcount), ALL_KEYS),
-  writeCommand("pfmerge", -2, guarded(pfmerge), ALL_KEYS),
-  writeCommand("pfdebug", 3, guarded(pfdebug), SUBCOMMAND_KEY),
+  writeCommand("pfadd", -2, guarded(pfadd), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: fromVersion(5, verbatim),
+    noopReply: pfaddNoop,
+  }),
+  readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
+  writeCommand("pfmerge", -2, guarded(pfmerge), {
+    keys: ALL_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: fromVersion(5, verbatim),
+  }),
+  writeCommand("pfdebug", 3, guarded(pfdebug), {
+    keys: SUBCOMMAND_KEY,
+    rewrite: fromVersion(5, verbatim),
+  }),
   { name: "pfselftest", arity: 1, path: "local", run: pfselftest },
 ];

@@ -23,6 +23,7 @@ import {
   wrongType,
 } from "./documents.ts";
 import { placeOf } from "./paths/select.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
 
 const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
@@ -169,9 +170,35 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
-  since(2, writeCommand("json.arrappend", -3, answering(arrappend), FIRST_KEY)),
-  since(2, writeCommand("json.arrinsert", -4, answering(arrinsert), FIRST_KEY)),
-  since(2, writeCommand("json.arrpop", -2, answering(arrpop), FIRST_KEY)),
-  since(2, writeCommand("json.arrtrim", 5, answering(arrtrim), FIRST_KEY)),
-  readCommand("json.arrindex", -4, answering(arrindex), FIRST_KEY),
+  since(
+    2,
+    writeCommand("json.arrappend", -3, answering(arrappend), {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.arrinsert", -4, answering(arrinsert), {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.arrpop", -2, answering(arrpop), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.arrtrim", 5, answering(arrtrim), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  readCommand("json.arrindex", -4, answering(arrindex), { keys: FIRST_KEY }),
 ];

@@ -109,7 +109,7 @@ function respOf(value: JsonValue): Reply {
 
 /** The JSON commands that return values. */
 export const jsonGetCommands: readonly Command[] = [
-  readCommand("json.get", -2, answering(get), FIRST_KEY),
-  readCommand("json.mget", -3, answering(mget), { first: 1, last: -2, step: 1 }),
-  readCommand("json.resp", -2, answering(resp), FIRST_KEY),
+  readCommand("json.get", -2, answering(get), { keys: FIRST_KEY }),
+  readCommand("json.mget", -3, answering(mget), { keys: { first: 1, last: -2, step: 1 } }),
+  readCommand("json.resp", -2, answering(resp), { keys: FIRST_KEY }),
 ];

@@ -103,17 +103,16 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
   return eachReply(selectIn(context, root, path), path, NO_PATH, heldBytesOf);
 }
 
-const debugCommand: DataCommand = {
-  ...readCommand("json.debug", -2, answering(debug)),
+const debugCommand: DataCommand = readCommand("json.debug", -2, answering(debug), {
   findKeys: (argv) => optionName(argv[1]) === "memory" ? argv.slice(2, 3) : [],
-};
+});
 
 /** The JSON commands that tell about values. */
 export const jsonInspectCommands: readonly Command[] = [
-  readCommand("json.type", -2, answering(type), FIRST_KEY),
-  readCommand("json.arrlen", -2, arrlen, FIRST_KEY),
-  readCommand("json.strlen", -2, strlen, FIRST_KEY),
-  readCommand("json.objlen", -2, objlen, FIRST_KEY),
-  readCommand("json.objkeys", -2, objkeys, FIRST_KEY),
+  readCommand("json.type", -2, answering(type), { keys: FIRST_KEY }),
+  readCommand("json.arrlen", -2, arrlen, { keys: FIRST_KEY }),
+  readCommand("json.strlen", -2, strlen, { keys: FIRST_KEY }),
+  readCommand("json.objlen", -2, objlen, { keys: FIRST_KEY }),
+  readCommand("json.objkeys", -2, objkeys, { keys: FIRST_KEY }),
   debugCommand,
 ];

@@ -17,6 +17,7 @@ import {
   setAt,
 } from "./documents.ts";
 import { outermost, valueAt } from "./paths/places.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
 
 /**
  * JSON.DEL key [path], also JSON.FORGET. Removing the last value of the root array or object
@@ -72,7 +73,25 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that remove values. */
 export const jsonRemoveCommands: readonly Command[] = [
-  since(2, writeCommand("json.del", -2, answering(del), FIRST_KEY)),
-  since(2, writeCommand("json.forget", -2, answering(del), FIRST_KEY)),
-  since(2, writeCommand("json.clear", -2, answering(clear), FIRST_KEY)),
+  since(
+    2,
+    writeCommand("json.del", -2, answering(del), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.forget", -2, answering(del), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.clear", -2, answering(clear), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
 ];

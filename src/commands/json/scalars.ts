@@ -26,6 +26,7 @@ import {
   wrongType,
 } from "./documents.ts";
 import { changeEach } from "./paths/places.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
 
 const NO_NUMBER = err("Path does not exist or does not contains a number");
 const NO_STRING = err("Path does not exist or not a string");
@@ -143,7 +144,7 @@ export const jsonScalarCommands: readonly Command[] = [
         ofIntegers: (a, b) => a + b,
         ofDoubles: (a, b) => a + b,
       }),
-      FIRST_KEY,
+      { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) },
     ),
   ),
   since(
@@ -156,9 +157,22 @@ export const jsonScalarCommands: readonly Command[] = [
         ofIntegers: (a, b) => a * b,
         ofDoubles: (a, b) => a * b,
       }),
-      FIRST_KEY,
+      { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) },
     ),
   ),
-  since(2, writeCommand("json.strappend", -3, answering(strappend), FIRST_KEY)),
-  since(2, writeCommand("json.toggle", 3, answering(toggle), FIRST_KEY)),
+  since(
+    2,
+    writeCommand("json.strappend", -3, answering(strappend), {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.toggle", 3, answering(toggle), {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
 ];

@@ -26,6 +26,7 @@ import { mergeAt } from "./merge.ts";
 import { type JsonPath, lastStep } from "./paths/path.ts";
 import { outermost, valueAt } from "./paths/places.ts";
 import { placeOf } from "./paths/select.ts";
+import { fromVersion, verbatim } from "../rewrite.ts";
 
 const DYNAMIC = err("wrong static path");
 const NO_ELEMENT = err("array index out of range");
@@ -186,7 +187,28 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands that set values. */
 export const jsonSetCommands: readonly Command[] = [
-  since(2, writeCommand("json.set", -4, answering(set), FIRST_KEY)),
-  since(2, writeCommand("json.mset", -4, answering(mset), { first: 1, last: -1, step: 3 })),
-  since(2, writeCommand("json.merge", 4, answering(merge), FIRST_KEY)),
+  since(
+    2,
+    writeCommand("json.set", -4, answering(set), {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.mset", -4, answering(mset), {
+      keys: { first: 1, last: -1, step: 3 },
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("json.merge", 4, answering(merge), {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: fromVersion(5, verbatim),
+    }),
+  ),
 ];

@@ -12,8 +12,9 @@ import {
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { ALL_KEYS, FIRST_KEY, mayBeNoop, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
+import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName, parseInt32 } from "../parse.ts";
+import { verbatim } from "../rewrite.ts";
 
 const SAME_OBJECT = err("source and destination objects are the same");
 const NO_TYPE = new Status("none");
@@ -205,18 +206,23 @@ function swapdb(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on keys of any type, except iteration and OBJECT. */
 export const keyspaceCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("del", -2, del, ALL_KEYS), delNoop),
-  mayBeNoop(writeCommand("unlink", -2, del, ALL_KEYS), delNoop),
-  readCommand("exists", -2, exists, ALL_KEYS),
-  readCommand("touch", -2, touch, ALL_KEYS),
-  readCommand("type", 2, type, FIRST_KEY),
-  writeCommand("rename", 3, rename, TWO_KEYS),
-  writeCommand("renamenx", 3, renamenx, TWO_KEYS),
-  writeCommand("copy", -3, copy, TWO_KEYS),
-  writeCommand("move", 3, move, FIRST_KEY),
-  readCommand("randomkey", 1, randomkey),
+  writeCommand("del", -2, del, { keys: ALL_KEYS, rewrite: verbatim, noopReply: delNoop }),
+  writeCommand("unlink", -2, del, { keys: ALL_KEYS, rewrite: verbatim, noopReply: delNoop }),
+  readCommand("exists", -2, exists, { keys: ALL_KEYS }),
+  readCommand("touch", -2, touch, { keys: ALL_KEYS }),
+  readCommand("type", 2, type, { keys: FIRST_KEY }),
+  writeCommand("rename", 3, rename, { keys: TWO_KEYS, rewrite: verbatim }),
+  writeCommand("renamenx", 3, renamenx, { keys: TWO_KEYS, rewrite: verbatim }),
+  writeCommand("copy", -3, copy, {
+    keys: TWO_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: verbatim,
+  }),
+  writeCommand("move", 3, move, { keys: FIRST_KEY, rewrite: verbatim }),
+  readCommand("randomkey", 1, randomkey, { readOnlyToken: false }),
   readCommand("dbsize", 1, dbsize),
-  writeCommand("flushdb", -1, flushdb),
-  writeCommand("flushall", -1, flushall),
-  writeCommand("swapdb", 3, swapdb),
+  writeCommand("flushdb", -1, flushdb, { rewrite: verbatim }),
+  writeCommand("flushall", -1, flushall, { rewrite: verbatim }),
+  writeCommand("swapdb", 3, swapdb, { rewrite: verbatim }),
 ];

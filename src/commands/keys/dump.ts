@@ -25,6 +25,7 @@ import { readValue } from "../rdb/read.ts";
 import { isAmbiguous, shiftGroups } from "../rdb/stream_write.ts";
 import { DEFAULT_TARGET, type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
+import type { Commands } from "../rewrite.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
 const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
@@ -218,12 +219,27 @@ function shifted(contents: StreamContents, byMs: number): StreamContents {
   return { ...contents, groups: shiftGroups(contents.groups, byMs) };
 }
 
+/** Before version 5, replicas receive RESTORE with an absolute expiry time. */
+function rewriteRestore(
+  argv: readonly Bytes[],
+  _reply: Reply,
+  context: DataContext,
+): Commands | undefined {
+  // The payload may have a format that the replica cannot read.
+  if (context.version >= 5) return undefined;
+  const [name, key, ttl, payload, ...options] = argv;
+  const { expireAtMs = NO_EXPIRY } = context.ops.findWithoutUse(context.db, key) ?? {};
+  if (ttl === "0" || options.some((word) => word.toLowerCase() === "absttl")) return [argv];
+  const atMs = Math.floor(context.wallTimeOf(expireAtMs));
+  return [[name, key, String(atMs), payload, ...options, "ABSTTL"]];
+}
+
 /** The commands DUMP and RESTORE. */
 export const dumpCommands: readonly Command[] = [
-  readCommand("dump", 2, dump, FIRST_KEY),
-  writeCommand("restore", -4, restore, FIRST_KEY),
+  readCommand("dump", 2, dump, { keys: FIRST_KEY }),
+  writeCommand("restore", -4, restore, { keys: FIRST_KEY, denyOom: true, rewrite: rewriteRestore }),
   // Nodes of Redis Cluster send it for MIGRATE.
-  since(2, writeCommand("restore-asking", -4, restore, FIRST_KEY)),
+  since(2, writeCommand("restore-asking", -4, restore, { keys: FIRST_KEY, denyOom: true })),
 ];
 
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */

@@ -4,7 +4,7 @@ import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, mayBeNoop, quick, readCommand, writeCommand } from "../define.ts";
+import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import {
   EX,
   EXAT,
@@ -18,6 +18,7 @@ import {
 } from "./expiry_time.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { optionName } from "../parse.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NX_CONFLICT = err("NX and XX, GT or LT options at the same time are not compatible");
 const GT_LT_CONFLICT = err("GT and LT options at the same time are not compatible");
@@ -157,10 +158,13 @@ function persistNoop(context: DataContext, argv: readonly Bytes[]): Reply | unde
 
 /** EXPIRE or one of its relatives, which only reads if its key is missing. */
 function expireCommand(name: string, run: DataRun): DataCommand {
-  return mayBeNoop(
-    quick(writeCommand(name, -3, run, FIRST_KEY)),
-    (context, argv) => context.find(argv[1]) === undefined ? run(context, argv) : undefined,
-  );
+  return writeCommand(name, -3, run, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    changesExpiryOnly: true,
+    noopReply: (context, argv) =>
+      context.find(argv[1]) === undefined ? run(context, argv) : undefined,
+  });
 }
 
 /** The commands on the expiry of keys. */
@@ -169,9 +173,14 @@ export const expireCommands: readonly Command[] = [
   expireCommand("pexpire", pexpire),
   expireCommand("expireat", expireat),
   expireCommand("pexpireat", pexpireat),
-  quick(readCommand("ttl", 2, ttl, FIRST_KEY)),
-  quick(readCommand("pttl", 2, pttl, FIRST_KEY)),
-  readCommand("expiretime", 2, expiretime, FIRST_KEY),
-  readCommand("pexpiretime", 2, pexpiretime, FIRST_KEY),
-  mayBeNoop(quick(writeCommand("persist", 2, persist, FIRST_KEY)), persistNoop),
+  readCommand("ttl", 2, ttl, { keys: FIRST_KEY, isQuick: true }),
+  readCommand("pttl", 2, pttl, { keys: FIRST_KEY, isQuick: true }),
+  readCommand("expiretime", 2, expiretime, { keys: FIRST_KEY }),
+  readCommand("pexpiretime", 2, pexpiretime, { keys: FIRST_KEY }),
+  writeCommand("persist", 2, persist, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    rewrite: verbatim,
+    noopReply: persistNoop,
+  }),
 ];

@@ -93,8 +93,10 @@ function migrate({ client, node }: LocalContext, argv: readonly Bytes[]): Reply 
 /**
  * MIGRATE runs on the node that receives it. The deletion of the moved keys goes through the log.
  */
-export const migrateCommand: Command = {
-  ...localCommand("migrate", -6, migrate),
+export const migrateCommand: Command = localCommand("migrate", -6, migrate, {
+  countsAsWrite: true,
+  refusedOnReplica: true,
+  inMulti: "refused",
   keys: { first: 3, last: 3, step: 1 },
   keysAndFlags: (argv) => migratedKeys(argv).map((key) => ({ key, flags: TAKES })),
-};
+});

@@ -180,12 +180,9 @@ function allocatedBytes(bytes: number): number {
 }
 
 /** The subcommand USAGE of MEMORY. */
-export const memoryUsage: DataCommand = readCommand(
-  "memory|usage",
-  -3,
-  memoryUsageOf,
-  SUBCOMMAND_KEY,
-);
+export const memoryUsage: DataCommand = readCommand("memory|usage", -3, memoryUsageOf, {
+  keys: SUBCOMMAND_KEY,
+});
 
 const help: LocalCommand = { name: "object|help", arity: 2, path: "local", run: () => HELP };
 
@@ -194,10 +191,10 @@ const objectCommand: ContainerCommand = {
   arity: -2,
   path: "container",
   subcommands: new Map<string, DataCommand | LocalCommand>([
-    ["encoding", readCommand("object|encoding", 3, encoding, SUBCOMMAND_KEY)],
-    ["freq", readCommand("object|freq", 3, freq, SUBCOMMAND_KEY)],
-    ["idletime", readCommand("object|idletime", 3, idletime, SUBCOMMAND_KEY)],
-    ["refcount", readCommand("object|refcount", 3, refcount, SUBCOMMAND_KEY)],
+    ["encoding", readCommand("object|encoding", 3, encoding, { keys: SUBCOMMAND_KEY })],
+    ["freq", readCommand("object|freq", 3, freq, { keys: SUBCOMMAND_KEY })],
+    ["idletime", readCommand("object|idletime", 3, idletime, { keys: SUBCOMMAND_KEY })],
+    ["refcount", readCommand("object|refcount", 3, refcount, { keys: SUBCOMMAND_KEY })],
     ["help", help],
   ]),
 };

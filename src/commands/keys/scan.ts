@@ -191,6 +191,6 @@ export function parseCursor(text: Bytes): number | ErrorReply {
 
 /** The commands that iterate over keys. */
 export const scanCommands: readonly Command[] = [
-  readCommand("keys", 2, keys),
-  readCommand("scan", -2, scan),
+  readCommand("keys", 2, keys, { readOnlyToken: false }),
+  readCommand("scan", -2, scan, { readOnlyToken: false }),
 ];

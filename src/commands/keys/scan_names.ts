@@ -67,4 +67,6 @@ function cursorOf(next: Bytes | undefined): Bytes {
 }
 
 /** Searching keys by name. */
-export const scanNamesCommands: readonly Command[] = [readCommand("scannames", -2, scanNames)];
+export const scanNamesCommands: readonly Command[] = [
+  readCommand("scannames", -2, scanNames, { readOnlyToken: false }),
+];

@@ -17,6 +17,7 @@ import { storeList } from "../lists/elements.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { membersOf } from "../sets/members.ts";
 import { cString, lookUp, weightOf } from "./sort_pattern.ts";
+import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
 
 /** The units of work to sort an element among many, and to find the value of a pattern. */
 const SORTED_UNITS = 4;
@@ -283,15 +284,23 @@ function sortKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   return sourceAndTarget(argv[1], target);
 }
 
+/** With BY and ALPHA, elements with equal weights have no defined order. */
+function rewriteSort(argv: readonly Bytes[]): Commands | undefined {
+  return hasWord(argv, 2, /^by$/i) && hasWord(argv, 2, /^alpha$/i) ? undefined : [argv];
+}
+
 /** The commands SORT and SORT_RO. */
 export const sortCommands: readonly Command[] = [
-  {
-    ...writeCommand("sort", -2, sortWith(true), FIRST_KEY),
+  writeCommand("sort", -2, sortWith(true), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    copiesData: "with STORE",
+    rewrite: fromVersion(5, rewriteSort),
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,
-  },
-  {
-    ...readCommand("sort_ro", -2, sortWith(false), FIRST_KEY),
+  }),
+  readCommand("sort_ro", -2, sortWith(false), {
+    keys: FIRST_KEY,
     keysAndFlags: (argv) => sourceAndTarget(argv[1], undefined),
-  },
+  }),
 ];

@@ -2,12 +2,13 @@ import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
-import { type TryServe, Waiting } from "../waiting_part.ts";
+import { type Popped, type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEYS_BEFORE_TIMEOUT, TWO_KEYS } from "../define.ts";
 import { notifyPop, popMany } from "./elements.ts";
 import { moveElement, parseEnd, parseMultiPop } from "./move.ts";
+import { rewriteMultiPop, textsOf } from "../rewrite.ts";
 
 /** BLPOP|BRPOP key [key ...] timeout */
 function pop(end: ListEnd): TryServe {
@@ -70,23 +71,55 @@ function move(
   return moved === null ? new Waiting([argv[1]], timeoutMs) : moved;
 }
 
+function putBackMany(argv: readonly Bytes[], [key, elements]: Popped): readonly Bytes[] {
+  const push = argv[3 + Number(argv[2])].toLowerCase() === "left" ? "LPUSH" : "RPUSH";
+  return [push, key, ...(elements as readonly Bytes[]).toReversed()];
+}
+
 /** The commands that block until a list has an element. */
 export const listBlockingCommands: readonly Command[] = [
   blockingCommand("blpop", -3, pop("head"), {
     keys: KEYS_BEFORE_TIMEOUT,
     type: "list",
     nil: NIL_ARRAY,
+    rewrite: (_, reply) => [["LPOP", textsOf(reply)[0]]],
+    putBack: (_, [key, element]) => ["LPUSH", key, element as Bytes],
+    inScriptsSince: 2,
+    noHttp: true,
   }),
   blockingCommand("brpop", -3, pop("tail"), {
     keys: KEYS_BEFORE_TIMEOUT,
     type: "list",
     nil: NIL_ARRAY,
+    rewrite: (_, reply) => [["RPOP", textsOf(reply)[0]]],
+    putBack: (_, [key, element]) => ["RPUSH", key, element as Bytes],
+    inScriptsSince: 2,
+    noHttp: true,
   }),
-  blockingCommand("blmove", 6, blmove, { keys: TWO_KEYS, type: "list", nil: null }),
-  blockingCommand("brpoplpush", 4, brpoplpush, { keys: TWO_KEYS, type: "list", nil: null }),
+  blockingCommand("blmove", 6, blmove, {
+    keys: TWO_KEYS,
+    type: "list",
+    nil: null,
+    denyOom: true,
+    rewrite: (argv) => [["LMOVE", ...argv.slice(1, 5)]],
+    inScriptsSince: 2,
+    noHttp: true,
+  }),
+  blockingCommand("brpoplpush", 4, brpoplpush, {
+    keys: TWO_KEYS,
+    type: "list",
+    nil: null,
+    denyOom: true,
+    rewrite: (argv) => [["RPOPLPUSH", ...argv.slice(1, 3)]],
+    inScriptsSince: 2,
+    noHttp: true,
+  }),
   blockingCommand("blmpop", -5, blmpop, {
     type: "list",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),
+    rewrite: rewriteMultiPop(2),
+    putBack: putBackMany,
+    noHttp: true,
   }),
 ];

@@ -20,11 +20,11 @@ import {
   FIRST_KEY,
   ifMissing,
   ifNothingToPop,
-  mayBeNoop,
   readCommand,
   writeCommand,
 } from "../define.ts";
 import { optionName, parseOffset, parsePositive } from "../parse.ts";
+import { verbatim } from "../rewrite.ts";
 
 const INDEX_OUT_OF_RANGE = err("index out of range");
 /** LRANGE reads more elements than this one by one, as they may exceed the memory. */
@@ -242,19 +242,45 @@ function lremNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 
 /** The commands on lists, except those of search.ts, move.ts and blocking.ts. */
 export const listCommands: readonly Command[] = [
-  writeCommand("lpush", -3, push("head", false), FIRST_KEY),
-  writeCommand("rpush", -3, push("tail", false), FIRST_KEY),
-  mayBeNoop(writeCommand("lpushx", -3, push("head", true), FIRST_KEY), ifMissing(0)),
-  mayBeNoop(writeCommand("rpushx", -3, push("tail", true), FIRST_KEY), ifMissing(0)),
-  mayBeNoop(writeCommand("lpop", -2, pop("head"), FIRST_KEY), ifNothingToPop(null, NIL_ARRAY)),
-  mayBeNoop(writeCommand("rpop", -2, pop("tail"), FIRST_KEY), ifNothingToPop(null, NIL_ARRAY)),
-  readCommand("llen", 2, llen, FIRST_KEY),
-  readCommand("lindex", 3, lindex, FIRST_KEY),
-  writeCommand("lset", 4, lset, FIRST_KEY),
-  readCommand("lrange", 4, lrange, FIRST_KEY),
-  mayBeNoop(writeCommand("ltrim", 4, ltrim, FIRST_KEY), ltrimNoop),
-  writeCommand("linsert", 5, linsert, FIRST_KEY),
-  mayBeNoop(writeCommand("lrem", 4, lrem, FIRST_KEY), lremNoop),
+  writeCommand("lpush", -3, push("head", false), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("rpush", -3, push("tail", false), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("lpushx", -3, push("head", true), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: ifMissing(0),
+  }),
+  writeCommand("rpushx", -3, push("tail", true), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: ifMissing(0),
+  }),
+  writeCommand("lpop", -2, pop("head"), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+    noopReply: ifNothingToPop(null, NIL_ARRAY),
+  }),
+  writeCommand("rpop", -2, pop("tail"), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+    noopReply: ifNothingToPop(null, NIL_ARRAY),
+  }),
+  readCommand("llen", 2, llen, { keys: FIRST_KEY }),
+  readCommand("lindex", 3, lindex, { keys: FIRST_KEY }),
+  writeCommand("lset", 4, lset, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  readCommand("lrange", 4, lrange, { keys: FIRST_KEY }),
+  writeCommand("ltrim", 4, ltrim, { keys: FIRST_KEY, rewrite: verbatim, noopReply: ltrimNoop }),
+  writeCommand("linsert", 5, linsert, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("lrem", 4, lrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: lremNoop }),
 ];
 
 /** Whether LTRIM may read the elements that stay, and store them anew. Many need too much memory. */

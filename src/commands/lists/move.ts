@@ -3,9 +3,10 @@ import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp
 import type { ListEnd } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { ifMissing, mayBeNoop, TWO_KEYS, writeCommand } from "../define.ts";
+import { ifMissing, TWO_KEYS, writeCommand } from "../define.ts";
 import { notifyPop, notifyPush, popMany } from "./elements.ts";
 import { optionName, parseAtLeast } from "../parse.ts";
+import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 
 const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
 const COUNT_NOT_POSITIVE = err("count should be greater than 0");
@@ -121,7 +122,17 @@ function lmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
 
 /** The commands that move an element between lists, or pop from one of several lists. */
 export const listMoveCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("lmove", 5, lmove, TWO_KEYS), lmoveNoop),
-  mayBeNoop(writeCommand("rpoplpush", 3, rpoplpush, TWO_KEYS), ifMissing(null)),
-  mayBeNoop(writeCommand("lmpop", -4, lmpop), lmpopNoop),
+  writeCommand("lmove", 5, lmove, {
+    keys: TWO_KEYS,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: lmoveNoop,
+  }),
+  writeCommand("rpoplpush", 3, rpoplpush, {
+    keys: TWO_KEYS,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: ifMissing(null),
+  }),
+  writeCommand("lmpop", -4, lmpop, { rewrite: rewriteMultiPop(1), noopReply: lmpopNoop }),
 ];

@@ -10,6 +10,7 @@ import { blockingCommand, parseTimeout, timeoutAt } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import { notifyPop, notifyPush } from "./elements.ts";
 import { parseEnd } from "./move.ts";
+import { type Commands, fromVersion, POPS, textsOf } from "../rewrite.ts";
 
 const COUNT_NOT_POSITIVE = err("count should be greater than 0");
 
@@ -114,9 +115,33 @@ function move(
   return moved;
 }
 
+/** The reply of LMOVEM and BLMOVEM has the moved elements in their new order. */
+function rewriteMoveMany(
+  [, source, target, from, to]: readonly Bytes[],
+  reply: Reply,
+  { ops, db }: DataContext,
+): Commands | undefined {
+  const moved = textsOf(reply);
+  // Popping all elements would delete the key and its expiry.
+  if (source === target && ops.findWithoutUse(db, source)?.size === moved.length) return undefined;
+  return [
+    [POPS[from.toLowerCase()], source, String(moved.length)],
+    to.toLowerCase() === "left"
+      ? ["LPUSH", target, ...moved.toReversed()]
+      : ["RPUSH", target, ...moved],
+  ];
+}
+
 /** The commands LMOVEM and BLMOVEM. */
 export const listMoveManyCommands: readonly Command[] = [
-  since(2, writeCommand("lmovem", -5, lmovem, TWO_KEYS)),
+  since(
+    2,
+    writeCommand("lmovem", -5, lmovem, {
+      keys: TWO_KEYS,
+      denyOom: true,
+      rewrite: fromVersion(5, rewriteMoveMany),
+    }),
+  ),
   since(
     2,
     blockingCommand("blmovem", -6, blmovem, {
@@ -124,6 +149,8 @@ export const listMoveManyCommands: readonly Command[] = [
       type: "list",
       nil: NIL_ARRAY,
       timeoutMs: (argv) => timeoutAt(argv, 5),
+      denyOom: true,
+      rewrite: fromVersion(5, rewriteMoveMany),
     }),
   ),
 ];

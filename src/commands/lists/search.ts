@@ -93,4 +93,6 @@ function lpos(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** The commands that search for elements of a list. */
-export const listSearchCommands: readonly Command[] = [readCommand("lpos", -3, lpos, FIRST_KEY)];
+export const listSearchCommands: readonly Command[] = [
+  readCommand("lpos", -3, lpos, { keys: FIRST_KEY }),
+];

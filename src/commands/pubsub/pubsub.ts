@@ -108,14 +108,34 @@ const HELP_LINES = [
 
 /** The commands for Pub/Sub. */
 export const pubsubCommands: readonly Command[] = [
-  localCommand("subscribe", -2, subscribe("subscribe", "channel")),
-  localCommand("psubscribe", -2, subscribe("psubscribe", "pattern")),
-  { ...localCommand("ssubscribe", -2, subscribe("ssubscribe", "shard")), keys: ALL_KEYS },
-  localCommand("unsubscribe", -1, unsubscribe("unsubscribe", "channel")),
-  localCommand("punsubscribe", -1, unsubscribe("punsubscribe", "pattern")),
-  { ...localCommand("sunsubscribe", -1, unsubscribe("sunsubscribe", "shard")), keys: ALL_KEYS },
-  localCommand("publish", 3, publish),
-  { ...localCommand("spublish", 3, spublish), keys: FIRST_KEY },
+  localCommand("subscribe", -2, subscribe("subscribe", "channel"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("psubscribe", -2, subscribe("psubscribe", "pattern"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("ssubscribe", -2, subscribe("ssubscribe", "shard"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+    keys: ALL_KEYS,
+  }),
+  localCommand("unsubscribe", -1, unsubscribe("unsubscribe", "channel"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("punsubscribe", -1, unsubscribe("punsubscribe", "pattern"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("sunsubscribe", -1, unsubscribe("sunsubscribe", "shard"), {
+    allowedWhileSubscribed: true,
+    noHttp: true,
+    keys: ALL_KEYS,
+  }),
+  localCommand("publish", 3, publish, { countsAsWrite: true }),
+  localCommand("spublish", 3, spublish, { countsAsWrite: true, keys: FIRST_KEY }),
   localContainer("pubsub", [
     ["channels", -2, channels("channel")],
     ["numsub", -2, counts("channel")],

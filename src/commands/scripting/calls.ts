@@ -13,7 +13,7 @@ import { catalogNow } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial } from "../acl/denial.ts";
 import { type Command, countsAsWrite, type RunnableCommand } from "../command.ts";
-import { ADDS_DATA, OUT_OF_MEMORY } from "../deny_oom.ts";
+import { OUT_OF_MEMORY } from "../deny_oom.ts";
 import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait } from "../server/wait.ts";
@@ -45,28 +45,6 @@ const DENIED = {
   key: "can't access at least one of the keys mentioned in the command arguments",
   channel: "can't publish to the channel mentioned in the command",
 };
-
-/** Commands that scripts may call since Redis 7.2. There they do not block. */
-const BLOCKING: ReadonlySet<Bytes> = new Set([
-  "blmove",
-  "blpop",
-  "brpop",
-  "brpoplpush",
-  "bzpopmax",
-  "bzpopmin",
-  "wait",
-]);
-
-/** Data commands with Redis's NOSCRIPT flag. */
-const NO_SCRIPT: ReadonlySet<Bytes> = new Set([
-  "eval",
-  "eval_ro",
-  "evalsha",
-  "evalsha_ro",
-  "fcall",
-  "fcall_ro",
-  "idempotent",
-]);
 
 /** A local command as scripts may call it: its result must be the same on every node. */
 type LocalCall = (calls: ScriptCalls, argv: readonly Bytes[]) => Reply;
@@ -251,9 +229,8 @@ export class ScriptCalls implements ScriptHost {
     if (command === undefined) return UNKNOWN;
     if (!this.#commands.arityFits(command.arity, argv.length)) return WRONG_ARITY;
     if (command.path === "container") return NOT_ALLOWED;
-    const local = command.path === "local" ? LOCAL_CALLS.get(command.name) : undefined;
-    if (!isAllowed(command, local)) return NOT_ALLOWED;
-    if (this.version < 2 && BLOCKING.has(command.name)) return NOT_ALLOWED;
+    const isAllowed = command.path === "local" ? LOCAL_CALLS.has(command.name) : !command.noScript;
+    if (!isAllowed || this.version < (command.inScriptsSince ?? 0)) return NOT_ALLOWED;
     const denial = this.#denial(command, argv);
     if (denial !== undefined) {
       this.#context.scriptUser?.refused?.(denial);
@@ -262,7 +239,7 @@ export class ScriptCalls implements ScriptHost {
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
     const { isReplica, isFromSource } = this.#context;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
-    const isHeldBack = this.#context.isFull && !this.#hasWritten && ADDS_DATA.has(command.name);
+    const isHeldBack = this.#context.isFull && !this.#hasWritten && command.denyOom;
     return isHeldBack ? OUT_OF_MEMORY : undefined;
   }
 
@@ -284,10 +261,4 @@ function lengthOf(argv: readonly Bytes[]): number {
   let bytes = 0;
   for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
   return bytes;
-}
-
-function isAllowed(command: RunnableCommand, local: LocalCall | undefined): boolean {
-  if (command.path === "local") return local !== undefined;
-  const { name } = command;
-  return !NO_SCRIPT.has(name) && !(name.includes("|") && /^(acl|script|function)\|/.test(name));
 }

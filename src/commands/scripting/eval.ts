@@ -230,19 +230,47 @@ const HELP_LINES = [
 /** EVAL and its variants. A script is one command in the log, or a read with the _RO variants. */
 export function scriptCommands(commands: CommandTable): readonly Command[] {
   return [
-    writeCommand("eval", -3, evaluate(ofText, false, commands)),
-    writeCommand("evalsha", -3, evaluate(ofSha1, false, commands)),
-    readCommand("eval_ro", -3, evaluate(ofText, true, commands)),
-    readCommand("evalsha_ro", -3, evaluate(ofSha1, true, commands)),
+    writeCommand("eval", -3, evaluate(ofText, false, commands), {
+      refusedOnReplica: false,
+      runsScript: true,
+      noScript: true,
+    }),
+    writeCommand("evalsha", -3, evaluate(ofSha1, false, commands), {
+      refusedOnReplica: false,
+      runsScript: true,
+      noScript: true,
+    }),
+    readCommand("eval_ro", -3, evaluate(ofText, true, commands), {
+      runsScript: true,
+      noScript: true,
+    }),
+    readCommand("evalsha_ro", -3, evaluate(ofSha1, true, commands), {
+      runsScript: true,
+      noScript: true,
+    }),
     localContainer("script", [
       // Scripts block all other commands until they end, so there is never a script to kill.
       ["kill", 2, () => NOT_BUSY],
       ["debug", 3, (_context, argv) => debug(argv)],
       ["help", 2, () => helpReply("SCRIPT", HELP_LINES)],
     ], [
-      ["load", writeCommand("script|load", 3, load)],
-      ["exists", readCommand("script|exists", -3, exists)],
-      ["flush", writeCommand("script|flush", -2, flush)],
+      [
+        "load",
+        writeCommand("script|load", 3, load, {
+          countsAsWrite: false,
+          refusedOnReplica: false,
+          noScript: true,
+        }),
+      ],
+      ["exists", readCommand("script|exists", -3, exists, { noScript: true })],
+      [
+        "flush",
+        writeCommand("script|flush", -2, flush, {
+          countsAsWrite: false,
+          refusedOnReplica: false,
+          noScript: true,
+        }),
+      ],
     ]),
   ];
 }

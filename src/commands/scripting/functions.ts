@@ -14,6 +14,7 @@ import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeString } from "../rdb/writer.ts";
 import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
+import { verbatim } from "../rewrite.ts";
 
 /** The marker before each library in the payload of FUNCTION DUMP. */
 const DUMPED_LIBRARY = 245;
@@ -194,19 +195,53 @@ const HELP_LINES = [
 /** FUNCTION and FCALL. The libraries of functions are a part of the replicated state. */
 export function functionCommands(commands: CommandTable): readonly Command[] {
   return [
-    writeCommand("fcall", -3, call(false, commands)),
-    readCommand("fcall_ro", -3, call(true, commands)),
+    writeCommand("fcall", -3, call(false, commands), {
+      refusedOnReplica: false,
+      runsScript: true,
+      noScript: true,
+    }),
+    readCommand("fcall_ro", -3, call(true, commands), { runsScript: true, noScript: true }),
     localContainer("function", [
       ["kill", 2, () => NOT_BUSY],
       ["help", 2, () => helpReply("FUNCTION", HELP_LINES)],
     ], [
-      ["load", writeCommand("function|load", -3, load)],
-      ["delete", writeCommand("function|delete", 3, remove)],
-      ["flush", writeCommand("function|flush", -2, flush)],
-      ["restore", writeCommand("function|restore", -3, restore)],
-      ["list", readCommand("function|list", -2, list)],
-      ["stats", readCommand("function|stats", 2, stats)],
-      ["dump", readCommand("function|dump", 2, dump)],
+      [
+        "load",
+        writeCommand("function|load", -3, load, {
+          denyOom: true,
+          rewrite: verbatim,
+          changesFunctions: true,
+          noScript: true,
+        }),
+      ],
+      [
+        "delete",
+        writeCommand("function|delete", 3, remove, {
+          rewrite: verbatim,
+          changesFunctions: true,
+          noScript: true,
+        }),
+      ],
+      [
+        "flush",
+        writeCommand("function|flush", -2, flush, {
+          rewrite: verbatim,
+          changesFunctions: true,
+          noScript: true,
+        }),
+      ],
+      [
+        "restore",
+        writeCommand("function|restore", -3, restore, {
+          denyOom: true,
+          rewrite: verbatim,
+          changesFunctions: true,
+          noScript: true,
+        }),
+      ],
+      ["list", readCommand("function|list", -2, list, { noScript: true })],
+      ["stats", readCommand("function|stats", 2, stats, { noScript: true })],
+      ["dump", readCommand("function|dump", 2, dump, { noScript: true })],
     ]),
   ];
 }

@@ -86,15 +86,15 @@ function bgsave({ node }: LocalContext, argv: readonly Bytes[]): Reply {
 /** The commands for the node. */
 export const serverCommands: readonly Command[] = [
   localCommand("info", -1, info),
-  localCommand("time", 1, time),
+  localCommand("time", 1, time, { readOnlyToken: true }),
   localCommand("lolwut", -1, lolwut),
-  localCommand("shutdown", -1, shutdown),
-  localCommand("wait", 3, wait),
+  localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
+  localCommand("wait", 3, wait, { inScriptsSince: 2 }),
   localCommand("waitaof", 4, waitAof),
   localCommand("role", 1, role),
-  localCommand("monitor", 1, monitor),
+  localCommand("monitor", 1, monitor, { noHttp: true }),
   localCommand("lastsave", 1, lastSave),
-  localCommand("save", 1, save),
+  localCommand("save", 1, save, { inMulti: "refused" }),
   localCommand("bgsave", -1, bgsave),
   localCommand(
     "bgrewriteaof",

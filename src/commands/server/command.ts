@@ -39,6 +39,7 @@ export function introspectionCommands(table: () => Table): readonly Command[] {
   return [{
     ...localContainer("command", subcommands),
     arity: -1,
+    readOnlyToken: true,
     alone: localCommand("command", -1, info),
   }];
 }

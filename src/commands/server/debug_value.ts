@@ -87,9 +87,12 @@ function digest(context: DataContext): Reply {
 }
 
 const ON_DATA: ReadonlyMap<string, DataCommand> = new Map([
-  ["object", readCommand("debug", 3, object, SUBCOMMAND_KEY)],
+  ["object", readCommand("debug", 3, object, { keys: SUBCOMMAND_KEY })],
   ["digest", readCommand("debug", 2, digest)],
-  ["digest-value", readCommand("debug", -2, digestValue, { first: 2, last: -1, step: 1 })],
+  [
+    "digest-value",
+    readCommand("debug", -2, digestValue, { keys: { first: 2, last: -1, step: 1 } }),
+  ],
 ]);
 
 /** Returns the data command for the subcommands of DEBUG that read data; undefined for others. */

@@ -45,7 +45,7 @@ function replconf({ client, node }: LocalContext, argv: readonly Bytes[]): Reply
 export const replicationCommands: readonly Command[] = [
   localCommand("replicaof", 3, replicaof),
   localCommand("slaveof", 3, replicaof),
-  localCommand("psync", -3, psync),
-  localCommand("sync", 1, sync),
-  localCommand("replconf", -1, replconf),
+  localCommand("psync", -3, psync, { inMulti: "refused", noHttp: true }),
+  localCommand("sync", 1, sync, { inMulti: "refused", noHttp: true }),
+  localCommand("replconf", -1, replconf, { noHttp: true }),
 ];

@@ -15,6 +15,7 @@ import {
 import { HyperLogLog } from "../hyperloglogs/value.ts";
 import { optionName, parseAtLeast } from "../parse.ts";
 import { inReplyOrder } from "./members.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
 const NUMKEYS_TOO_LARGE = err("Number of keys can't be greater than number of args");
@@ -119,12 +120,27 @@ function parseCounting(context: DataContext, argv: readonly Bytes[]): Counting |
 
 /** The commands that combine sets. */
 export const setAlgebraCommands: readonly Command[] = [
-  readCommand("sinter", -2, combined("inter"), ALL_KEYS),
-  readCommand("sunion", -2, combined("union"), ALL_KEYS),
-  readCommand("sdiff", -2, combined("diff"), ALL_KEYS),
-  writeCommand("sinterstore", -3, stored("sinterstore", "inter"), ALL_KEYS),
-  writeCommand("sunionstore", -3, stored("sunionstore", "union"), ALL_KEYS),
-  writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), ALL_KEYS),
+  readCommand("sinter", -2, combined("inter"), { keys: ALL_KEYS }),
+  readCommand("sunion", -2, combined("union"), { keys: ALL_KEYS }),
+  readCommand("sdiff", -2, combined("diff"), { keys: ALL_KEYS }),
+  writeCommand("sinterstore", -3, stored("sinterstore", "inter"), {
+    keys: ALL_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: verbatim,
+  }),
+  writeCommand("sunionstore", -3, stored("sunionstore", "union"), {
+    keys: ALL_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: verbatim,
+  }),
+  writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), {
+    keys: ALL_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: verbatim,
+  }),
   countedReadCommand("sintercard", -3, counted("inter")),
   countedReadCommand("sunioncard", -3, sunioncard),
   countedReadCommand("sdiffcard", -3, counted("diff")),

@@ -15,7 +15,6 @@ import {
   FIRST_KEY,
   ifMissing,
   ifNothingToPop,
-  mayBeNoop,
   readCommand,
   TWO_KEYS,
   writeCommand,
@@ -23,6 +22,7 @@ import {
 import { globMatches } from "../glob.ts";
 import { parseOffset, parsePositive } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
+import { textsOf, verbatim } from "../rewrite.ts";
 
 const EMPTY_SET = new SetReply([]);
 const COUNT_OUT_OF_RANGE = err(
@@ -250,14 +250,23 @@ function sscan(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on a single set. */
 export const setCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("sadd", -3, sadd, FIRST_KEY), saddNoop),
-  mayBeNoop(writeCommand("srem", -3, srem, FIRST_KEY), sremNoop),
-  mayBeNoop(writeCommand("smove", 4, smove, TWO_KEYS), ifMissing(0)),
-  readCommand("sismember", 3, sismember, FIRST_KEY),
-  readCommand("smismember", -3, smismember, FIRST_KEY),
-  readCommand("scard", 2, scard, FIRST_KEY),
-  readCommand("smembers", 2, smembers, FIRST_KEY),
-  mayBeNoop(writeCommand("spop", -2, spop, FIRST_KEY), ifNothingToPop(null, EMPTY_SET)),
-  readCommand("srandmember", -2, srandmember, FIRST_KEY),
-  readCommand("sscan", -3, sscan, FIRST_KEY),
+  writeCommand("sadd", -3, sadd, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: saddNoop,
+  }),
+  writeCommand("srem", -3, srem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: sremNoop }),
+  writeCommand("smove", 4, smove, { keys: TWO_KEYS, rewrite: verbatim, noopReply: ifMissing(0) }),
+  readCommand("sismember", 3, sismember, { keys: FIRST_KEY }),
+  readCommand("smismember", -3, smismember, { keys: FIRST_KEY }),
+  readCommand("scard", 2, scard, { keys: FIRST_KEY }),
+  readCommand("smembers", 2, smembers, { keys: FIRST_KEY }),
+  writeCommand("spop", -2, spop, {
+    keys: FIRST_KEY,
+    rewrite: ([, key], reply) => [["SREM", key, ...textsOf(reply)]],
+    noopReply: ifNothingToPop(null, EMPTY_SET),
+  }),
+  readCommand("srandmember", -2, srandmember, { keys: FIRST_KEY }),
+  readCommand("sscan", -3, sscan, { keys: FIRST_KEY }),
 ];

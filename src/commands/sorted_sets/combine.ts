@@ -27,6 +27,7 @@ import {
   type Source,
 } from "./sources.ts";
 import { storeCombined, storeSortedSet } from "./store.ts";
+import { type Commands, fromVersion, hasWord, verbatim } from "../rewrite.ts";
 
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
 const LIMIT_NEGATIVE = err("LIMIT can't be negative");
@@ -145,6 +146,15 @@ function parseOptions(
   return options;
 }
 
+/** ZUNIONSTORE and ZINTERSTORE. A sum of three scores depends on their order, which servers choose. */
+function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
+  const count = Number(argv[2]);
+  const aggregate = argv.slice(3 + count).findLast((word) => /^(sum|min|max|count)$/i.test(word));
+  const kind = aggregate?.toLowerCase() ?? "sum";
+  const isKnown = !hasWord(argv, 3 + count, /^count$/i);
+  return isKnown && (kind !== "sum" || count <= 2) ? [argv] : undefined;
+}
+
 /** The commands on several sorted sets. */
 export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff"] as const)
   .flatMap((operation) => [
@@ -157,7 +167,12 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
       `z${operation}store`,
       -4,
       combined({ name: `z${operation}store`, operation, result: "store" }),
-      FIRST_KEY,
+      {
+        keys: FIRST_KEY,
+        denyOom: true,
+        copiesData: "always",
+        rewrite: fromVersion(5, operation === "diff" ? verbatim : rewriteStore),
+      },
     ),
   ]).concat(
     countedReadCommand(

@@ -11,12 +11,13 @@ import {
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, mayBeNoop, readCommand, writeCommand } from "../define.ts";
+import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { doubleReply, formatCompactDouble, formatDouble, parseDouble } from "../numbers/double.ts";
 import { globMatches } from "../glob.ts";
 import { optionName } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 import { notifyRemoved } from "./store.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NX_AND_XX = err("XX and NX options at the same time are not compatible");
 const GT_LT_NX = err("GT, LT, and/or NX options at the same time are not compatible");
@@ -231,13 +232,18 @@ function compactMembers(zset: SortedSetOperations): readonly Bytes[] | undefined
 
 /** The commands on single members of a sorted set. */
 export const zsetCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("zadd", -4, zadd, FIRST_KEY), zaddNoop),
-  writeCommand("zincrby", 4, zincrby, FIRST_KEY),
-  mayBeNoop(writeCommand("zrem", -3, zrem, FIRST_KEY), zremNoop),
-  readCommand("zcard", 2, zcard, FIRST_KEY),
-  readCommand("zscore", 3, zscore, FIRST_KEY),
-  readCommand("zmscore", -3, zmscore, FIRST_KEY),
-  readCommand("zrank", -3, zrank(false), FIRST_KEY),
-  readCommand("zrevrank", -3, zrank(true), FIRST_KEY),
-  readCommand("zscan", -3, zscan, FIRST_KEY),
+  writeCommand("zadd", -4, zadd, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: zaddNoop,
+  }),
+  writeCommand("zincrby", 4, zincrby, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("zrem", -3, zrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: zremNoop }),
+  readCommand("zcard", 2, zcard, { keys: FIRST_KEY }),
+  readCommand("zscore", 3, zscore, { keys: FIRST_KEY }),
+  readCommand("zmscore", -3, zmscore, { keys: FIRST_KEY }),
+  readCommand("zrank", -3, zrank(false), { keys: FIRST_KEY }),
+  readCommand("zrevrank", -3, zrank(true), { keys: FIRST_KEY }),
+  readCommand("zscan", -3, zscan, { keys: FIRST_KEY }),
 ];

@@ -9,10 +9,11 @@ import {
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, ifNothingToPop, mayBeNoop, writeCommand } from "../define.ts";
+import { type DataRun, FIRST_KEY, ifNothingToPop, writeCommand } from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
 import { optionName, parseAtLeast, parsePositive } from "../parse.ts";
 import { notifyRemoved } from "./store.ts";
+import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 
 const NO_KEYS = err("numkeys should be greater than 0");
 const NO_COUNT = err("count should be greater than 0");
@@ -108,7 +109,15 @@ const nothingToPop = ifNothingToPop([], new PairsReply([]));
 
 /** The commands that pop members from one end of a sorted set. */
 export const zsetPopCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("zpopmin", -2, zpop("min"), FIRST_KEY), nothingToPop),
-  mayBeNoop(writeCommand("zpopmax", -2, zpop("max"), FIRST_KEY), nothingToPop),
-  mayBeNoop(writeCommand("zmpop", -4, zmpop), zmpopNoop),
+  writeCommand("zpopmin", -2, zpop("min"), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+    noopReply: nothingToPop,
+  }),
+  writeCommand("zpopmax", -2, zpop("max"), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+    noopReply: nothingToPop,
+  }),
+  writeCommand("zmpop", -4, zmpop, { rewrite: rewriteMultiPop(1), noopReply: zmpopNoop }),
 ];

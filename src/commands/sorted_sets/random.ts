@@ -79,5 +79,5 @@ function distinctMembers(
 
 /** The command ZRANDMEMBER. */
 export const zsetRandomCommands: readonly Command[] = [
-  readCommand("zrandmember", -2, zrandmember, FIRST_KEY),
+  readCommand("zrandmember", -2, zrandmember, { keys: FIRST_KEY }),
 ];

@@ -11,14 +11,7 @@ import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import {
-  type DataRun,
-  FIRST_KEY,
-  mayBeNoop,
-  readCommand,
-  TWO_KEYS,
-  writeCommand,
-} from "../define.ts";
+import { type DataRun, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import {
@@ -30,6 +23,7 @@ import {
   ranksOfScores,
 } from "./bounds.ts";
 import { notifyRemoved, storeSortedSet } from "./store.ts";
+import { verbatim } from "../rewrite.ts";
 
 const LIMIT_BY_RANK = err(
   "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -195,27 +189,36 @@ function zremrange(kind: RangeKind): DataCommand {
     if (members.length > 0) notifyRemoved(context, argv[1], event, zset);
     return members.length;
   };
-  return mayBeNoop(writeCommand(event, 4, run, FIRST_KEY), (context, argv) => {
-    const select = parseSelection(argv, 1, options);
-    if (select instanceof ErrorReply) return select;
-    const zset = context.read(argv[1], "zset");
-    if (zset instanceof ErrorReply) return zset;
-    const [found] = zset === undefined ? [] : select(zset);
-    return found === undefined ? 0 : undefined;
+  return writeCommand(event, 4, run, {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+    noopReply: (context, argv) => {
+      const select = parseSelection(argv, 1, options);
+      if (select instanceof ErrorReply) return select;
+      const zset = context.read(argv[1], "zset");
+      if (zset instanceof ErrorReply) return zset;
+      const [found] = zset === undefined ? [] : select(zset);
+      return found === undefined ? 0 : undefined;
+    },
   });
 }
 
 /** The commands on ranges of a sorted set. */
 export const zsetRangeCommands: readonly Command[] = [
-  readCommand("zrange", -4, range({}), FIRST_KEY),
-  readCommand("zrevrange", -4, range({ kind: "rank", reverse: true }), FIRST_KEY),
-  readCommand("zrangebyscore", -4, range({ kind: "score", reverse: false }), FIRST_KEY),
-  readCommand("zrevrangebyscore", -4, range({ kind: "score", reverse: true }), FIRST_KEY),
-  readCommand("zrangebylex", -4, range({ kind: "lex", reverse: false }), FIRST_KEY),
-  readCommand("zrevrangebylex", -4, range({ kind: "lex", reverse: true }), FIRST_KEY),
-  writeCommand("zrangestore", -5, range({ keyAt: 2 }), TWO_KEYS),
-  readCommand("zcount", 4, zcount, FIRST_KEY),
-  readCommand("zlexcount", 4, zlexcount, FIRST_KEY),
+  readCommand("zrange", -4, range({}), { keys: FIRST_KEY }),
+  readCommand("zrevrange", -4, range({ kind: "rank", reverse: true }), { keys: FIRST_KEY }),
+  readCommand("zrangebyscore", -4, range({ kind: "score", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebyscore", -4, range({ kind: "score", reverse: true }), { keys: FIRST_KEY }),
+  readCommand("zrangebylex", -4, range({ kind: "lex", reverse: false }), { keys: FIRST_KEY }),
+  readCommand("zrevrangebylex", -4, range({ kind: "lex", reverse: true }), { keys: FIRST_KEY }),
+  writeCommand("zrangestore", -5, range({ keyAt: 2 }), {
+    keys: TWO_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: verbatim,
+  }),
+  readCommand("zcount", 4, zcount, { keys: FIRST_KEY }),
+  readCommand("zlexcount", 4, zlexcount, { keys: FIRST_KEY }),
   zremrange("rank"),
   zremrange("score"),
   zremrange("lex"),

@@ -19,6 +19,8 @@ import { oneMore } from "./counters.ts";
 import { parseId, parseRangeStart, takenEntry } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
 import { noteAttempt, seeConsumer } from "./read_group.ts";
+import { type Commands, fromVersion } from "../rewrite.ts";
+import { claimCommands, leadingIds, setIdCommand, withIds } from "./rewrites.ts";
 
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
 const CLAIM_COUNT_DEFAULT = 100;
@@ -217,8 +219,52 @@ function nextPending(group: StreamGroup, from: StreamId): PendingEntry | undefin
   return next;
 }
 
+/** XCLAIM: the claimed entries, those that were deleted and are not pending any more, and LASTID. */
+function rewriteClaim(
+  argv: readonly Bytes[],
+  reply: Reply,
+  context: DataContext,
+): Commands {
+  const [, key, name] = argv;
+  const group = context.ops.collection(context.db, key, "stream")!.group(name)!;
+  const ids = leadingIds(argv.slice(5));
+  const commands = rewriteClaimed(context, argv, reply, ids.filter((id) => !group.pending(id)));
+  const movesGroup = argv.slice(5 + ids.length).some((word) => word.toLowerCase() === "lastid");
+  return movesGroup ? [...commands, setIdCommand(key, group)] : commands;
+}
+
+/** XAUTOCLAIM has answered `[cursor, claimed entries, deleted ids]`. */
+function rewriteAutoClaim(
+  argv: readonly Bytes[],
+  reply: Reply,
+  context: DataContext,
+): Commands {
+  const [, entries, deleted] = reply as readonly [Bytes, Reply, readonly Bytes[]];
+  return rewriteClaimed(context, argv, entries, leadingIds(deleted));
+}
+
+/** `entries`: the reply's entries, or their ids with JUSTID. */
+function rewriteClaimed(
+  context: DataContext,
+  [, key, name, consumer]: readonly Bytes[],
+  entries: Reply,
+  acknowledged: readonly StreamId[],
+): Commands {
+  const group = context.ops.collection(context.db, key, "stream")!.group(name)!;
+  const ids = (entries as readonly (Bytes | readonly [Bytes])[])
+    .map((entry) => typeof entry === "string" ? entry : entry[0]);
+  return [
+    ...group.consumer(consumer) ? [["XGROUP", "CREATECONSUMER", key, name, consumer]] : [],
+    ...ids.flatMap((id) => claimCommands(context, key, group, id)),
+    ...withIds(["XACK", key, name], acknowledged),
+  ];
+}
+
 /** The commands that assign pending entries to another consumer. */
 export const streamClaimCommands: readonly Command[] = [
-  writeCommand("xclaim", -6, xclaim, FIRST_KEY),
-  writeCommand("xautoclaim", -6, xautoclaim, FIRST_KEY),
+  writeCommand("xclaim", -6, xclaim, { keys: FIRST_KEY, rewrite: fromVersion(5, rewriteClaim) }),
+  writeCommand("xautoclaim", -6, xautoclaim, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(5, rewriteAutoClaim),
+  }),
 ];

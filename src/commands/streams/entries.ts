@@ -39,6 +39,8 @@ import {
 import { trimWithReferences } from "./references.ts";
 import { knownEntry, withIid } from "./produced.ts";
 import { type AddOrTrim, parseAddOrTrim, versionNeeded } from "./trim.ts";
+import { type Changes, type Commands, fromVersion, verbatim } from "../rewrite.ts";
+import { withIds } from "./rewrites.ts";
 
 const ID_ZERO_ERROR = err("The ID specified in XADD must be greater than 0-0");
 const ID_TOO_SMALL = err(
@@ -230,13 +232,93 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
+/** XADD with the id that the entry has got, and the trimming that it has caused. */
+function rewriteAdd(
+  argv: readonly Bytes[],
+  reply: Reply,
+  context: DataContext,
+  { isOfGroups, trimmed }: Changes,
+): Commands | undefined {
+  // An earlier request with the same IDMP has added the entry.
+  if (isOfGroups) return [];
+  const options = parseAddOrTrim(argv, true, context.version, context.isFromSource);
+  if (options instanceof ErrorReply || typeof reply !== "string") return undefined;
+  const trim = trimCommands(context, argv[1], options, trimmed);
+  const add = ["XADD", argv[1], reply, ...argv.slice(options.idAt + 1)];
+  return trim && [add, ...trim];
+}
+
+/** XTRIM to the entries that are left here: nodes of other sizes would trim `~` differently. */
+function rewriteTrim(
+  argv: readonly Bytes[],
+  _reply: Reply,
+  context: DataContext,
+  { trimmed }: Changes,
+): Commands | undefined {
+  const options = parseAddOrTrim(argv, false, context.version);
+  return options instanceof ErrorReply
+    ? undefined
+    : trimCommands(context, argv[1], options, trimmed);
+}
+
+function trimCommands(
+  context: DataContext,
+  key: Bytes,
+  { trim, references }: AddOrTrim,
+  trimmed: readonly StreamId[],
+): Commands | undefined {
+  if (references !== undefined && context.version < 5) return undefined;
+  if (trim === undefined) return [];
+  const stream = context.ops.collection(context.db, key, "stream")!;
+  const { first } = stream;
+  // ACKED leaves the entries that are still needed, and continues after them.
+  const inner = trimmed.filter((id) => first !== undefined && compareIds(id, first) > 0);
+  const groups = references === "delref" ? stream.groups() : [];
+  return [
+    trimToFirst(context, key),
+    ...withIds(["XDEL", key], inner),
+    ...groups.flatMap(({ name }) => withIds(["XACK", key, name], trimmed)),
+  ];
+}
+
+function trimToFirst({ ops, db }: DataContext, key: Bytes): readonly Bytes[] {
+  const first = ops.collection(db, key, "stream")?.first;
+  if (first === undefined) return ["XTRIM", key, "MAXLEN", "=", "0"];
+  return ["XTRIM", key, "MINID", "=", idText(first)];
+}
+
+/** XSETID, unless newer servers refuse it: they take no id below that of a deleted entry. */
+function rewriteSetId(
+  argv: readonly Bytes[],
+  _reply: Reply,
+  { ops, db }: DataContext,
+): Commands | undefined {
+  const { lastId, maxDeletedId } = ops.collection(db, argv[1], "stream")!;
+  return compareIds(lastId, maxDeletedId) < 0 ? undefined : [argv];
+}
+
 /** The commands on the entries of a stream. */
 export const streamCommands: readonly Command[] = [
-  { ...writeCommand("xadd", -5, xadd, FIRST_KEY), needsVersion: versionNeeded(true) },
-  readCommand("xlen", 2, xlen, FIRST_KEY),
-  readCommand("xrange", -4, xrange, FIRST_KEY),
-  readCommand("xrevrange", -4, xrevrange, FIRST_KEY),
-  writeCommand("xdel", -3, xdel, FIRST_KEY),
-  { ...writeCommand("xtrim", -4, xtrim, FIRST_KEY), needsVersion: versionNeeded(false) },
-  writeCommand("xsetid", -3, xsetid, FIRST_KEY),
+  writeCommand("xadd", -5, xadd, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: rewriteAdd,
+    usesNodeLimits: true,
+    needsVersion: versionNeeded(true),
+  }),
+  readCommand("xlen", 2, xlen, { keys: FIRST_KEY }),
+  readCommand("xrange", -4, xrange, { keys: FIRST_KEY }),
+  readCommand("xrevrange", -4, xrevrange, { keys: FIRST_KEY }),
+  writeCommand("xdel", -3, xdel, { keys: FIRST_KEY, rewrite: verbatim }),
+  writeCommand("xtrim", -4, xtrim, {
+    keys: FIRST_KEY,
+    rewrite: rewriteTrim,
+    usesNodeLimits: true,
+    needsVersion: versionNeeded(false),
+  }),
+  writeCommand("xsetid", -3, xsetid, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: fromVersion(5, rewriteSetId),
+  }),
 ];

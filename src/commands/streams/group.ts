@@ -14,6 +14,7 @@ import { localCommand } from "../define_local.ts";
 import { helpReply, noGroup, quoted, unknownSubcommandOrArity } from "../help.ts";
 import { optionName } from "../parse.ts";
 import { parseId, parseIdOrEnd } from "./id.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NEEDS_KEY = err(
   "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
@@ -156,14 +157,34 @@ const xgroup: ContainerCommand = {
   arity: -2,
   path: "container",
   subcommands: new Map<string, DataCommand | LocalCommand>([
-    ["create", writeCommand("xgroup|create", -5, create, SUBCOMMAND_KEY)],
-    ["setid", writeCommand("xgroup|setid", -5, setId, SUBCOMMAND_KEY)],
-    ["destroy", writeCommand("xgroup|destroy", 4, destroy, SUBCOMMAND_KEY)],
+    [
+      "create",
+      writeCommand("xgroup|create", -5, create, {
+        keys: SUBCOMMAND_KEY,
+        denyOom: true,
+        rewrite: verbatim,
+      }),
+    ],
+    ["setid", writeCommand("xgroup|setid", -5, setId, { keys: SUBCOMMAND_KEY, rewrite: verbatim })],
+    [
+      "destroy",
+      writeCommand("xgroup|destroy", 4, destroy, { keys: SUBCOMMAND_KEY, rewrite: verbatim }),
+    ],
     [
       "createconsumer",
-      writeCommand("xgroup|createconsumer", 5, createConsumer, SUBCOMMAND_KEY),
+      writeCommand("xgroup|createconsumer", 5, createConsumer, {
+        keys: SUBCOMMAND_KEY,
+        denyOom: true,
+        rewrite: verbatim,
+      }),
     ],
-    ["delconsumer", writeCommand("xgroup|delconsumer", 5, deleteConsumer, SUBCOMMAND_KEY)],
+    [
+      "delconsumer",
+      writeCommand("xgroup|delconsumer", 5, deleteConsumer, {
+        keys: SUBCOMMAND_KEY,
+        rewrite: verbatim,
+      }),
+    ],
     ["help", localCommand("xgroup|help", 2, () => helpReply("XGROUP", HELP_LINES))],
   ]),
 };

@@ -206,9 +206,9 @@ const xinfo: ContainerCommand = {
   arity: -2,
   path: "container",
   subcommands: new Map<string, DataCommand | LocalCommand>([
-    ["stream", readCommand("xinfo|stream", -3, streamInfo, SUBCOMMAND_KEY)],
-    ["groups", readCommand("xinfo|groups", 3, groupsInfo, SUBCOMMAND_KEY)],
-    ["consumers", readCommand("xinfo|consumers", 4, consumersInfo, SUBCOMMAND_KEY)],
+    ["stream", readCommand("xinfo|stream", -3, streamInfo, { keys: SUBCOMMAND_KEY })],
+    ["groups", readCommand("xinfo|groups", 3, groupsInfo, { keys: SUBCOMMAND_KEY })],
+    ["consumers", readCommand("xinfo|consumers", 4, consumersInfo, { keys: SUBCOMMAND_KEY })],
     ["help", localCommand("xinfo|help", 2, () => helpReply("XINFO", HELP_LINES))],
   ]),
 };

@@ -4,11 +4,12 @@ import { compareIds, idText, type StreamId } from "../../storage/streams/id.ts";
 import type { StreamGroup } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, ifMissing, mayBeNoop, readCommand, writeCommand } from "../define.ts";
+import { FIRST_KEY, ifMissing, readCommand, writeCommand } from "../define.ts";
 import { noGroup, quoted } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { signedOf } from "./counters.ts";
 import { parseIds, parseRangeEnd, parseRangeStart } from "./id.ts";
+import { verbatim } from "../rewrite.ts";
 
 /** Redis's error for a missing key or group. */
 export function noKeyOrGroup(key: Bytes, group: Bytes): ErrorReply {
@@ -101,6 +102,6 @@ function listPending({ nowMs, ops }: DataContext, group: StreamGroup, range: Pen
 
 /** The commands on pending entries. */
 export const streamPendingCommands: readonly Command[] = [
-  mayBeNoop(writeCommand("xack", -4, xack, FIRST_KEY), ifMissing(0)),
-  readCommand("xpending", -3, xpending, FIRST_KEY),
+  writeCommand("xack", -4, xack, { keys: FIRST_KEY, rewrite: verbatim, noopReply: ifMissing(0) }),
+  readCommand("xpending", -3, xpending, { keys: FIRST_KEY }),
 ];

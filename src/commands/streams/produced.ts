@@ -19,6 +19,7 @@ import { since } from "../since.ts";
 import { xxh128, xxh3 } from "../strings/xxh3.ts";
 import { parseId } from "./id.ts";
 import type { Produced } from "./trim.ts";
+import { notReplicated } from "../rewrite.ts";
 
 const NO_PARAMETER = err("At least one parameter must be specified");
 const NO_PRODUCER = err("producer ID must be non-empty");
@@ -132,6 +133,13 @@ function xidmprecord(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on what makes XADD idempotent. */
 export const streamProducedCommands: readonly Command[] = [
-  since(2, writeCommand("xcfgset", -2, xcfgset, FIRST_KEY)),
-  since(2, writeCommand("xidmprecord", 5, xidmprecord, FIRST_KEY)),
+  since(2, writeCommand("xcfgset", -2, xcfgset, { keys: FIRST_KEY, rewrite: notReplicated })),
+  since(
+    2,
+    writeCommand("xidmprecord", 5, xidmprecord, {
+      keys: FIRST_KEY,
+      denyOom: true,
+      rewrite: notReplicated,
+    }),
+  ),
 ];

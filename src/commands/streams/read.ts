@@ -15,7 +15,7 @@ import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { following, parseId, takenEntry } from "./id.ts";
-import { hasLaterOption, parseRead } from "./read_arguments.ts";
+import { hasBlockOption, hasLaterOption, parseRead } from "./read_arguments.ts";
 import { ReplyBounds } from "./reply_bounds.ts";
 
 const GROUP_ID = err(
@@ -119,6 +119,7 @@ export const streamReadCommands: readonly Command[] = [
       nil: NIL_ARRAY,
       mayWait: (argv) => readMayWait(argv, false),
       timeoutMs: (argv) => blockMsOf(argv, false) ?? 0,
+      noHttp: hasBlockOption,
     }),
     hasLaterOption,
   ),

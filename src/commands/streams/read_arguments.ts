@@ -135,3 +135,8 @@ export function hasLaterOption(argv: readonly Bytes[]): boolean {
   }
   return false;
 }
+
+/** Whether BLOCK comes before STREAMS. The request need not be valid. */
+export function hasBlockOption(argv: readonly Bytes[]): boolean {
+  return argv.find((word) => /^(block|streams)$/i.test(word))?.toLowerCase() === "block";
+}

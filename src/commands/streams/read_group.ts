@@ -21,14 +21,16 @@ import { blockingCommand } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { mayBeNoop } from "../define.ts";
 import { noGroup, quoted } from "../help.ts";
 import { since } from "../since.ts";
 import { hasDeletedAfter, oneMore, readCountAt, signedOf } from "./counters.ts";
 import { entryReply, following, parseId } from "./id.ts";
 import { blockMsOf, readMayWait, WAITING_COUNT } from "./read.ts";
-import { hasLaterOption, parseRead, type ReadRequest } from "./read_arguments.ts";
+import { hasBlockOption, hasLaterOption, parseRead, type ReadRequest } from "./read_arguments.ts";
 import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
+import type { Commands } from "../rewrite.ts";
+import { claimCommands, setIdCommand } from "./rewrites.ts";
+import { pushAll } from "../../base/arrays.ts";
 
 const DOLLAR_ID = err(
   "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
@@ -337,20 +339,49 @@ function readHistory(
   });
 }
 
+/** What XREADGROUP has changed: the group's position, and entries that are pending now. */
+function rewriteReadGroup(
+  argv: readonly Bytes[],
+  reply: Reply,
+  context: DataContext,
+): Commands | undefined {
+  const request = parseRead(argv, true);
+  if (request instanceof ErrorReply) return undefined;
+  const { group: name, consumer, keys } = request;
+  const commands: (readonly Bytes[])[] = [];
+  for (const key of keys) {
+    const group = context.ops.collection(context.db, key, "stream")?.group(name);
+    if (group === undefined) return undefined;
+    if (group.consumer(consumer) !== undefined) {
+      commands.push(["XGROUP", "CREATECONSUMER", key, name, consumer]);
+    }
+  }
+  if (!(reply instanceof KeyedReply)) return commands;
+  for (const [key, entries] of reply.entries) {
+    const group = context.ops.collection(context.db, key as Bytes, "stream")?.group(name);
+    if (group === undefined) return undefined;
+    for (const entry of entries as readonly (readonly [Bytes])[]) {
+      pushAll(commands, claimCommands(context, key as Bytes, group, entry[0]));
+    }
+    commands.push(setIdCommand(key as Bytes, group));
+  }
+  return commands;
+}
+
 /** The command XREADGROUP. */
 export const streamReadGroupCommands: readonly Command[] = [
   since(
     2,
-    mayBeNoop(
-      blockingCommand("xreadgroup", -7, xreadgroup, {
-        type: "stream",
-        nil: NIL_ARRAY,
-        mayWait: (argv) => readMayWait(argv, true),
-        timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
-        retryMs: untilIdle,
-      }),
-      xreadgroupNoop,
-    ),
+    blockingCommand("xreadgroup", -7, xreadgroup, {
+      type: "stream",
+      nil: NIL_ARRAY,
+      mayWait: (argv) => readMayWait(argv, true),
+      timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
+      retryMs: untilIdle,
+      rewrite: rewriteReadGroup,
+      noHttp: hasBlockOption,
+      noopReply: xreadgroupNoop,
+    }),
     hasLaterOption,
   ),
 ];

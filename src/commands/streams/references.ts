@@ -17,6 +17,8 @@ import type { EffectsView } from "../effects_view.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
+import { type Commands, fromVersion } from "../rewrite.ts";
+import { leadingIds, withIds } from "./rewrites.ts";
 
 const NOT_POSITIVE = err("Number of IDs must be a positive integer");
 const TOO_FEW_IDS = err("The `numids` parameter must match the number of arguments");
@@ -180,8 +182,43 @@ function nodeFrom(stream: StreamOperations, id: StreamId | undefined): StreamNod
   return undefined;
 }
 
+/** XDELEX and XACKDEL: what has become of the named entries, in the groups and in the stream. */
+function rewriteDeletion(
+  argv: readonly Bytes[],
+  _reply: Reply,
+  { ops, db }: DataContext,
+): Commands | undefined {
+  const [command, key] = argv;
+  const own = command.toLowerCase() === "xackdel" ? argv[2] : undefined;
+  const options = parseDeletion(argv, own === undefined ? 2 : 3);
+  const stream = ops.collection(db, key, "stream");
+  if (options instanceof ErrorReply || stream === undefined) return undefined;
+  const ids = leadingIds(options.ids);
+  const groups = stream.groups().filter(({ name }) =>
+    options.references === "delref" || name === own
+  );
+  return [
+    ...groups.flatMap((group) =>
+      withIds(["XACK", key, group.name], ids.filter((id) => group.pending(id) === undefined))
+    ),
+    ...withIds(["XDEL", key], ids.filter((id) => !stream.has(id))),
+  ];
+}
+
 /** The commands that delete entries with regard to the groups. */
 export const streamReferenceCommands: readonly Command[] = [
-  since(2, writeCommand("xdelex", -5, xdelex, FIRST_KEY)),
-  since(2, writeCommand("xackdel", -6, xackdel, FIRST_KEY)),
+  since(
+    2,
+    writeCommand("xdelex", -5, xdelex, {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, rewriteDeletion),
+    }),
+  ),
+  since(
+    2,
+    writeCommand("xackdel", -6, xackdel, {
+      keys: FIRST_KEY,
+      rewrite: fromVersion(5, rewriteDeletion),
+    }),
+  ),
 ];

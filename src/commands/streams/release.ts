@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, INT64_MAX, parseInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
-import type { StreamId } from "../../storage/streams/id.ts";
+import { idText, type StreamId } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
@@ -11,6 +11,8 @@ import { optionName } from "../parse.ts";
 import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
+import type { Commands } from "../rewrite.ts";
+import { claimCommands } from "./rewrites.ts";
 
 const UNKNOWN_MODE = err("mode must be SILENT, FAIL, or FATAL");
 const NUMIDS_NOT_POSITIVE = err("numids must be a positive integer");
@@ -88,7 +90,22 @@ export function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorRepl
   return ids instanceof ErrorReply ? ids : { ids, deliveries, force };
 }
 
+/** XNACK: Redis 7.0 knows no entries without a consumer, so one without a name gets them. */
+function rewriteRelease(
+  argv: readonly Bytes[],
+  _reply: Reply,
+  context: DataContext,
+): Commands | undefined {
+  const [, key, name] = argv;
+  const group = context.ops.collection(context.db, key, "stream")?.group(name);
+  const options = parseRelease(argv);
+  if (group === undefined || options instanceof ErrorReply) return undefined;
+  return options.ids.flatMap((id) =>
+    group.pending(id) === undefined ? [] : claimCommands(context, key, group, idText(id))
+  );
+}
+
 /** The command that gives pending entries back to their group. */
 export const streamReleaseCommands: readonly Command[] = [
-  since(2, writeCommand("xnack", -7, xnack, FIRST_KEY)),
+  since(2, writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease })),
 ];

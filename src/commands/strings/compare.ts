@@ -78,6 +78,6 @@ function delexKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 
 /** The commands that compare values by their digests. */
 export const stringCompareCommands: readonly Command[] = [
-  readCommand("digest", 2, digest, FIRST_KEY),
-  { ...since(2, writeCommand("delex", -2, delex, FIRST_KEY)), keysAndFlags: delexKeys },
+  readCommand("digest", 2, digest, { keys: FIRST_KEY }),
+  { ...since(2, writeCommand("delex", -2, delex, { keys: FIRST_KEY })), keysAndFlags: delexKeys },
 ];

@@ -16,8 +16,6 @@ import {
   FIRST_KEY,
   ifMissing,
   KEY_VALUE_PAIRS,
-  mayBeNoop,
-  quick,
   readCommand,
   writeCommand,
 } from "../define.ts";
@@ -34,6 +32,7 @@ import { optionName } from "../parse.ts";
 import { since } from "../since.ts";
 import { compareValue, type Comparison, comparisonOf } from "./compare.ts";
 import { lengthOf } from "./parts.ts";
+import { type Commands, verbatim } from "../rewrite.ts";
 
 /** The conditions of SET on whether the key exists. */
 const EXISTENCE = /^[nx]x$/i;
@@ -345,20 +344,51 @@ function setPairs(context: DataContext, argv: readonly Bytes[]): void {
   for (let index = 1; index < argv.length; index += 2) context.notify("string", "set", argv[index]);
 }
 
+/** SET is replicated verbatim unless an option depends on time or on the previous value. */
+function rewriteSet(argv: readonly Bytes[]): Commands | undefined {
+  const isPlain = argv.length === 3 || (argv.length === 4 && argv[3].toLowerCase() === "keepttl");
+  return isPlain ? [argv] : undefined;
+}
+
 /** The commands on whole string values. */
 export const stringCommands: readonly Command[] = [
-  quick(readCommand("get", 2, get, FIRST_KEY)),
+  readCommand("get", 2, get, { keys: FIRST_KEY, isQuick: true }),
   {
-    ...since(2, mayBeNoop(quick(writeCommand("set", -3, set, FIRST_KEY)), setNoop), compares),
+    ...since(
+      2,
+      writeCommand("set", -3, set, {
+        keys: FIRST_KEY,
+        isQuick: true,
+        denyOom: true,
+        rewrite: rewriteSet,
+        noopReply: setNoop,
+      }),
+      compares,
+    ),
     keysAndFlags: setKeys,
   },
-  mayBeNoop(quick(writeCommand("setnx", 3, setnx, FIRST_KEY)), setnxNoop),
-  quick(writeCommand("setex", 4, setex, FIRST_KEY)),
-  quick(writeCommand("psetex", 4, psetex, FIRST_KEY)),
-  quick(writeCommand("getset", 3, getset, FIRST_KEY)),
-  mayBeNoop(quick(writeCommand("getdel", 2, getdel, FIRST_KEY)), ifMissing(null)),
-  mayBeNoop(quick(writeCommand("getex", -2, getex, FIRST_KEY)), getexNoop),
-  readCommand("mget", -2, mget, ALL_KEYS),
-  writeCommand("mset", -3, mset, KEY_VALUE_PAIRS),
-  mayBeNoop(writeCommand("msetnx", -3, msetnx, KEY_VALUE_PAIRS), setnxNoop),
+  writeCommand("setnx", 3, setnx, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    denyOom: true,
+    noopReply: setnxNoop,
+  }),
+  writeCommand("setex", 4, setex, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
+  writeCommand("psetex", 4, psetex, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
+  writeCommand("getset", 3, getset, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
+  writeCommand("getdel", 2, getdel, { keys: FIRST_KEY, isQuick: true, noopReply: ifMissing(null) }),
+  writeCommand("getex", -2, getex, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    changesExpiryOnly: true,
+    noopReply: getexNoop,
+  }),
+  readCommand("mget", -2, mget, { keys: ALL_KEYS }),
+  writeCommand("mset", -3, mset, { keys: KEY_VALUE_PAIRS, denyOom: true, rewrite: verbatim }),
+  writeCommand("msetnx", -3, msetnx, {
+    keys: KEY_VALUE_PAIRS,
+    denyOom: true,
+    rewrite: verbatim,
+    noopReply: setnxNoop,
+  }),
 ];

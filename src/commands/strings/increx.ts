@@ -245,5 +245,5 @@ function store(
 
 /** The command INCREX. */
 export const stringIncrexCommands: readonly Command[] = [
-  since(2, writeCommand("increx", -2, increx, FIRST_KEY)),
+  since(2, writeCommand("increx", -2, increx, { keys: FIRST_KEY, denyOom: true })),
 ];

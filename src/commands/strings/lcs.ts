@@ -166,4 +166,4 @@ class LcsTable {
 }
 
 /** The command LCS. */
-export const lcsCommands: readonly Command[] = [readCommand("lcs", -3, lcs, TWO_KEYS)];
+export const lcsCommands: readonly Command[] = [readCommand("lcs", -3, lcs, { keys: TWO_KEYS })];

@@ -4,9 +4,10 @@ import { err, NOT_FLOAT, NOT_INTEGER, type Reply, WRONG_TYPE } from "../../resp/
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, quick, writeCommand } from "../define.ts";
+import { FIRST_KEY, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { addLongDoubles, parseLongDouble, ZERO } from "../numbers/long_double.ts";
+import { verbatim } from "../rewrite.ts";
 
 const OVERFLOW = err("increment or decrement would overflow");
 const DECREMENT_OVERFLOW = err("decrement would overflow");
@@ -65,9 +66,33 @@ function incrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that increment or decrement a string value. */
 export const stringNumberCommands: readonly Command[] = [
-  quick(writeCommand("incr", 2, incr, FIRST_KEY)),
-  quick(writeCommand("decr", 2, decr, FIRST_KEY)),
-  quick(writeCommand("incrby", 3, incrby, FIRST_KEY)),
-  quick(writeCommand("decrby", 3, decrby, FIRST_KEY)),
-  writeCommand("incrbyfloat", 3, incrbyfloat, FIRST_KEY),
+  writeCommand("incr", 2, incr, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("decr", 2, decr, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("incrby", 3, incrby, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("decrby", 3, decrby, {
+    keys: FIRST_KEY,
+    isQuick: true,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("incrbyfloat", 3, incrbyfloat, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: ([, key], reply) => [["SET", key, reply as Bytes, "KEEPTTL"]],
+  }),
 ];

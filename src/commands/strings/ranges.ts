@@ -4,9 +4,10 @@ import { err, NOT_INTEGER, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, quick, readCommand, writeCommand } from "../define.ts";
+import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { parseOffset } from "../parse.ts";
 import { lengthOf, readPart } from "./parts.ts";
+import { verbatim } from "../rewrite.ts";
 
 /**
  * The longest string value. Redis allows 64 bytes more. The longest string in V8 is 24 bytes
@@ -73,9 +74,9 @@ function getrange(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on parts of string values. */
 export const stringRangeCommands: readonly Command[] = [
-  quick(readCommand("strlen", 2, strlen, FIRST_KEY)),
-  writeCommand("append", 3, append, FIRST_KEY),
-  writeCommand("setrange", 4, setrange, FIRST_KEY),
-  readCommand("getrange", 4, getrange, FIRST_KEY),
-  readCommand("substr", 4, getrange, FIRST_KEY),
+  readCommand("strlen", 2, strlen, { keys: FIRST_KEY, isQuick: true }),
+  writeCommand("append", 3, append, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  writeCommand("setrange", 4, setrange, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
+  readCommand("getrange", 4, getrange, { keys: FIRST_KEY }),
+  readCommand("substr", 4, getrange, { keys: FIRST_KEY }),
 ];

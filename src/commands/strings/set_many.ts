@@ -41,5 +41,5 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The command MSETEX. */
 export const stringSetManyCommands: readonly Command[] = [
-  since(2, writeCommand("msetex", -4, msetex)),
+  since(2, writeCommand("msetex", -4, msetex, { denyOom: true })),
 ];

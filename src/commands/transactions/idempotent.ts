@@ -28,8 +28,8 @@ const NAME = "idempotent";
  * have this command.
  */
 export function idempotentCommand(resolve: Resolve): Command {
-  return {
-    ...writeCommand(NAME, -4, (context, argv) => run(resolve, context, argv)),
+  return writeCommand(NAME, -4, (context, argv) => run(resolve, context, argv), {
+    noScript: true,
     needsVersion: (argv) => {
       const command = resolve(argv.slice(3));
       if (command instanceof ErrorReply || command.path !== "write") return 1;
@@ -42,7 +42,7 @@ export function idempotentCommand(resolve: Resolve): Command {
         command.name !== NAME && command.prepare !== undefined;
       return isPrepared ? [...argv.slice(0, 3), ...command.prepare!(inner, node, client)] : argv;
     },
-  };
+  });
 }
 
 function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Reply {

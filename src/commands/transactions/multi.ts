@@ -33,9 +33,13 @@ function unwatch({ client }: LocalContext): Reply {
  * The commands for transactions. The server itself runs EXEC after MULTI, and WATCH outside MULTI.
  */
 export const transactionCommands: readonly Command[] = [
-  { ...localCommand("multi", 1, multi), isApart: true },
-  localCommand("exec", 1, () => EXEC_WITHOUT),
-  localCommand("discard", 1, discard),
-  { ...localCommand("watch", -2, () => WATCH_INSIDE), keys: ALL_KEYS },
-  localCommand("unwatch", 1, unwatch),
+  localCommand("multi", 1, multi, { inMulti: "immediate", noHttp: true, isApart: true }),
+  localCommand("exec", 1, () => EXEC_WITHOUT, { noHttp: true }),
+  localCommand("discard", 1, discard, { inMulti: "immediate", noHttp: true }),
+  localCommand("watch", -2, () => WATCH_INSIDE, {
+    inMulti: "immediate",
+    noHttp: true,
+    keys: ALL_KEYS,
+  }),
+  localCommand("unwatch", 1, unwatch, { noHttp: true }),
 ];

@@ -1,14 +1,6 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { resolve } from "../../commands/table.ts";
+import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-
-/** Commands without data access that a read-only token may use. */
-const HARMLESS: ReadonlySet<string> = new Set(["ping", "echo", "time"]);
-/**
- * Read commands that a read-only token may not use, because they go through the whole keyspace.
- * Upstash refuses them too.
- */
-const EXHAUSTIVE: ReadonlySet<string> = new Set(["keys", "scan", "scannames", "randomkey"]);
 
 /** Returns the error for a command that a read-only token may not use; undefined if it may. */
 export function refusedToReaders(argv: readonly Bytes[]): ErrorReply | undefined {
@@ -16,9 +8,7 @@ export function refusedToReaders(argv: readonly Bytes[]): ErrorReply | undefined
   // The command is invalid, and every client gets the same error for it later.
   if (command instanceof ErrorReply) return undefined;
   const [name] = command.name.split("|");
-  const isAllowed = command.path === "read"
-    ? !EXHAUSTIVE.has(name)
-    : HARMLESS.has(name) || name === "command";
+  const isAllowed = findCommand(name)?.readOnlyToken ?? command.path === "read";
   return isAllowed ? undefined : noPermission(name);
 }
 

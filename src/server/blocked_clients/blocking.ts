@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { resolve } from "../../commands/table.ts";
-import { Waiting } from "../../commands/waiting_part.ts";
+import { type Popped, Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
@@ -12,7 +12,6 @@ import { isUndecided } from "../reads/reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
 import { withoutUser, withUser } from "../writes/run_as.ts";
-import { puttingBack } from "./put_back.ts";
 import { type Attempt, type Waiter, Waiters } from "./waiters.ts";
 import {
   CANCEL_NAME,
@@ -137,7 +136,8 @@ export class Blocking implements LocalBlocking {
   /** Puts back what was popped for a client that does not get it. */
   #putBack(client: BlockedClient, reply: Reply): void {
     const { command, argv, db } = client.pending;
-    const words = puttingBack(command.name, withoutUser(argv), reply);
+    if (!Array.isArray(reply)) return;
+    const words = command.waiting?.putBack?.(withoutUser(argv), reply as unknown as Popped);
     if (words !== undefined) this.#send(client, words, db);
   }
 

@@ -177,6 +177,7 @@ const WAITING: DataCommand = {
   name: "waiting",
   arity: -2,
   path: "write",
+  refusedOnReplica: false,
   run: () => null,
   waiting: { tryServe: () => null, type: "list", mayWait: () => false, timeoutMs: () => 0 },
 };

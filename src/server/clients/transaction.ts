@@ -12,15 +12,6 @@ export interface QueuedCommand {
 /** Limit for the size of a queue, as EXEC makes one command of it. */
 export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
 
-/** The commands that Redis flags NO_MULTI, and MIGRATE, which waits for another server. */
-export const MAY_NOT_QUEUE: ReadonlySet<Bytes> = new Set([
-  "migrate",
-  "psync",
-  "save",
-  "shutdown",
-  "sync",
-]);
-
 /** The commands that a session has queued since MULTI. */
 export class Transaction {
   readonly commands: QueuedCommand[] = [];

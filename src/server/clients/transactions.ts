@@ -30,7 +30,7 @@ import { TOO_LARGE } from "../errors.ts";
 import { isUndecided } from "../reads/reads.ts";
 import type { Session } from "./session.ts";
 import type { Touches } from "./touches.ts";
-import { MAY_NOT_QUEUE, QUEUED_BYTES_MAX, type QueuedCommand } from "./transaction.ts";
+import { QUEUED_BYTES_MAX, type QueuedCommand } from "./transaction.ts";
 import { encodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./watches.ts";
 
@@ -38,8 +38,6 @@ const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of 
 const NOT_IN_TRANSACTION = err("Command not allowed inside a transaction");
 /** EXEC, as MONITOR reports it. */
 const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => null };
-/** After MULTI, these commands still run at once. */
-const IMMEDIATE: ReadonlySet<Bytes> = new Set(["multi", "discard", "watch", "quit", "reset"]);
 
 /** What a queued command counts besides its arguments. */
 const QUEUED_BYTES = 2 * ITEM_BYTES;
@@ -95,9 +93,9 @@ export class Transactions {
     const { answers } = this.#options;
     if (command.path === "local") {
       if (command.name === "exec") return this.#exec(session, command, argv);
-      if (IMMEDIATE.has(command.name)) return answers.runLocal(session, command, argv);
+      if (command.inMulti === "immediate") return answers.runLocal(session, command, argv);
     }
-    if (MAY_NOT_QUEUE.has(command.name)) {
+    if (command.inMulti === "refused") {
       return answers.reject(session, command, NOT_IN_TRANSACTION);
     }
     const { transaction } = session;
@@ -162,6 +160,7 @@ export class Transactions {
       name: "exec",
       arity: 1,
       path,
+      refusedOnReplica: false,
       run: (context) => run.run(context),
     });
     if (!submit(session, exec, encodeTransaction(path, watched, writes))) return false;

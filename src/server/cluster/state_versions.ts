@@ -20,6 +20,7 @@ export const RAISE: DataCommand = {
   name: "raise",
   arity: 2,
   path: "write",
+  refusedOnReplica: false,
   run(context, argv) {
     const version = Number(argv[1]);
     if (version > STATE_VERSION_NEWEST) {

@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import type { EffectsView } from "../../commands/effects_view.ts";
+import type { EffectsView, Replicated } from "../../commands/effects_view.ts";
+import { hashContentOf } from "../../commands/hashes/rewrites.ts";
+import type { Commands, Rewrite } from "../../commands/rewrite.ts";
 import type { Waiting } from "../../commands/waiting_part.ts";
 import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
@@ -11,12 +13,9 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { StreamId } from "../../storage/streams/id.ts";
 import type { TouchListener } from "../clients/touches.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
+import { RETIME_NAME } from "../writes/late_keys.ts";
 import { isDefect } from "../writes/undo.ts";
 import type { Backlog } from "./backlog.ts";
-import { hashContentOf } from "./hash_rewrites.ts";
-import { type Commands, isOfFunctions, rewritten } from "./rewrites.ts";
-
-const EXPIRE = /^(p?expire(at)?|getex)$/;
 
 /** An entry that adds more than this begins a new stream: a full sync then costs less memory. */
 const ENTRY_BYTES_MAX = 384 * 2 ** 20;
@@ -39,8 +38,8 @@ interface Touched {
 
 /**
  * Makes the stream of commands that replicas get, as a function of the log: each entry adds the
- * same bytes on each node. A command goes there as it is, or in words without time and chance. What
- * has none becomes the new content of the changed keys. Costs nothing while nobody follows.
+ * same bytes on each node. A command is added as its entry's `rewrite` returns it, or else as the
+ * new content of the changed keys. Costs nothing while there are no replicas.
  */
 export class Effects implements EffectsView, TouchListener {
   readonly isOfState = true;
@@ -80,7 +79,7 @@ export class Effects implements EffectsView, TouchListener {
     this.#touched.set(id, { kind, db, key });
   }
 
-  /** An entry begins. Returns what is to be told of its commands, if anything is. */
+  /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
   beginEntry(version: number): Effects | undefined {
     this.#version = version;
     this.#bytes = 0;
@@ -101,22 +100,22 @@ export class Effects implements EffectsView, TouchListener {
   ran(
     context: DataContext,
     db: number,
-    name: string,
+    command: Replicated,
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
     // Evicted keys go one by one, like expired ones.
-    if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !isOfFunctions(name))) return;
+    if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !command.changesFunctions)) return;
     const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
     this.#guarded(context, () => {
       context.db = db;
       const isOfGroups = [...this.#touched.values()].every(({ kind }) => isAside(kind));
       const changes = { isOfGroups, trimmed: this.#trimmed };
       const commands = isSimple
-        ? rewritten(name, argv, reply as Reply, context, changes)
+        ? rewritten(command, argv, reply as Reply, context, changes)
         : undefined;
-      if (commands === undefined) this.#addContents(context, EXPIRE.test(name));
-      else for (const command of commands) this.#addTo(db, command);
+      if (commands === undefined) this.#addContents(context, command.changesExpiryOnly === true);
+      else for (const each of commands) this.#addTo(db, each);
     });
   }
 
@@ -219,6 +218,15 @@ export class Effects implements EffectsView, TouchListener {
     }
     context.db = selected;
   }
+}
+
+/** Returns what a replica receives for a command that has changed something. */
+function rewritten({ rewrite }: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
+  const [argv, , { version }] = request;
+  // It changes how expiries are stored, and not their time of day.
+  if (argv[0] === RETIME_NAME && version >= 5) return [];
+  // Only the log has commands whose name begins with a zero byte.
+  return argv[0].charCodeAt(0) === 0 ? undefined : rewrite?.(...request);
 }
 
 /** The commands that give a key its present content. */

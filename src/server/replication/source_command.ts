@@ -45,6 +45,7 @@ export const SOURCE: DataCommand = since(2, {
   name: "replicaof",
   arity: -2,
   path: "write",
+  refusedOnReplica: false,
   isStep: true,
   run(context, [, name, ...words]) {
     const { source } = context;

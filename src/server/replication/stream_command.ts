@@ -16,6 +16,7 @@ export const STREAM: DataCommand = since(2, {
   name: "psync",
   arity: -2,
   path: "write",
+  refusedOnReplica: false,
   isStep: true,
   run(context, [, step, ...words]) {
     const { stream, effects, logTimeMs: usedAtMs } = context;

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import { ADDS_DATA } from "../../commands/deny_oom.ts";
+import { findCommand } from "../../commands/table.ts";
 import type { Session } from "../clients/session.ts";
 
 /**
@@ -16,6 +16,7 @@ export function addsData(
   return transaction?.commands.some((each) => adds(each.command, each.argv)) ?? false;
 }
 
-function adds({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {
-  return ADDS_DATA.has(name === "idempotent" ? argv[3]?.toLowerCase() ?? "" : name);
+function adds(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  return inner?.denyOom === true;
 }

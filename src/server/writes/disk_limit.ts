@@ -10,8 +10,6 @@ import { commandBytes } from "./batch.ts";
 import { type DiskRoom, type Room, TIDYING_MS } from "./disk_guard.ts";
 import type { Writes } from "./writes.ts";
 
-const SCRIPTS: ReadonlySet<Bytes> = new Set(["eval", "evalsha", "fcall"]);
-
 export interface DiskLimitOptions {
   readonly room: () => Room;
   readonly diskRoom: Pick<DiskRoom, "tidyUp">;
@@ -51,7 +49,7 @@ export class DiskLimit {
     const isExhausted = room() === "exhausted";
     if (isExhausted || !cluster.takesData) {
       // A script may add data or make room: it runs for as long as that does no harm.
-      const isRisky = isExhausted && SCRIPTS.has(command.name);
+      const isRisky = isExhausted && isWritingScript(command);
       if (isRisky || addsData(session, command, argv)) {
         this.#held.delete(session);
         return DISK_FULL;
@@ -98,6 +96,10 @@ export class DiskLimit {
       return true;
     }
     if (bytes > SMALL_ENTRY_BYTES) return false;
-    return !SCRIPTS.has(command.name) && !addsData(session, command, argv);
+    return !isWritingScript(command) && !addsData(session, command, argv);
   }
+}
+
+function isWritingScript(command: RunnableCommand): boolean {
+  return command.path === "write" && command.runsScript === true;
 }

@@ -15,6 +15,7 @@ export const RETIME: DataCommand = {
   name: "retime",
   arity: -3,
   path: "write",
+  refusedOnReplica: false,
   run(context, [, db, ...keys]) {
     for (const key of keys) retime(context, Number(db), key);
     return keys.length;

@@ -4,7 +4,7 @@ import type { Denial } from "../../commands/acl/denial.ts";
 import { NEW_USER } from "../../commands/acl/user.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { resolve } from "../../commands/table.ts";
+import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/beside_keys/users.ts";
 
@@ -18,11 +18,9 @@ export const FULL_NAME = "\0full";
 
 /** Whether a request runs a script, which may do more than its words say. */
 export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-  if (command.name === "idempotent") return SCRIPT.test(argv[3]?.toLowerCase() ?? "");
-  return SCRIPT.test(command.name);
+  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  return (inner?.path === "write" || inner?.path === "read") && inner.runsScript === true;
 }
-
-const SCRIPT = /^(eval|evalsha|fcall)(_ro)?$/;
 
 /** The client's request alone, without the words that the log has before some scripts. */
 export function withoutUser(argv: readonly Bytes[]): readonly Bytes[] {

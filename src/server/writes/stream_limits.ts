@@ -13,6 +13,6 @@ export function withNodeLimits(
 ): readonly Bytes[] {
   const { streamNodeEntries: entries, streamNodeBytes: bytes } = encodingLimits;
   if (entries === NODE_LIMITS.entries && bytes === NODE_LIMITS.bytes) return argv;
-  if (command.name !== "xadd" && command.name !== "xtrim") return argv;
+  if (command.path === "local" || !command.usesNodeLimits) return argv;
   return [argv[0], argv[1], NODE_LIMITS_OPTION, `${entries}`, `${bytes}`, ...argv.slice(2)];
 }

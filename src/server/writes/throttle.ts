@@ -14,12 +14,6 @@ const WORDS_MAX = 256;
 /** The approximate size of a written element. */
 const ELEMENT_BYTES = 128;
 
-/** Commands that write as much as they read, however short they are. */
-const COPIES: ReadonlySet<string> = new Set(
-  ("copy sort sunionstore sinterstore sdiffstore zunionstore zinterstore zdiffstore zrangestore " +
-    "geosearchstore georadius georadiusbymember bitop pfmerge").split(" "),
-);
-
 export interface WriteThrottleOptions {
   readonly ops: Pick<RedisOperations, "findWithoutUse">;
   readonly unwritten: () => UnwrittenData;
@@ -98,7 +92,7 @@ export class WriteThrottle {
   }
 
   #isLarge({ db }: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    if (!COPIES.has(command.name) || !stores(command, argv)) return false;
+    if (!copiesData(command, argv)) return false;
     let bytes = 0;
     for (const word of argv.slice(1, WORDS_MAX)) {
       const record = this.#ops.findWithoutUse(db, word);
@@ -115,9 +109,10 @@ function bringsMuch(argv: readonly Bytes[]): boolean {
   return bytes > LARGE_BYTES;
 }
 
-/** Whether a command stores its result: some do so only with the option STORE. */
-function stores({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {
-  return !/^(sort|georadius)/.test(name) || argv.some((word) => /^store(dist)?$/i.test(word));
+/** Whether a request writes as much as it reads. */
+function copiesData(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  if (command.path === "local" || command.copiesData === undefined) return false;
+  return command.copiesData === "always" || argv.some((word) => /^store(dist)?$/i.test(word));
 }
 
 /** Whether a request changes data now. Commands after MULTI do so only with EXEC. */

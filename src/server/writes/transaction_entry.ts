@@ -73,7 +73,13 @@ function runWrites(context: DataContext, words: readonly Bytes[]): Reply {
   return new TransactionReply(replies.all, replies.all);
 }
 
-const EXEC_WRITES: DataCommand = { name: "exec", arity: -2, path: "write", run: runWrites };
+const EXEC_WRITES: DataCommand = {
+  name: "exec",
+  arity: -2,
+  path: "write",
+  refusedOnReplica: false,
+  run: runWrites,
+};
 const EXEC_READS: DataCommand = { name: "exec", arity: -2, path: "read", run: () => NIL_ARRAY };
 
 /** The command for the words of an EXEC in the log. */

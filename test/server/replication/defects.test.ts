@@ -9,6 +9,8 @@ import type { SettingsTable } from "../../../src/storage/beside_keys/settings.ts
 import { SourceTable } from "../../../src/storage/beside_keys/source.ts";
 import { StreamTable } from "../../../src/storage/beside_keys/stream_position.ts";
 import { until } from "../../system/harness.ts";
+import type { DataCommand } from "../../../src/commands/command.ts";
+import { findCommand } from "../../../src/commands/table.ts";
 
 function settings(): SettingsTable {
   const values = new Map<string, string>();
@@ -57,7 +59,7 @@ test("a defect in the stream for replicas fails no write, and begins a new strea
   const apply = (index: number, argv: readonly string[]) => {
     effects.beginEntry(5);
     effects.touched("set", 0, "k");
-    effects.ran(context, 0, argv[0], argv, 1);
+    effects.ran(context, 0, findCommand(argv[0]) as DataCommand, argv, 1);
     effects.endCommand(context);
     effects.endEntry(index);
   };

@@ -1,10 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { DataContext } from "../../commands/data_context.ts";
-import { optionName } from "../../commands/parse.ts";
-import type { DumpedField } from "../../commands/rdb/value.ts";
+import type { DataContext } from "../data_context.ts";
+import { optionName } from "../parse.ts";
+import type { DumpedField } from "../rdb/value.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
-import type { Commands } from "./rewrites.ts";
+import type { Commands } from "../rewrite.ts";
 
 /** Redis and Valkey have different dumps of hashes whose fields expire, but the same commands. */
 export function hashContentOf(key: Bytes, fields: readonly DumpedField[]): Commands {
@@ -12,7 +12,7 @@ export function hashContentOf(key: Bytes, fields: readonly DumpedField[]): Comma
 }
 
 /** HEXPIRE and the like, HPERSIST, HGETEX and HGETDEL: they remove fields or change expiries. */
-export function rewrittenExpiries(
+export function rewriteExpiries(
   argv: readonly Bytes[],
   _: Reply,
   context: DataContext,
@@ -26,16 +26,35 @@ export function rewrittenExpiries(
 }
 
 /** HSETEX */
-export function rewrittenSetFields(
+export function rewriteSetFields(
   argv: readonly Bytes[],
   _: Reply,
   context: DataContext,
 ): Commands {
-  return rewrittenFields(context, argv[1], namedFields(argv, 2));
+  return rewriteFields(context, argv[1], namedFields(argv, 2));
+}
+
+/** HINCRBYFLOAT */
+export function rewriteIncrement(
+  [, key, field]: readonly Bytes[],
+  _: Reply,
+  context: DataContext,
+): Commands {
+  return rewriteFields(context, key, [field]);
+}
+
+/** HINCRBYFLOAT before version 5: HSET, unless that would remove the field's expiry. */
+export function rewriteIncrementAsHset(
+  [, key, field]: readonly Bytes[],
+  reply: Reply,
+  { ops, db }: DataContext,
+): Commands | undefined {
+  const expires = ops.collection(db, key, "hash")?.get(field)?.expireAtMs !== NO_EXPIRY;
+  return expires || typeof reply !== "string" ? undefined : [["HSET", key, field, reply]];
 }
 
 /** The commands that give some fields their present values and expiries. */
-export function rewrittenFields(
+function rewriteFields(
   context: DataContext,
   key: Bytes,
   names: readonly Bytes[],

@@ -1,0 +1,50 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { idText, type StreamId } from "../../storage/streams/id.ts";
+import type { StreamGroup } from "../../storage/streams/types.ts";
+import type { DataContext } from "../data_context.ts";
+import type { Commands } from "../rewrite.ts";
+import { parseId } from "./id.ts";
+
+/** The command with the ids appended; none without ids. */
+export function withIds(command: readonly Bytes[], ids: readonly StreamId[]): Commands {
+  return ids.length === 0 ? [] : [[...command, ...ids.map(idText)]];
+}
+
+/** The ids that `words` begins with. */
+export function leadingIds(words: readonly Bytes[]): StreamId[] {
+  const ids: StreamId[] = [];
+  for (const word of words) {
+    const id = parseId(word);
+    if (id instanceof ErrorReply) break;
+    ids.push(id);
+  }
+  return ids;
+}
+
+/** The command that gives a group its present position. */
+export function setIdCommand(
+  key: Bytes,
+  { name, lastId, entriesRead }: StreamGroup,
+): readonly Bytes[] {
+  return ["XGROUP", "SETID", key, name, idText(lastId), "ENTRIESREAD", String(entriesRead)];
+}
+
+/** The XCLAIM that gives a pending entry its present owner, time and count; none if it needs none. */
+export function claimCommands(
+  { wall, ops, db, version }: DataContext,
+  key: Bytes,
+  group: StreamGroup,
+  idOfEntry: Bytes,
+): Commands {
+  const id = parseId(idOfEntry);
+  const pending = id instanceof ErrorReply ? undefined : group.pending(id);
+  // NOACK
+  if (pending === undefined) return [];
+  // The claim of a deleted entry would acknowledge it.
+  if (version >= 5 && !ops.collection(db, key, "stream")?.has(pending)) return [];
+  const { consumer, deliveredAtMs, deliveries } = pending;
+  const atMs = consumer === undefined ? 0 : Math.floor(deliveredAtMs + wall.offsetMs);
+  const facts = ["TIME", String(atMs), "RETRYCOUNT", String(deliveries), "FORCE", "JUSTID"];
+  return [["XCLAIM", key, group.name, consumer ?? "", "0", idOfEntry, ...facts]];
+}
