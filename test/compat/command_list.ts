@@ -30,7 +30,7 @@ function offeredNames(): Set<string> {
  * notes.
  */
 export async function commandList(): Promise<string> {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(commands);
   const offered = offeredNames();
   const groups = new Map<string, string[]>();
   const add = (name: string, group: string) => {

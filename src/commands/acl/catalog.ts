@@ -2,7 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Selector } from "../../storage/beside_keys/users.ts";
 import type { CommandKind } from "./user.ts";
 import type { Command } from "../command.ts";
-import { metadataOf } from "../server/command.ts";
 import { loadMetadata, statusesOf } from "../metadata/metadata.ts";
 import { type CommandMetadata } from "../metadata/types.ts";
 
@@ -29,13 +28,13 @@ export function catalogNow(): Catalog | undefined {
 
 /** Loads the catalog on the first call. */
 export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<Catalog> {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(table);
   if (catalog !== undefined) return catalog;
   const made = new Map<Bytes, CatalogCommand>();
   for (const command of table.values()) {
     const subcommands = command.path === "container" ? [...command.subcommands.values()] : [];
     for (const each of [command, ...subcommands]) {
-      const known = metadataOf(metadata, each);
+      const known = metadata[each.name];
       const categories = new Set(statusesOf(known.info[5]).map((category) => category.slice(1)));
       const names = each === command ? subcommands.map(({ name }) => name) : [];
       made.set(each.name, { name: each.name, metadata: known, categories, subcommands: names });

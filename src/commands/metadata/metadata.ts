@@ -1,15 +1,30 @@
-import type { Metadata, ReplyData, Statuses } from "./types.ts";
+import { assert } from "../../base/assert.ts";
+import type { Command } from "../command.ts";
+import { describe, type Descriptions } from "./describe.ts";
+import { jsonCommands } from "./json.ts";
+import type { CommandMetadata, Metadata, ReplyData, Statuses } from "./types.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import { changedCommands, newerCommands } from "./newer.ts";
 import { ownCommands } from "./own.ts";
 
 let loading: Promise<Metadata> | undefined;
 
-/** Returns the metadata for COMMAND. The first call loads it from its file. */
-export function loadMetadata(): Promise<Metadata> {
+const DESCRIPTIONS: Descriptions = { ...newerCommands, ...jsonCommands, ...ownCommands };
+
+/** Returns the metadata of the commands of `table`. The first call loads it from its file. */
+export function loadMetadata(table: ReadonlyMap<string, Command>): Promise<Metadata> {
   loading ??= import("./redis_7_0.json", { with: { type: "json" } }).then((module) => {
     const old = module.default as unknown as Metadata;
-    return { ...old, ...changedCommands(old), ...newerCommands, ...ownCommands };
+    const all: Record<string, CommandMetadata> = { ...old, ...changedCommands(old) };
+    for (const command of table.values()) {
+      const subcommands = command.path === "container" ? command.subcommands.values() : [];
+      for (const each of [command, ...subcommands]) {
+        const description = DESCRIPTIONS[each.name];
+        if (description !== undefined) all[each.name] = describe(each, description);
+        assert(all[each.name] !== undefined, `the command ${each.name} has a description`);
+      }
+    }
+    return all;
   });
   return loading;
 }

@@ -1,14 +1,5 @@
-import { token } from "./arguments.ts";
-import { jsonCommands } from "./json.ts";
-import {
-  COMPARISONS,
-  IDEMPOTENT,
-  newerDataCommands,
-  READ_BOUNDS,
-  REFERENCES,
-} from "./newer_data.ts";
-import { newerContainers } from "./newer_containers.ts";
-import { newerHashCommands } from "./newer_hash.ts";
+import { expiration, KEY, oneOf, token } from "./arguments.ts";
+import type { Description, Descriptions } from "./describe.ts";
 import type { CommandMetadata, Metadata, ReplyData, ReplyDataObject, Statuses } from "./types.ts";
 
 const ON_OFF = [{
@@ -54,6 +45,101 @@ const BIT_OPERATION: ReplyDataObject = {
   type: "oneof",
   arguments: ["AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"].map(token),
 };
+
+/** The comparisons of SET and DELEX. */
+const COMPARISONS: readonly ReplyDataObject[] = [
+  { name: "ifeq-value", type: "string", token: "IFEQ" },
+  { name: "ifne-value", type: "string", token: "IFNE" },
+  { name: "ifdeq-digest", type: "string", token: "IFDEQ" },
+  { name: "ifdne-digest", type: "string", token: "IFDNE" },
+];
+
+const LIMIT: ReplyDataObject = {
+  name: "limit",
+  type: "integer",
+  token: "LIMIT",
+  flags: { "~+": ["optional"] },
+};
+const APPROX: ReplyDataObject = { ...token("APPROX"), flags: { "~+": ["optional"] } };
+
+/** What becomes of the references that groups have to deleted entries. */
+const REFERENCES = oneOf("condition", ["KEEPREF", "DELREF", "ACKED"].map(token));
+
+const IDS: ReplyDataObject = {
+  name: "ids",
+  type: "block",
+  token: "IDS",
+  arguments: [
+    { name: "numids", type: "integer" },
+    { name: "id", type: "string", flags: { "~+": ["multiple"] } },
+  ],
+};
+
+/** What makes XADD idempotent. */
+const IDEMPOTENT = oneOf("idmp", [
+  { name: "pid", type: "string", token: "IDMPAUTO" },
+  {
+    name: "idmp",
+    type: "block",
+    token: "IDMP",
+    arguments: [{ name: "pid", type: "string" }, { name: "iid", type: "string" }],
+  },
+]);
+
+/** Bounds for all streams that XREAD or XREADGROUP reads. */
+const READ_BOUNDS: readonly ReplyDataObject[] = [limit("maxcount"), limit("maxsize")];
+
+const FIELDS: ReplyDataObject = {
+  name: "fields",
+  type: "block",
+  token: "FIELDS",
+  arguments: [
+    { name: "numfields", type: "integer" },
+    { name: "field", type: "string", flags: { "~+": ["multiple"] } },
+  ],
+};
+const FIELDS_AND_VALUES: ReplyDataObject = {
+  name: "fields",
+  type: "block",
+  token: "FIELDS",
+  arguments: [
+    { name: "numfields", type: "integer" },
+    {
+      name: "data",
+      type: "block",
+      flags: { "~+": ["multiple"] },
+      arguments: [{ name: "field", type: "string" }, { name: "value", type: "string" }],
+    },
+  ],
+};
+const CONDITION = oneOf("condition", [token("NX"), token("XX"), token("GT"), token("LT")]);
+const FIELD_CONDITION = oneOf("condition", [token("FNX"), token("FXX")]);
+
+const ADMIN = {
+  since: "8.6.0",
+  complexity: "O(1)",
+  group: "server",
+  flags: ["admin", "noscript"],
+  categories: ["@admin", "@slow", "@dangerous"],
+  tips: ["request_policy:special"],
+} as const;
+const OF_HASH = {
+  since: "8.10.0",
+  group: "hash",
+  complexity: "O(1)",
+  categories: ["@hash", "@slow"],
+} as const;
+const FIELDSET: ReplyDataObject = { name: "fieldset-name", type: "string" };
+const ALL_SHARDS = ["request_policy:all_shards"];
+
+function optional(argument: ReplyDataObject): ReplyDataObject {
+  return { ...argument, flags: { "~+": ["optional"] } };
+}
+
+/** An optional number after a keyword of the same name. */
+function limit(name: string): ReplyDataObject {
+  return { name, type: "integer", token: name.toUpperCase(), flags: { "~+": ["optional"] } };
+}
 
 /** A command of Redis 7.0 that has got another argument since. */
 function withArgument(
@@ -239,88 +325,361 @@ export function changedCommands(before: Metadata): Metadata {
   };
 }
 
+/** For `NAME numkeys key …`, with `keystep` arguments for each key. */
+function countedKeys(keystep: number): Description["movableKeys"] {
+  return {
+    begin_search: { type: "index", spec: { index: 1 } },
+    find_keys: { type: "keynum", spec: { keynumidx: 0, firstkey: 1, keystep } },
+  };
+}
+
+function countsSet(summary: string, options: readonly ReplyDataObject[]): Description {
+  const keys = { ...KEY, flags: { "~+": ["multiple"] } };
+  return {
+    summary,
+    since: "8.10.0",
+    group: "set",
+    complexity: "O(N) where N is the number of members of all sets.",
+    arguments: [{ name: "numkeys", type: "integer" }, keys, ...options],
+    movableKeys: countedKeys(1),
+  };
+}
+
+function onFields(summary: string, since: string, args: readonly ReplyDataObject[]): Description {
+  const complexity = "O(N) where N is the number of specified fields";
+  return { summary, since, group: "hash", complexity, arguments: [KEY, ...args], flags: ["fast"] };
+}
+
+function setsExpiry(summary: string, time: ReplyDataObject): Description {
+  return {
+    ...onFields(summary, "7.4.0", [time, CONDITION, FIELDS]),
+    // Reported as Redis describes them, although Balsa runs them above maxmemory too.
+    flags: ["denyoom", "fast"],
+    access: ["RW", "update"],
+  };
+}
+
+function readsExpiry(summary: string): Description {
+  return onFields(summary, "7.4.0", [FIELDS]);
+}
+
 /** Commands that Redis added after 7.0. */
-export const newerCommands: Metadata = {
-  ...newerDataCommands,
-  ...newerHashCommands,
-  ...newerContainers,
-  ...jsonCommands,
-  waitaof: {
-    info: [
-      4,
-      { "~+": ["noscript"] },
-      0,
-      0,
-      0,
-      { "~+": ["@slow", "@connection"] },
-      { "~": ["request_policy:all_shards", "response_policy:agg_min"] },
-      { "~": [] },
+export const newerCommands: Descriptions = {
+  delex: {
+    summary: "Deletes a key, on the condition that its value or digest is a given one or not.",
+    since: "8.4.0",
+    group: "string",
+    complexity: "O(1), with IFDEQ and IFDNE O(N) where N is the length of the value.",
+    arguments: [KEY, oneOf("condition", COMPARISONS)],
+    flags: ["fast"],
+    access: ["RW", "delete", "variable_flags"],
+  },
+  digest: {
+    summary: "Returns the XXH3 digest of a string.",
+    since: "8.4.0",
+    group: "string",
+    complexity: "O(N) where N is the length of the value.",
+    arguments: [KEY],
+    flags: ["fast"],
+  },
+  increx: {
+    summary: "Increments a number within bounds, and sets the key's expiry.",
+    since: "8.8.0",
+    group: "string",
+    complexity: "O(1)",
+    arguments: [
+      KEY,
+      oneOf("increment", [
+        { name: "float", type: "double", token: "BYFLOAT" },
+        { name: "integer", type: "integer", token: "BYINT" },
+      ]),
+      { ...token("SATURATE"), flags: { "~+": ["optional"] } },
+      { name: "lowerbound", type: "string", token: "LBOUND", flags: { "~+": ["optional"] } },
+      { name: "upperbound", type: "string", token: "UBOUND", flags: { "~+": ["optional"] } },
+      expiration("PERSIST"),
+      { ...token("ENX"), flags: { "~+": ["optional"] } },
     ],
-    docs: {
-      summary: "Blocks until all of the preceding write commands sent by the connection are " +
-        "written to the append-only file of the master and/or replicas.",
-      since: "7.2.0",
-      group: "generic",
-      complexity: "O(1)",
-      arguments: [
-        { name: "numlocal", type: "integer" },
-        { name: "numreplicas", type: "integer" },
-        { name: "timeout", type: "integer" },
-      ],
+    flags: ["fast"],
+  },
+  msetex: {
+    summary: "Sets several strings at once, with one condition and one expiry for all.",
+    since: "8.4.0",
+    group: "string",
+    complexity: "O(N) where N is the number of keys.",
+    arguments: [
+      { name: "numkeys", type: "integer" },
+      {
+        name: "data",
+        type: "block",
+        flags: { "~+": ["multiple"] },
+        arguments: [KEY, { name: "value", type: "string" }],
+      },
+      oneOf("condition", [token("NX"), token("XX")]),
+      expiration("KEEPTTL"),
+    ],
+    access: ["OW", "update"],
+    tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
+    movableKeys: countedKeys(2),
+  },
+  sunioncard: countsSet("Counts the members of the union of sets.", [APPROX, LIMIT]),
+  sdiffcard: countsSet("Counts the members of the first set that no other has.", [LIMIT]),
+  xdelex: {
+    summary: "Deletes entries of a stream, with regard to its consumer groups.",
+    since: "8.2.0",
+    group: "stream",
+    complexity: "O(1) for each entry.",
+    arguments: [KEY, REFERENCES, IDS],
+    flags: ["fast"],
+    access: ["RW", "delete"],
+  },
+  xackdel: {
+    summary: "Acknowledges entries for a consumer group, and deletes them from the stream.",
+    since: "8.2.0",
+    group: "stream",
+    complexity: "O(1) for each entry.",
+    arguments: [KEY, { name: "group", type: "string" }, REFERENCES, IDS],
+    flags: ["fast"],
+    access: ["RW", "update", "delete"],
+  },
+  xnack: {
+    summary: "Gives pending entries back to their consumer group, for any consumer to claim.",
+    since: "8.8.0",
+    group: "stream",
+    complexity: "O(1) for each entry.",
+    arguments: [
+      KEY,
+      { name: "group", type: "string" },
+      { name: "mode", type: "oneof", arguments: ["SILENT", "FAIL", "FATAL"].map(token) },
+      IDS,
+      { name: "count", type: "integer", token: "RETRYCOUNT", flags: { "~+": ["optional"] } },
+      { ...token("FORCE"), flags: { "~+": ["optional"] } },
+    ],
+    flags: ["fast"],
+    access: ["RW", "update"],
+  },
+  xcfgset: {
+    summary: "Sets how many ids of producers a stream remembers, and for how long.",
+    since: "8.6.0",
+    group: "stream",
+    complexity: "O(1)",
+    arguments: [
+      KEY,
+      limit("idmp-duration"),
+      limit("idmp-maxsize"),
+    ],
+    flags: ["fast"],
+    access: ["RW", "update"],
+  },
+  xidmprecord: {
+    summary: "Makes an entry of a stream that of a producer's id.",
+    since: "8.6.2",
+    group: "stream",
+    complexity: "O(1)",
+    arguments: [
+      KEY,
+      { name: "pid", type: "string" },
+      { name: "iid", type: "string" },
+      { name: "stream-id", type: "string" },
+    ],
+    flags: ["fast"],
+    access: ["RW", "update"],
+  },
+  hexpire: setsExpiry("Set expiry for hash field using relative time to expire (seconds)", {
+    name: "seconds",
+    type: "integer",
+  }),
+  hpexpire: setsExpiry("Set expiry for hash field using relative time to expire (milliseconds)", {
+    name: "milliseconds",
+    type: "integer",
+  }),
+  hexpireat: setsExpiry("Set expiry for hash field using an absolute Unix timestamp (seconds)", {
+    name: "unix-time-seconds",
+    type: "unix-time",
+  }),
+  hpexpireat: setsExpiry(
+    "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
+    {
+      name: "unix-time-milliseconds",
+      type: "unix-time",
     },
+  ),
+  hpersist: {
+    ...onFields("Removes the expiration time for each specified field", "7.4.0", [FIELDS]),
+    access: ["RW", "update"],
+  },
+  httl: readsExpiry("Returns the TTL in seconds of a hash field."),
+  hpttl: readsExpiry("Returns the TTL in milliseconds of a hash field."),
+  hexpiretime: readsExpiry(
+    "Returns the expiration time of a hash field as a Unix timestamp, in seconds.",
+  ),
+  hpexpiretime: readsExpiry(
+    "Returns the expiration time of a hash field as a Unix timestamp, in msec.",
+  ),
+  hgetdel: {
+    ...onFields("Returns the value of a field and deletes it from the hash.", "8.0.0", [FIELDS]),
+    access: ["RW", "access", "delete"],
+  },
+  hgetex: onFields(
+    "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
+    "8.0.0",
+    [expiration("PERSIST"), FIELDS],
+  ),
+  hsetex: {
+    ...onFields(
+      "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
+      "8.0.0",
+      [FIELD_CONDITION, expiration("KEEPTTL"), FIELDS_AND_VALUES],
+    ),
+    access: ["RW", "update"],
+  },
+  hotkeys: {
+    summary: "A container for commands on the keys that are used most.",
+    since: "8.6.0",
+    group: "server",
+    categories: ["@slow"],
+    complexity: "Depends on subcommand.",
+  },
+  "hotkeys|start": {
+    ...ADMIN,
+    summary: "Begins to count which keys are used most.",
+    arguments: [
+      {
+        name: "metrics",
+        type: "block",
+        token: "METRICS",
+        arguments: [
+          { name: "count", type: "integer" },
+          optional(token("CPU")),
+          optional(token("NET")),
+        ],
+      },
+      optional({ name: "k", type: "integer", token: "COUNT" }),
+      optional({ name: "seconds", type: "integer", token: "DURATION" }),
+      optional({ name: "ratio", type: "integer", token: "SAMPLE" }),
+    ],
+  },
+  "hotkeys|stop": {
+    ...ADMIN,
+    summary: "Stops counting.",
+  },
+  "hotkeys|reset": {
+    ...ADMIN,
+    summary: "Drops what was counted.",
+  },
+  "hotkeys|get": {
+    ...ADMIN,
+    summary: "Returns the keys that were used most.",
+    complexity: "O(K) where K is the number of keys returned.",
+    tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"],
+  },
+  "hotkeys|help": {
+    summary: "Returns helpful text about the different subcommands.",
+    since: "8.6.1",
+    group: "server",
+    flags: ["loading", "stale"],
+    categories: ["@slow"],
+    complexity: "O(1)",
+  },
+  himport: {
+    ...OF_HASH,
+    summary: "A container for commands that create hashes with the same fields.",
+    complexity: "Depends on subcommand.",
+  },
+  "himport|prepare": {
+    ...OF_HASH,
+    summary: "Gives a name to a list of fields, for this connection.",
+    tips: ALL_SHARDS,
+    complexity: "O(N) where N is the number of fields.",
+    arguments: [FIELDSET, { name: "field", type: "string", flags: { "~+": ["multiple"] } }],
+  },
+  "himport|set": {
+    ...OF_HASH,
+    summary: "Creates a hash with prepared fields and the given values.",
+    categories: ["@write", "@hash", "@slow"],
+    access: ["OW", "update"],
+    complexity: "O(N) where N is the number of fields.",
+    arguments: [KEY, FIELDSET, { name: "value", type: "string", flags: { "~+": ["multiple"] } }],
+  },
+  "himport|discard": {
+    ...OF_HASH,
+    summary: "Forgets a list of fields.",
+    tips: ALL_SHARDS,
+    arguments: [FIELDSET],
+  },
+  "himport|discardall": {
+    ...OF_HASH,
+    summary: "Forgets all lists of fields.",
+    tips: ALL_SHARDS,
+  },
+  sflush: {
+    summary: "Deletes the keys of ranges of slots.",
+    since: "8.0.0",
+    group: "server",
+    categories: ["@keyspace", "@write", "@slow", "@dangerous"],
+    complexity: "O(N) where N is the number of keys.",
+    arguments: [
+      {
+        name: "data",
+        type: "block",
+        flags: { "~+": ["multiple"] },
+        arguments: [
+          { name: "slot-start", type: "integer" },
+          { name: "slot-last", type: "integer" },
+        ],
+      },
+      {
+        ...optional({ name: "flush-type", type: "oneof" }),
+        arguments: ["ASYNC", "SYNC"].map(token),
+      },
+    ],
+  },
+  waitaof: {
+    summary: "Blocks until all of the preceding write commands sent by the connection are " +
+      "written to the append-only file of the master and/or replicas.",
+    since: "7.2.0",
+    group: "generic",
+    complexity: "O(1)",
+    arguments: [
+      { name: "numlocal", type: "integer" },
+      { name: "numreplicas", type: "integer" },
+      { name: "timeout", type: "integer" },
+    ],
+    flags: ["noscript"],
+    categories: ["@slow", "@connection"],
+    tips: ["request_policy:all_shards", "response_policy:agg_min"],
   },
   "cluster|myshardid": {
-    info: [2, { "~+": ["stale"] }, 0, 0, 0, { "~+": ["@slow"] }, { "~": [] }, { "~": [] }],
-    docs: {
-      summary: "Returns the shard ID of a node.",
-      since: "7.2.0",
-      group: "cluster",
-      complexity: "O(1)",
-    },
+    summary: "Returns the shard ID of a node.",
+    since: "7.2.0",
+    group: "cluster",
+    complexity: "O(1)",
+    flags: ["stale"],
+    categories: ["@slow"],
   },
   "client|no-touch": {
-    info: [
-      3,
-      { "~+": ["noscript", "loading", "stale"] },
-      0,
-      0,
-      0,
-      { "~+": ["@slow", "@connection"] },
-      { "~": [] },
-      { "~": [] },
-    ],
-    docs: {
-      summary: "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.",
-      since: "7.2.0",
-      group: "connection",
-      complexity: "O(1)",
-      arguments: ON_OFF,
-    },
+    summary: "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.",
+    since: "7.2.0",
+    group: "connection",
+    complexity: "O(1)",
+    arguments: ON_OFF,
+    flags: ["noscript", "loading", "stale"],
+    categories: ["@slow", "@connection"],
   },
   "client|setinfo": {
-    info: [
-      4,
-      { "~+": ["noscript", "loading", "stale"] },
-      0,
-      0,
-      0,
-      { "~+": ["@slow", "@connection"] },
-      { "~": ["request_policy:all_nodes", "response_policy:all_succeeded"] },
-      { "~": [] },
-    ],
-    docs: {
-      summary: "Sets information specific to the client or connection.",
-      since: "7.2.0",
-      group: "connection",
-      complexity: "O(1)",
-      arguments: [{
-        name: "attr",
-        type: "oneof",
-        arguments: [
-          { name: "libname", type: "string", token: "LIB-NAME" },
-          { name: "libver", type: "string", token: "LIB-VER" },
-        ],
-      }],
-    },
+    summary: "Sets information specific to the client or connection.",
+    since: "7.2.0",
+    group: "connection",
+    complexity: "O(1)",
+    arguments: [{
+      name: "attr",
+      type: "oneof",
+      arguments: [
+        { name: "libname", type: "string", token: "LIB-NAME" },
+        { name: "libver", type: "string", token: "LIB-VER" },
+      ],
+    }],
+    flags: ["noscript", "loading", "stale"],
+    categories: ["@slow", "@connection"],
+    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
   },
 };

@@ -15,7 +15,7 @@ import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { loadMetadata } from "../metadata/metadata.ts";
-import { type CommandMetadata, type Metadata } from "../metadata/types.ts";
+import type { Metadata } from "../metadata/types.ts";
 import { statusesOf, toReply } from "../metadata/metadata.ts";
 import { optionName } from "../parse.ts";
 
@@ -24,17 +24,18 @@ type Table = ReadonlyMap<string, Command>;
 
 /** Defines the command COMMAND. `table` is called only when a subcommand runs. */
 export function introspectionCommands(table: () => Table): readonly Command[] {
-  const info: LocalRun = async (_context, argv) => infoReply(table(), await loadMetadata(), argv);
+  const info: LocalRun = async (_context, argv) =>
+    infoReply(table(), await loadMetadata(table()), argv);
   const getKeys = (withFlags: boolean): LocalRun => async (_context, argv) =>
-    keysReply(table(), await loadMetadata(), argv.slice(2), withFlags);
+    keysReply(table(), await loadMetadata(table()), argv.slice(2), withFlags);
   const subcommands: readonly (readonly [string, number, LocalRun])[] = [
     ["count", 2, () => table().size],
-    ["docs", -2, async (_context, argv) => docsReply(table(), await loadMetadata(), argv)],
+    ["docs", -2, async (_context, argv) => docsReply(table(), await loadMetadata(table()), argv)],
     ["getkeys", -3, getKeys(false)],
     ["getkeysandflags", -3, getKeys(true)],
     ["help", 2, help],
     ["info", -2, info],
-    ["list", -2, async (_context, argv) => listReply(table(), await loadMetadata(), argv)],
+    ["list", -2, async (_context, argv) => listReply(table(), await loadMetadata(table()), argv)],
   ];
   return [{
     ...localContainer("command", subcommands),
@@ -77,43 +78,6 @@ function lookUp(table: Table, name: Bytes): Command | undefined {
   return command.path === "container" ? command.subcommands.get(second) : undefined;
 }
 
-/**
- * Returns the metadata of a command. For commands without an entry it is derived from the
- * definition.
- */
-export function metadataOf(metadata: Metadata, command: Command): CommandMetadata {
-  const known = metadata[command.name];
-  if (known !== undefined) return known;
-  const flags = command.path === "write" ? ["write"] : command.path === "read" ? ["readonly"] : [];
-  const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
-  const none = { "~": [] };
-  const keySpecs = command.keys === undefined ? none : {
-    "~": [{
-      flags: { "~+": command.path === "write" ? ["RW", "access", "update"] : ["RO", "access"] },
-      begin_search: { type: "index", spec: { index: first } },
-      find_keys: {
-        type: "range",
-        spec: { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 },
-      },
-    }],
-  } as const;
-  return {
-    info: [
-      command.arity,
-      flags.length > 0 ? { "~+": flags } : none,
-      first,
-      last,
-      step,
-      {
-        "~+": command.path === "local" ? ["@admin", "@slow"] : [`@${flags[0] ?? "slow"}`, "@slow"],
-      },
-      none,
-      keySpecs,
-    ],
-    docs: { summary: "", since: "7.2.0", group: "server" },
-  };
-}
-
 /** COMMAND; COMMAND INFO [command-name …] */
 function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Reply {
   if (argv.length <= 2) return [...table.values()].map((command) => infoRow(metadata, command));
@@ -124,7 +88,7 @@ function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
 }
 
 function infoRow(metadata: Metadata, command: Command): Reply {
-  const { info } = metadataOf(metadata, command);
+  const { info } = metadata[command.name];
   const subcommands = command.path === "container"
     ? [...command.subcommands.values()].map((sub) => infoRow(metadata, sub))
     : new SetReply([]);
@@ -140,7 +104,7 @@ function docsReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
 }
 
 function docsOf(metadata: Metadata, command: Command): Reply {
-  const { docs } = metadataOf(metadata, command);
+  const { docs } = metadata[command.name];
   const entries: [Reply, Reply][] = Object.entries(docs).map(([key, value]) => [
     key,
     toReply(value),
@@ -164,7 +128,7 @@ function keysReply(
 ): Reply {
   const command = runnable(table, request);
   if (command === undefined) return err("Invalid command specified");
-  const known = metadataOf(metadata, command);
+  const known = metadata[command.name];
   if (!mayHaveKeys(known)) return err("The command has no key arguments");
   const { arity } = command;
   if (arity > 0 ? request.length !== arity : request.length < -arity) {
@@ -210,8 +174,7 @@ function parseFilter(
     case "module":
       return () => false;
     case "aclcat":
-      return (command) =>
-        statusesOf(metadataOf(metadata, command).info[5]).includes(`@${argument}`);
+      return (command) => statusesOf(metadata[command.name].info[5]).includes(`@${argument}`);
     case "pattern":
       return (command) => globMatches(argument, command.name);
     default:

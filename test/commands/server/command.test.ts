@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Command } from "../../../src/commands/command.ts";
+import { jsonCommands } from "../../../src/commands/metadata/json.ts";
 import { loadMetadata, statusesOf } from "../../../src/commands/metadata/metadata.ts";
 import { changedCommands, newerCommands } from "../../../src/commands/metadata/newer.ts";
 import { ownCommands } from "../../../src/commands/metadata/own.ts";
@@ -26,10 +27,11 @@ function everyCommand(): readonly Command[] {
 
 /** Returns the commands that redis-server 7.0 has in the same form. */
 async function sharedCommands(): Promise<readonly Command[]> {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(commands);
   const changed = changedCommands(metadata);
   return everyCommand().filter(({ name }) =>
-    name in metadata && !(name in newerCommands) && !(name in changed) && !(name in ownCommands)
+    name in metadata && !(name in newerCommands) && !(name in jsonCommands) && !(name in changed) &&
+    !(name in ownCommands)
   );
 }
 
@@ -54,7 +56,7 @@ async function both({ real, node, client }: Pair, argv: readonly Bytes[]): Promi
 }
 
 test("each command agrees with Redis in arity, keys and flags", async () => {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(commands);
   const differences: unknown[] = [];
   for (const command of await sharedCommands()) {
     const [arity, flags, first, last, step] = metadata[command.name].info;
@@ -81,7 +83,7 @@ test("each command agrees with Redis in arity, keys and flags", async () => {
 });
 
 test("each command that Redis allows before AUTH is allowed, and no other", async () => {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(commands);
   const differences: string[] = [];
   for (const command of await sharedCommands()) {
     if (command.path === "container") continue;
@@ -92,8 +94,17 @@ test("each command that Redis allows before AUTH is allowed, and no other", asyn
   expect(differences).toEqual([]);
 });
 
+test("a command of Redis 7.0 is rejected above maxmemory if Redis flags it so", async () => {
+  const metadata = await loadMetadata(commands);
+  const differences = (await sharedCommands()).filter(({ name, denyOom = false }) =>
+    denyOom !== statusesOf(metadata[name].info[1]).includes("denyoom")
+  );
+  // PFDEBUG is meant for tests.
+  expect(differences.map(({ name }) => name)).toEqual(["pfdebug"]);
+});
+
 test("each command has metadata", async () => {
-  const metadata = await loadMetadata();
+  const metadata = await loadMetadata(commands);
   const missing = everyCommand().filter(({ name }) => !(name in metadata));
   expect(missing.map(({ name }) => name)).toEqual([]);
 });
@@ -201,12 +212,10 @@ test("COMMAND LIST FILTERBY keeps what Redis keeps", async () => {
   pair.real.close();
 });
 
-test("each command of our own agrees with its metadata in arity", () => {
-  const own = everyCommand().filter(({ name }) => name in ownCommands);
-  expect(own.map(({ name }) => name).sort()).toEqual(Object.keys(ownCommands).sort());
-  for (const { name, arity } of own) {
-    expect([name, ownCommands[name].info[0]]).toEqual([name, arity]);
-  }
+test("each description belongs to a command", () => {
+  const names = new Set(everyCommand().map(({ name }) => name));
+  const described = Object.keys({ ...newerCommands, ...jsonCommands, ...ownCommands });
+  expect(described.filter((name) => !names.has(name))).toEqual([]);
 });
 
 test("COMMAND INFO describes a command of newer Redis", async () => {

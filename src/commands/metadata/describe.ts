@@ -1,0 +1,80 @@
+import type { Command } from "../command.ts";
+import type { CommandMetadata, KeySpec, ReplyDataObject, Statuses } from "./types.ts";
+
+/** What COMMAND and COMMAND DOCS report beyond the fields of a command's entry in the table. */
+export interface Description {
+  readonly summary: string;
+  /** The version of Redis that added the command. */
+  readonly since: string;
+  readonly group: string;
+  readonly complexity: string;
+  readonly arguments?: readonly ReplyDataObject[];
+  /** Flags besides `write`, `readonly` and `denyoom`, which follow from the entry. */
+  readonly flags?: readonly string[];
+  /** ACL categories. Default: @write or @read, the group, and @fast or @slow. */
+  readonly categories?: readonly string[];
+  readonly tips?: readonly string[];
+  /** How the keys are used. Default: read by a read, read and updated by a write. */
+  readonly access?: readonly string[];
+  /** How to find keys that have no fixed position. */
+  readonly movableKeys?: Omit<KeySpec, "flags">;
+}
+
+/** By full name, as "client|setinfo". */
+export type Descriptions = Readonly<Record<string, Description>>;
+
+/** Combines a command's entry and its description. */
+export function describe(command: Command, description: Description): CommandMetadata {
+  const { summary, since, group, complexity, flags = [], tips = [], movableKeys } = description;
+  const isWrite = command.path === "write";
+  const {
+    access = isWrite ? ["RW", "access", "update"] : ["RO", "access"],
+    categories = [
+      isWrite ? "@write" : "@read",
+      `@${group}`,
+      flags.includes("fast") ? "@fast" : "@slow",
+    ],
+  } = description;
+  const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
+  const search = movableKeys ?? fixedKeys(command);
+  return {
+    info: [
+      command.arity,
+      statuses([...flagsOf(command), ...flags, ...movableKeys ? ["movablekeys"] : []]),
+      first,
+      last,
+      step,
+      statuses(categories),
+      { "~": tips },
+      { "~": search === undefined ? [] : [{ flags: statuses(access), ...search }] },
+    ],
+    docs: {
+      summary,
+      since,
+      group,
+      complexity,
+      ...(description.arguments === undefined ? {} : { arguments: description.arguments }),
+    },
+  };
+}
+
+function flagsOf({ path, denyOom }: Command): readonly string[] {
+  const flags = path === "write" ? ["write"] : path === "read" ? ["readonly"] : [];
+  return denyOom ? [...flags, "denyoom"] : flags;
+}
+
+function fixedKeys({ keys }: Command): Omit<KeySpec, "flags"> | undefined {
+  if (keys === undefined) return undefined;
+  const { first, last, step } = keys;
+  return {
+    begin_search: { type: "index", spec: { index: first } },
+    find_keys: {
+      type: "range",
+      spec: { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 },
+    },
+  };
+}
+
+function statuses(words: readonly string[]): Statuses {
+  return words.length === 0 ? { "~": [] } : { "~+": words };
+}
