@@ -53,6 +53,11 @@ interface CommandBase {
    * true for reads. False for reads of the whole keyspace, which Upstash rejects too.
    */
   readonly readOnlyToken?: boolean;
+  /**
+   * Returns the request without its passwords, for the slow log and MONITOR. A container does so
+   * for its subcommands.
+   */
+  readonly redact?: (argv: readonly Bytes[]) => readonly Bytes[];
 }
 
 /**
@@ -162,6 +167,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     inScriptsSince: from.inScriptsSince,
     noHttp: from.noHttp,
     readOnlyToken: from.readOnlyToken,
+    redact: from.redact,
     noScript: from.noScript,
     runsScript: from.runsScript,
     copiesData: from.copiesData,

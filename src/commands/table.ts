@@ -47,7 +47,7 @@ import { scriptCommands } from "./scripting/eval.ts";
 import { serverCommands } from "./server/admin.ts";
 import { setCommands } from "./sets/members.ts";
 import { setAlgebraCommands } from "./sets/algebra.ts";
-import { sortCommands } from "./keys/sort.ts";
+import { sortCommands } from "./sort/sort.ts";
 import { streamClaimCommands } from "./streams/claim.ts";
 import { streamCommands } from "./streams/entries.ts";
 import { streamGroupCommands } from "./streams/group.ts";

@@ -55,4 +55,4 @@ export interface WaitingPart {
 }
 
 /** The reply of a blocking pop. */
-export type Popped = readonly [key: Bytes, ...popped: Reply[]];
+export type Popped = readonly [key: Bytes, popped: Reply, score?: Reply];

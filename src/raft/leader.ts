@@ -115,8 +115,10 @@ function stepDownWhenRemoved(state: RaftState, leading: Leadership): void {
   if (isVoter(state.configuration, state.id)) return;
   state.holdsCommitNotice = false;
   replicate(state, leading);
-  const heir = mostAdvancedVoter(state, leading);
-  if (heir !== undefined && heir.match === state.log.lastIndex) sendTimeoutNow(state, heir.id);
+  const target = mostAdvancedVoter(state, leading);
+  if (target !== undefined && target.match === state.log.lastIndex) {
+    sendTimeoutNow(state, target.id);
+  }
   becomeFollower(state, state.term, 0);
 }
 

@@ -16,7 +16,7 @@ import { ClientMemory } from "./clients/client_memory.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
 import { KeyspaceEvents } from "./clients/keyspace_events.ts";
 import { ClientNotifications } from "./clients/notifications.ts";
-import { ClientPause } from "./clients/pause.ts";
+import { ClientPause } from "./admission/pause.ts";
 import { PubSub, type Subscription } from "./clients/pubsub.ts";
 import { PubSubPeers } from "./clients/pubsub_peers.ts";
 import { RestTokens } from "./clients/rest_tokens.ts";

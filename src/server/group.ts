@@ -25,7 +25,7 @@ import { SourceLink } from "./replication/source_link.ts";
 import type { DiskRoom, Room } from "./writes/disk_guard.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
-import { ReplicaLimit } from "./writes/replica_limit.ts";
+import { ReplicaLimit } from "./admission/replica_limit.ts";
 import type { Writes } from "./writes/writes.ts";
 
 export interface RaftGroupOptions {

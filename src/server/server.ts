@@ -22,11 +22,11 @@ import { readTogether, type RedisOperations } from "../storage/redis_operations.
 import { Answers } from "./clients/answers.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { nextForgettingMs } from "./beside_keys.ts";
-import { Admission } from "./admission.ts";
+import { Admission } from "./admission/admission.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
-import { LongWrites } from "./clients/long_writes.ts";
+import { LongWrites } from "./admission/long_writes.ts";
 import { Connections } from "./connections.ts";
-import { MemoryLimit } from "./eviction/memory_limit.ts";
+import { MemoryLimit } from "./admission/memory_limit.ts";
 import { RaftGroup } from "./group.ts";
 import { type PeerRun } from "./cluster/peer_run.ts";
 import { DigestHistory, DivergenceError } from "./cluster/digest_check.ts";
@@ -46,9 +46,9 @@ import { type LogPosition, StateMachine } from "./writes/state_machine.ts";
 import { Turns } from "./turns.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import { isShort } from "./writes/disk_guard.ts";
-import { DiskLimit } from "./writes/disk_limit.ts";
+import { DiskLimit } from "./admission/disk_limit.ts";
 import { withUser } from "./writes/run_as.ts";
-import { WriteThrottle } from "./writes/throttle.ts";
+import { WriteThrottle } from "./admission/throttle.ts";
 import { Writes } from "./writes/writes.ts";
 
 /**
@@ -172,12 +172,12 @@ export class Server {
       setNotifier: (notifier) => this.#machine.notifier = this.#reads.notifier = notifier,
     });
 
-    const letGo = (session: Session) => answers.touch(session);
+    const resume = (session: Session) => answers.touch(session);
     const { dataLimits: limits, clusterRoom: cluster } = group;
-    this.#memoryLimit = new MemoryLimit({ limits, scripting, writes, letGo, requestTimeoutMs });
-    this.#diskLimit = new DiskLimit({ room, diskRoom, cluster, writes, letGo });
-    this.#longWrites = new LongWrites({ clock, raft }, letGo);
-    this.throttle = new WriteThrottle({ ops, unwritten, takesData }, letGo);
+    this.#memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
+    this.#diskLimit = new DiskLimit({ room, diskRoom, cluster, writes, resume });
+    this.#longWrites = new LongWrites({ clock, raft }, resume);
+    this.throttle = new WriteThrottle({ ops, unwritten, takesData }, resume);
     this.#admission = new Admission({
       answers,
       access: connections.access,

@@ -18,6 +18,7 @@ import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import type { Selector } from "../../storage/beside_keys/users.ts";
+import { redactRange } from "../redact.ts";
 
 /** The most bits that ACL GENPASS generates. */
 const GENPASS_BITS_MAX = 4096;
@@ -139,7 +140,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
       : `This user has no permissions to access the '${denial.object}' ${denial.reason}`;
   };
 
-  return localContainer("acl", [
+  const container = localContainer("acl", [
     ["cat", -2, cat],
     ["dryrun", -4, dryRun],
     ["genpass", -2, genPass],
@@ -153,4 +154,12 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     ["users", 2, ({ node }) => node.acl.names],
     ["whoami", 2, ({ client }) => client.user],
   ], aclChangeCommands(table));
+  return { ...container, redact };
+}
+
+function redact(argv: readonly Bytes[]): readonly Bytes[] {
+  const subcommand = argv[1]?.toLowerCase();
+  // In the log, SETUSER has an extra argument after the user's name.
+  if (subcommand === "setuser") return redactRange(argv.toSpliced(3, 1), 2);
+  return subcommand === "resttoken" ? redactRange(argv, 2) : argv;
 }

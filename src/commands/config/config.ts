@@ -3,6 +3,8 @@ import { MapReply, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { localContainer } from "../define_local.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
+import type { ContainerCommand } from "../command.ts";
+import { REDACTED } from "../redact.ts";
 
 /** CONFIG GET parameter [parameter …] */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
@@ -47,11 +49,20 @@ const HELP_LINES = [
   "    Rewrite the configuration file.",
 ];
 
+const SECRET_PARAMETERS = /^(requirepass|masterauth|masteruser)$/i;
+
+function redact(argv: readonly Bytes[]): readonly Bytes[] {
+  return argv.map((each, i) => SECRET_PARAMETERS.test(argv[i - 1] ?? "") ? REDACTED : each);
+}
+
 /** The command CONFIG. */
-export const configCommand = localContainer("config", [
-  ["get", -3, get],
-  ["set", -4, set],
-  ["resetstat", 2, resetStat],
-  ["rewrite", 2, rewrite],
-  ["help", 2, () => helpReply("CONFIG", HELP_LINES)],
-]);
+export const configCommand: ContainerCommand = {
+  ...localContainer("config", [
+    ["get", -3, get],
+    ["set", -4, set],
+    ["resetstat", 2, resetStat],
+    ["rewrite", 2, rewrite],
+    ["help", 2, () => helpReply("CONFIG", HELP_LINES)],
+  ]),
+  redact,
+};

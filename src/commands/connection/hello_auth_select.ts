@@ -18,6 +18,7 @@ import { localCommand } from "../define_local.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
+import { redactRange } from "../redact.ts";
 
 const WRONG_PASSWORD = new ErrorReply(
   "WRONGPASS invalid username-password pair or user is disabled.",
@@ -126,6 +127,11 @@ function reset({ client }: LocalContext): Reply {
   return RESET_DONE;
 }
 
+function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
+  const at = argv.findIndex((each) => each.toLowerCase() === "auth");
+  return at < 0 ? argv : redactRange(argv, at + 1, at + 2);
+}
+
 /** SELECT index */
 function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   const index = parseInt32(argv[1]);
@@ -143,8 +149,12 @@ export const connectionCommands: readonly Command[] = [
     isApart: true,
   }),
   localCommand("echo", 2, echo, { isQuick: true, readOnlyToken: true, isApart: true }),
-  localCommand("auth", -2, auth, { noAuth: true, noHttp: true }),
-  localCommand("hello", -1, hello, { noAuth: true, noHttp: true }),
+  localCommand("auth", -2, auth, {
+    noAuth: true,
+    noHttp: true,
+    redact: (argv) => redactRange(argv, 1),
+  }),
+  localCommand("hello", -1, hello, { noAuth: true, noHttp: true, redact: redactHello }),
   localCommand("quit", -1, quit, {
     noAuth: true,
     inMulti: "immediate",

@@ -7,7 +7,7 @@ import { localCommand, localContainer, type LocalRun } from "../define_local.ts"
 import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
-import { keySlot, SLOTS } from "./key_slot.ts";
+import { keySlot, SLOTS } from "../key_slot.ts";
 import { asksForKind, ownIdOf, type Place, placesFor } from "./places.ts";
 
 const SELF_MANAGED = err("the cluster manages its slots and members itself: see RAFT.NODE");

@@ -10,7 +10,7 @@ import { parseBox, parsePosition, parseRadius, type ShapeSize } from "./argument
 import { distanceInside } from "./distance.ts";
 import { type Position, positionOf, type Shape, spansOf } from "./geohash.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { partialSort } from "../keys/partial_sort.ts";
+import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
 

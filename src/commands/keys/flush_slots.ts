@@ -3,7 +3,7 @@ import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
-import { keySlot, SLOTS } from "../discovery/key_slot.ts";
+import { keySlot, SLOTS } from "../key_slot.ts";
 import { errQuoting } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { since } from "../since.ts";

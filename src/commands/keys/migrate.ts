@@ -7,6 +7,7 @@ import { localCommand } from "../define_local.ts";
 import { TAKES } from "../found_key.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { redactRange } from "../redact.ts";
 
 const FIRST_OPTION = 6;
 /** The number of arguments of each option. */
@@ -45,13 +46,11 @@ export function migratedKeys(argv: readonly Bytes[]): readonly Bytes[] {
   return [argv[3]];
 }
 
-/** The indexes of the first and the last argument of AUTH or AUTH2; undefined without them. */
-export function migrateSecrets(
-  argv: readonly Bytes[],
-): readonly [from: number, to: number] | undefined {
+/** Hides the arguments of AUTH and AUTH2. */
+function redact(argv: readonly Bytes[]): readonly Bytes[] {
   const auths = [...optionsOf(argv)].filter(({ name }) => ARGUMENT_COUNTS.has(name));
   const last = auths.at(-1);
-  return last && [auths[0].at + 1, last.last];
+  return last === undefined ? argv : redactRange(argv, auths[0].at + 1, last.last);
 }
 
 function parseRequest(argv: readonly Bytes[]): MigrateRequest | ErrorReply {
@@ -97,6 +96,7 @@ export const migrateCommand: Command = localCommand("migrate", -6, migrate, {
   countsAsWrite: true,
   refusedOnReplica: true,
   inMulti: "refused",
+  redact,
   keys: { first: 3, last: 3, step: 1 },
   keysAndFlags: (argv) => migratedKeys(argv).map((key) => ({ key, flags: TAKES })),
 });

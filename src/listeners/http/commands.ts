@@ -3,7 +3,7 @@ import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "../../http/response.ts";
 import { ErrorReply, TransactionReply } from "../../resp/reply.ts";
 import type { Access } from "./auth.ts";
-import type { Manner } from "./manner.ts";
+import type { RequestOptions } from "./request_options.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
@@ -11,7 +11,7 @@ import type { ExecuteOptions, HttpExecutor } from "./types.ts";
 
 /** Who sends a request, and how it wants the response. */
 export interface Sender {
-  readonly manner: Manner;
+  readonly requestOptions: RequestOptions;
   /** The permissions when the request began to run. */
   readonly access: Access;
   /** The permissions at the time of the call, for whatever happens later. */
@@ -31,36 +31,37 @@ export class HttpCommands {
   /** Runs one command. */
   one(
     argv: readonly Bytes[],
-    { manner, access, accessNow }: Sender,
+    { requestOptions, access, accessNow }: Sender,
   ): HttpResponse | Promise<HttpResponse> {
     const refused = refusal(argv, access);
-    if (refused !== undefined) return this.#responses.reply(refused, manner.format);
-    const command = withIdempotency(argv, manner, "");
-    return this.#executor.execute([command], how(manner, access, accessNow)).then((
+    if (refused !== undefined) return this.#responses.reply(refused, requestOptions.format);
+    const command = withIdempotency(argv, requestOptions, "");
+    return this.#executor.execute([command], how(requestOptions, access, accessNow)).then((
       { replies, position },
-    ) => this.#responses.reply(replies[0], manner.format, position));
+    ) => this.#responses.reply(replies[0], requestOptions.format, position));
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
   pipeline(
     commands: readonly (readonly Bytes[])[],
-    { manner, access, accessNow }: Sender,
+    { requestOptions, access, accessNow }: Sender,
   ): Promise<HttpResponse> {
     const refused = new Map<number, ErrorReply>();
     const allowed: (readonly Bytes[])[] = [];
     for (let at = 0; at < commands.length; at++) {
       const refusedNow = refusal(commands[at], access);
       // Each command has its own key, derived from the request's key.
-      if (refusedNow === undefined) allowed.push(withIdempotency(commands[at], manner, `\0${at}`));
-      else refused.set(at, refusedNow);
+      if (refusedNow === undefined) {
+        allowed.push(withIdempotency(commands[at], requestOptions, `\0${at}`));
+      } else refused.set(at, refusedNow);
     }
-    return this.#executor.execute(allowed, how(manner, access, accessNow)).then(
+    return this.#executor.execute(allowed, how(requestOptions, access, accessNow)).then(
       ({ replies, position }) => {
         let next = 0;
         const all = refused.size === 0
           ? replies
           : commands.map((_, at) => refused.get(at) ?? replies[next++]);
-        return this.#responses.batch(all, manner.format, position);
+        return this.#responses.batch(all, requestOptions.format, position);
       },
     );
   }
@@ -71,19 +72,19 @@ export class HttpCommands {
    */
   async transaction(
     commands: readonly (readonly Bytes[])[],
-    { manner, access, accessNow }: Sender,
+    { requestOptions, access, accessNow }: Sender,
   ): Promise<HttpResponse> {
-    const format = manner.format === "resp2" ? "json" : manner.format;
+    const format = requestOptions.format === "resp2" ? "json" : requestOptions.format;
     for (const argv of commands) {
       const refused = refusal(argv, access);
       if (refused !== undefined) return this.#responses.reply(refused, format);
     }
     // Each write has its own key. All are stored in one log entry, or none.
-    const queue = commands.map((argv, at) => withIdempotency(argv, manner, `\0${at}`));
+    const queue = commands.map((argv, at) => withIdempotency(argv, requestOptions, `\0${at}`));
     const batch = [["MULTI"], ...queue, ["EXEC"]];
     const { replies, position } = await this.#executor.execute(
       batch,
-      how(manner, access, accessNow),
+      how(requestOptions, access, accessNow),
     );
     const executed = replies[replies.length - 1];
     if (executed instanceof TransactionReply) {
@@ -99,7 +100,11 @@ function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined
 }
 
 /** Returns the options for running the commands of a request. */
-function how({ consistency, db }: Manner, access: Access, accessNow: () => Access): ExecuteOptions {
+function how(
+  { consistency, db }: RequestOptions,
+  access: Access,
+  accessNow: () => Access,
+): ExecuteOptions {
   return { consistency, db, user: userOf(access), userNow: () => userOf(accessNow()) };
 }
 
@@ -110,7 +115,7 @@ function userOf(access: Access): Bytes | undefined {
 /** Wraps a write command so that it runs only once for the request's idempotency key. */
 function withIdempotency(
   argv: readonly Bytes[],
-  { idempotency }: Manner,
+  { idempotency }: RequestOptions,
   suffix: Bytes,
 ): readonly Bytes[] {
   if (idempotency === undefined) return argv;

@@ -29,7 +29,7 @@ import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
 import { HttpCounts } from "./counts.ts";
 import { HostNames } from "./host_names.ts";
 import { parseCommand, parsePipeline } from "./json.ts";
-import { Told } from "./manner.ts";
+import { ParsedHeaders } from "./request_options.ts";
 import { errorJson } from "./reply.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
@@ -165,24 +165,27 @@ class HttpListener {
     }
     if (page === "/health" || page === "/ready") return this.#probe(page, method);
     if (method === "OPTIONS") return this.#cors.preflight(request, methodsOf(page));
-    const told = this.#toldBy(headers);
-    const accessNow = () => this.#authorizer.accessOf(told.authorization, queryToken(target.query));
+    const parsed = this.#parsedHeaders(headers);
+    const accessNow = () =>
+      this.#authorizer.accessOf(parsed.authorization, queryToken(target.query));
     const access = accessNow();
     if (access === "none") return this.#problem(UNAUTHORIZED);
-    if (told.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
-      return this.#problem(told.foreign);
+    if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
+      return this.#problem(parsed.foreign);
     }
-    const { manner } = told;
-    if (manner instanceof HttpProblem) return this.#problem(manner);
-    const refused = manner.db === 0 ? undefined : this.#refusal(access, ["select", `${manner.db}`]);
+    const { requestOptions } = parsed;
+    if (requestOptions instanceof HttpProblem) return this.#problem(requestOptions);
+    const refused = requestOptions.db === 0
+      ? undefined
+      : this.#refusal(access, ["select", `${requestOptions.db}`]);
     if (refused !== undefined) return this.responses.reply(refused, "json");
     const route = routeOf(page, target.path);
-    const asked = { request, target, manner, access, accessNow };
-    if (manner.minIndex === 0) return this.#routes.answer(route, asked);
-    return this.#executor.reached(manner.minIndex).then((isReached) =>
+    const asked = { request, target, requestOptions, access, accessNow };
+    if (requestOptions.minIndex === 0) return this.#routes.answer(route, asked);
+    return this.#executor.reached(requestOptions.minIndex).then((isReached) =>
       isReached
         ? this.#resume(asked, (current) => this.#routes.answer(route, current))
-        : this.#problem(notReached(manner.minIndex))
+        : this.#problem(notReached(requestOptions.minIndex))
     );
   }
 
@@ -193,7 +196,7 @@ class HttpListener {
   ): HttpResponse | Promise<HttpResponse> {
     const access = asked.accessNow();
     if (access === "none") return this.#problem(UNAUTHORIZED);
-    const { db } = asked.manner;
+    const { db } = asked.requestOptions;
     const refused = db === 0 ? undefined : this.#refusal(access, ["select", `${db}`]);
     return refused === undefined
       ? run({ ...asked, access })
@@ -201,11 +204,14 @@ class HttpListener {
   }
 
   /** Returns what the headers tell. A client's next request mostly has the same headers. */
-  #toldBy(headers: HttpRequest["headers"]): Told {
+  #parsedHeaders(headers: HttpRequest["headers"]): ParsedHeaders {
     const { clusterId } = this.#executor.state();
     const readLevel = this.#executor.readLevel();
     const known = headers.derived;
-    if (known instanceof Told && known.clusterId === clusterId && known.readLevel === readLevel) {
+    if (
+      known instanceof ParsedHeaders && known.clusterId === clusterId &&
+      known.readLevel === readLevel
+    ) {
       return known;
     }
     const foreign = this.#cors.isForeign(headers)
@@ -213,7 +219,7 @@ class HttpListener {
       : this.#hostNames.allows(headers.get("host"))
       ? undefined
       : FOREIGN_HOST;
-    return headers.derived = new Told(headers, foreign, clusterId, readLevel);
+    return headers.derived = new ParsedHeaders(headers, foreign, clusterId, readLevel);
   }
 
   #probe(path: string, method: string): HttpResponse | Promise<HttpResponse> {

@@ -3,7 +3,7 @@ import type { CopiesView } from "../../commands/server/cluster_view.ts";
 import type { BodyStream } from "../../http/response.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes, ReplySlices } from "../../resp/reply_slices.ts";
-import type { ReplyFormat } from "./manner.ts";
+import type { ReplyFormat } from "./request_options.ts";
 import { replyJson } from "./reply.ts";
 import { JsonSlices } from "./json_slices.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";

@@ -4,7 +4,7 @@ import { HttpResponse } from "../../http/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { HttpCounts } from "./counts.ts";
-import type { ReplyFormat } from "./manner.ts";
+import type { ReplyFormat } from "./request_options.ts";
 import { errorJson, replyBytes } from "./reply.ts";
 import type { HttpExecutor, HttpProblem, HttpStatus, NodeState, Position } from "./types.ts";
 import type { OutputTurns } from "../output_turns.ts";

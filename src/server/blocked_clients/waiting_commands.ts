@@ -32,7 +32,7 @@ export const DROP_NAME = "\0drop";
 /** Stands in DROP_NAME for all nodes that are not named. */
 export const OTHER_NODES = 0;
 
-/** Told what becomes of the blocked commands of this node's clients. */
+/** Receives the outcome of the blocked commands of this node's clients. */
 export interface LocalWaiters {
   readonly node: number;
   readonly incarnation: number;

@@ -1,12 +1,11 @@
-import type { Reads } from "../reads/reads.ts";
 import type { StateMachine } from "../writes/state_machine.ts";
 
-/** Figures of keys, and of commands on them, on this node since its start. */
+/** Metrics of keys, and of commands on them, on this node since its start. */
 export interface KeyFigures {
   /** Expired keys, and expired fields of hashes, that were deleted. */
   readonly expiredKeys: number;
   readonly expiredFields: number;
-  /** Keys that were deleted to make room. */
+  /** Keys that were deleted by eviction. */
   readonly evictedKeys: number;
   /** Keys that reads looked up, and found or did not find. */
   readonly hits: number;
@@ -15,8 +14,11 @@ export interface KeyFigures {
   readonly defects: number;
 }
 
-/** The figures of the state machine and of the reads together. */
-export function keyFiguresOf(machine: StateMachine, reads: Reads): KeyFigures {
+/** The metrics of the state machine and of the reads together. */
+export function keyFiguresOf(
+  machine: StateMachine,
+  reads: Pick<StateMachine, "lookups">,
+): KeyFigures {
   const { expiredKeys, expiredFields, evictedKeys, lookups } = machine;
   const hits = lookups.hits + reads.lookups.hits;
   const misses = lookups.misses + reads.lookups.misses;
@@ -24,7 +26,7 @@ export function keyFiguresOf(machine: StateMachine, reads: Reads): KeyFigures {
   return { expiredKeys, expiredFields, evictedKeys, hits, misses, defects };
 }
 
-/** The figures since `before`, which CONFIG RESETSTAT has kept. */
+/** The metrics since `before`, which CONFIG RESETSTAT has kept. */
 export function figuresSince(before: KeyFigures | undefined, now: KeyFigures): KeyFigures {
   if (before === undefined) return now;
   return {

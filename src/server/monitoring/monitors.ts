@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import { redacted } from "../clients/redacted.ts";
+import { redacted } from "./redacted.ts";
 import type { Session } from "../clients/session.ts";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { headOf, type JoinedBytes, joinedIn } from "../../base/joined_bytes.ts";
 import type { SlowLogEntry } from "../../commands/local_context.ts";
-import { redacted } from "../clients/redacted.ts";
+import { redacted } from "./redacted.ts";
 import type { KeptWords, Limits } from "../limits.ts";
 import type { Session } from "../clients/session.ts";
 

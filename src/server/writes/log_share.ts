@@ -1,17 +1,17 @@
 import { SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { Session } from "../clients/session.ts";
 
-/** One connection has work of about so long in the log at a time … */
+/** One connection has work of about this duration in the log at a time … */
 const SHARE_MS = 5;
-/** … but at least so much. */
+/** … but at least this many bytes. */
 const SHARE_BYTES_MIN = 16 * 1024;
-/** Whoever sent nothing for so long is no other client. */
+/** A client that is idle this long does not count as active. */
 const ACTIVE_MS = 1000;
 
 /**
  * What one connection may have in the log while others are active. All commands of an entry are
- * applied at once, so everybody would wait behind the long pipeline of one client for as long as a
- * full entry takes. How much is too much depends on the commands: the latest entries tell.
+ * applied at once, so all clients would wait for the long pipeline of one client for as long as a
+ * full entry takes. The limit adapts to the time that the latest entries took.
  */
 export class LogShare {
   #bytesMax = SESSION_LOG_BYTES_MAX;
@@ -33,7 +33,7 @@ export class LogShare {
     return isTaken;
   }
 
-  /** Entries of so many bytes were applied in this time. */
+  /** Entries of this size were applied in this time. */
   applied(bytes: number, durationMs: number): void {
     if (durationMs < SHARE_MS && bytes < this.#bytesMax / 2) return;
     const fitting = durationMs > 0 ? bytes * SHARE_MS / durationMs : Infinity;

@@ -32,7 +32,7 @@ test("a defect in following is logged as the reason of a stop", async () => {
   const link = new SourceLink({
     clock: { monotonicMs: () => nowMs },
     logger: { error: () => {} },
-    beside: { source },
+    table: source,
     versions: { refusalInTime: () => undefined },
     runStep: (_: unknown, argv: readonly string[]) => steps.push(argv.slice(1)),
   } as unknown as SourceLinkOptions);

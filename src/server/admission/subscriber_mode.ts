@@ -1,6 +1,6 @@
 import type { RunnableCommand } from "../../commands/command.ts";
 import { err, type ErrorReply } from "../../resp/reply.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "../clients/session.ts";
 
 /** The error for a command that a RESP2 connection may not run while it is subscribed. */
 export function notForSubscriber(

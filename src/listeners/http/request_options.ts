@@ -22,7 +22,7 @@ export interface Idempotency {
 }
 
 /** How a request is run and answered, according to its headers. */
-export interface Manner {
+export interface RequestOptions {
   readonly format: ReplyFormat;
   readonly consistency: Consistency;
   /** The log index that this node must have applied before the request runs. */
@@ -33,11 +33,11 @@ export interface Manner {
 }
 
 /** What the headers of a request tell, whatever its path. */
-export class Told {
+export class ParsedHeaders {
   readonly authorization: Bytes | null;
   /** Why the request is refused on a server that asks for no token. */
   readonly foreign: HttpProblem | undefined;
-  readonly manner: Manner | HttpProblem;
+  readonly requestOptions: RequestOptions | HttpProblem;
   readonly clusterId: string;
   readonly readLevel: Consistency;
 
@@ -49,7 +49,7 @@ export class Told {
   ) {
     this.authorization = headers.get("authorization");
     this.foreign = foreign;
-    this.manner = mannerOf(headers, clusterId, readLevel);
+    this.requestOptions = optionsOf(headers, clusterId, readLevel);
     this.clusterId = clusterId;
     this.readLevel = readLevel;
   }
@@ -59,11 +59,11 @@ export class Told {
  * Parses the headers. `clusterId` identifies the sync tokens of this cluster. `byDefault` is the
  * consistency of requests that ask for none.
  */
-export function mannerOf(
+export function optionsOf(
   headers: HttpRequest["headers"],
   clusterId: string,
   byDefault: Consistency = "linearizable",
-): Manner | HttpProblem {
+): RequestOptions | HttpProblem {
   const format = replyFormat(headers);
   if (format instanceof HttpProblem) return format;
   const consistency = readLevel(headers) ?? byDefault;
@@ -95,7 +95,7 @@ const DEFAULTS = {
   db: 0,
 } as const;
 /** The common results, created once. */
-const PLAIN: Readonly<Record<"json" | "base64", Manner>> = {
+const PLAIN: Readonly<Record<"json" | "base64", RequestOptions>> = {
   json: { format: "json", ...DEFAULTS },
   base64: { format: "base64", ...DEFAULTS },
 };

@@ -5,10 +5,10 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import { ErrorReply } from "../../resp/reply.ts";
 import { isSilentScript, needsRoom } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
-import { addsData } from "../writes/adds_data.ts";
+import { addsData } from "./adds_data.ts";
 import { asFull } from "../writes/run_as.ts";
 import type { Writes } from "../writes/writes.ts";
-import type { DataLimits } from "./data_limits.ts";
+import type { DataLimits } from "../eviction/data_limits.ts";
 
 const NOT_FOR_FULL = new ErrorReply(
   "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
@@ -18,9 +18,9 @@ export interface MemoryLimitOptions {
   readonly limits: DataLimits;
   readonly scripting: ScriptSurroundings;
   readonly writes: Pick<Writes, "waitingBytes">;
-  /** Has a session try its held command again, later in this turn or the next. */
-  readonly letGo: (session: Session) => void;
-  /** How long a command waits for room. */
+  /** Makes a session retry its waiting command, later in this turn or in the next. */
+  readonly resume: (session: Session) => void;
+  /** How long a command waits for an eviction. */
   readonly requestTimeoutMs: number;
 }
 
@@ -28,13 +28,13 @@ export interface MemoryLimitOptions {
  * What maxmemory means for a node's clients. Beyond it, a command that adds data waits while the
  * leader evicts keys, and is refused if no key can go.
  *
- * It is not known what a script without flags calls. So if nothing can be evicted, it goes into the
- * log with a mark, as room differs between nodes. There, calls that add data are refused, unless
- * the script has written something before.
+ * The calls of a script without flags are not known in advance. If nothing can be evicted, it goes
+ * into the log with a mark, since memory use differs between nodes. Its calls that add data are
+ * then rejected, unless the script has already written something.
  */
 export class MemoryLimit {
   readonly #options: MemoryLimitOptions;
-  /** The sessions that wait for room, and until when. */
+  /** The sessions that wait for an eviction, with their deadlines. */
   readonly #held = new Map<Session, number>();
 
   constructor(options: MemoryLimitOptions) {
@@ -57,14 +57,14 @@ export class MemoryLimit {
     if (limits.all.length === 0) return undefined;
     const isScript = needsRoom(scripting, command, argv);
     if (!isScript && !addsData(session, command, argv)) return undefined;
-    const room = this.#roomIn(session.db);
+    const state = this.#stateOf(session.db);
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
-    if (room !== "full" && !(room === "evicting" && isOverdue)) return undefined;
+    if (state !== "full" && !(state === "evicting" && isOverdue)) return undefined;
     this.#held.delete(session);
     return isScript ? NOT_FOR_FULL : OUT_OF_MEMORY;
   }
 
-  /** Whether a command must wait for room. Its session tries again when there may be some. */
+  /** Whether a command must wait for an eviction. Its session is resumed to retry. */
   holdsBack(
     session: Session,
     command: RunnableCommand,
@@ -77,9 +77,9 @@ export class MemoryLimit {
     if (session.transaction !== undefined && command.name !== "exec") return false;
     const mayAdd = addsData(session, command, argv) || needsRoom(scripting, command, argv) ||
       isSilentScript(scripting, command, argv);
-    const room = mayAdd ? this.#roomIn(session.db) : "free";
+    const state = mayAdd ? this.#stateOf(session.db) : "free";
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
-    if (room === "free" || room === "full" || isOverdue) {
+    if (state === "free" || state === "full" || isOverdue) {
       this.#held.delete(session);
       return false;
     }
@@ -87,7 +87,7 @@ export class MemoryLimit {
     return true;
   }
 
-  /** A script without flags, marked as one without room; undefined if it needs no mark. */
+  /** A script without flags, marked as sent above maxmemory; undefined if it needs no mark. */
   marked(
     session: Session,
     command: RunnableCommand,
@@ -95,8 +95,8 @@ export class MemoryLimit {
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     const { limits, scripting } = this.#options;
     if (limits.all.length === 0 || !isSilentScript(scripting, command, argv)) return undefined;
-    const room = this.#roomIn(session.db);
-    return room === "full" || room === "evicting"
+    const state = this.#stateOf(session.db);
+    return state === "full" || state === "evicting"
       ? asFull(command as DataCommand, argv)
       : undefined;
   }
@@ -105,25 +105,25 @@ export class MemoryLimit {
   look(): void {
     for (const session of this.#held.keys()) {
       if (session.closed) this.#held.delete(session);
-      else this.#options.letGo(session);
+      else this.#options.resume(session);
     }
   }
 
-  /** "settling": there is room, but perhaps not for the writes that are on their way. */
-  #roomIn(db: number): "free" | "settling" | "evicting" | "full" {
+  /** "settling": below the limit, but the writes in progress may exceed it. */
+  #stateOf(db: number): "free" | "settling" | "evicting" | "full" {
     const { limits, writes } = this.#options;
-    let room: "free" | "settling" | "evicting" = "free";
+    let state: "free" | "settling" | "evicting" = "free";
     for (const limit of limits.all) {
       if (!limit.databases.includes(db)) continue;
       const usedBytes = limits.usedBytes(limit);
       if (usedBytes > limit.maxBytes) {
         if (limits.refusesWrites(limit)) return "full";
-        room = "evicting";
-      } else if (room === "free" && writes.waitingBytes > 0) {
+        state = "evicting";
+      } else if (state === "free" && writes.waitingBytes > 0) {
         const bytes = limits.usedBytes(limit, writes.waitingBytes);
-        if (bytes > limit.maxBytes) room = "settling";
+        if (bytes > limit.maxBytes) state = "settling";
       }
     }
-    return room;
+    return state;
   }
 }

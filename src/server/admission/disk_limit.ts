@@ -6,37 +6,36 @@ import type { ClusterRoom } from "../cluster/cluster_room.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { DISK_FULL, NO_ROOM_FOR_IT } from "../errors.ts";
 import { addsData } from "./adds_data.ts";
-import { commandBytes } from "./batch.ts";
-import { type DiskRoom, type Room, TIDYING_MS } from "./disk_guard.ts";
-import type { Writes } from "./writes.ts";
+import { commandBytes } from "../writes/batch.ts";
+import { type DiskRoom, type Room, TIDYING_MS } from "../writes/disk_guard.ts";
+import type { Writes } from "../writes/writes.ts";
 
 export interface DiskLimitOptions {
   readonly room: () => Room;
   readonly diskRoom: Pick<DiskRoom, "tidyUp">;
   readonly cluster: ClusterRoom;
   readonly writes: Pick<Writes, "waitingBytes">;
-  /** Has a session try its held command again, later in this turn or the next. */
-  readonly letGo: (session: Session) => void;
+  /** Makes a session retry its waiting command, later in this turn or in the next. */
+  readonly resume: (session: Session) => void;
 }
 
 /**
- * Decides which requests a node accepts as its disk fills: none that add data, and all that make
- * room, for which the reserve is there. The commands are those that Redis refuses, or accepts, when
- * its memory is full.
+ * Decides which requests a node accepts as its disk fills: none that add data, and all that free
+ * space, which may use the reserve. Redis draws the same line when its memory is full.
  *
  * Many clients together, or one large command, could fill a disk before it counts as full. So
- * commands that add data also wait while there is no room for all that wait already.
+ * commands that add data also wait while the free space does not cover all pending writes.
  */
 export class DiskLimit {
   readonly #options: DiskLimitOptions;
-  /** The sessions that wait for room, and until when. */
+  /** The sessions that wait for free space, with their deadlines. */
   readonly #held = new Map<Session, number>();
 
   constructor(options: DiskLimitOptions) {
     this.#options = options;
   }
 
-  /** The error for a request without room; undefined if it may run or wait. */
+  /** The error for a request that does not fit on the disk; undefined if it may run or wait. */
   refusal(
     session: Session,
     command: RunnableCommand,
@@ -45,10 +44,10 @@ export class DiskLimit {
   ): ErrorReply | undefined {
     const { room, cluster } = this.#options;
     const isOverdue = this.#held.size > 0 && (this.#held.get(session) ?? Infinity) <= nowMs;
-    // With little room, this node still accepts data if the cluster does, while it can apply them.
+    // With little free space, this node still accepts data if the cluster does, while it can apply them.
     const isExhausted = room() === "exhausted";
     if (isExhausted || !cluster.takesData) {
-      // A script may add data or make room: it runs for as long as that does no harm.
+      // A script may add data or free space: it runs for as long as that does no harm.
       const isRisky = isExhausted && isWritingScript(command);
       if (isRisky || addsData(session, command, argv)) {
         this.#held.delete(session);
@@ -60,7 +59,7 @@ export class DiskLimit {
     return NO_ROOM_FOR_IT;
   }
 
-  /** Whether a request must wait for room. Its session tries again when there may be some. */
+  /** Whether a request must wait for free space. Its session is resumed to retry. */
   holdsBack(
     session: Session,
     command: RunnableCommand,
@@ -80,7 +79,7 @@ export class DiskLimit {
   tick(): void {
     for (const session of this.#held.keys()) {
       if (session.closed) this.#held.delete(session);
-      else this.#options.letGo(session);
+      else this.#options.resume(session);
     }
   }
 
@@ -91,7 +90,7 @@ export class DiskLimit {
       return true;
     }
     const bytes = session.transaction?.bytes ?? commandBytes(argv);
-    // The other nodes' clients may have as much on its way as this node's.
+    // The other nodes' clients may have as much pending as this node's.
     if (cluster.freeSpace.hasRoomFor(writes.waitingBytes * cluster.votersCount + bytes)) {
       return true;
     }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Session } from "../../../src/server/clients/session.ts";
-import { LongWrites } from "../../../src/server/clients/long_writes.ts";
+import { LongWrites } from "../../../src/server/admission/long_writes.ts";
 import { FakeSession } from "../fakes.ts";
 
 const MANY_WORDS = Array.from({ length: 5000 }, String);
@@ -8,9 +8,9 @@ const MANY_WORDS = Array.from({ length: 5000 }, String);
 /** After `other` wrote `agoMs` before, a command takes `tookMs`. Returns the pause of its client. */
 function pauseMs({ tookMs = 40, argv = MANY_WORDS, hasOtherVoters = true, agoMs = 10 }): number {
   let nowMs = 0;
-  const letGo: Session[] = [];
+  const resume: Session[] = [];
   const options = { clock: { monotonicMs: () => nowMs }, raft: { hasOtherVoters } };
-  const writes = new LongWrites(options, (session) => letGo.push(session));
+  const writes = new LongWrites(options, (session) => resume.push(session));
   const [session, other] = [new FakeSession(1), new FakeSession(2)];
   writes.applied(other);
   writes.applied(session);
@@ -19,7 +19,7 @@ function pauseMs({ tookMs = 40, argv = MANY_WORDS, hasOtherVoters = true, agoMs 
   writes.took({ session, argv }, tookMs);
   expect(writes.holdsBack(other, { path: "write" })).toBe(false);
   while (writes.holdsBack(session, { path: "write" })) writes.tick(nowMs += 10);
-  expect(letGo).toEqual(nowMs > agoMs ? [session] : []);
+  expect(resume).toEqual(nowMs > agoMs ? [session] : []);
   return nowMs - agoMs;
 }
 

@@ -64,12 +64,12 @@ export class ReplicaLimit {
     if (!this.isUnmet || !this.#isSilent(command, argv)) return undefined;
     const words = [`${command.name}_ro`, ...argv.slice(1)];
     const read = resolve(words);
-    assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same words");
+    assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same arguments");
     return [{ ...read, name: command.name, run: (...call) => runAsRead(read, ...call) }, words];
   }
 
   #isSilent(command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    // Scripts of restricted users and idempotent ones have other words, and are refused whole.
+    // Scripts of restricted users and idempotent ones have other arguments, and are refused whole.
     return /^eval(sha)?$/i.test(argv[0]) && isSilentScript(this.#scripting, command, argv);
   }
 }

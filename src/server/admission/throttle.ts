@@ -9,15 +9,15 @@ import type { Session } from "../clients/session.ts";
 const SHARE_MAX = 1 / 16;
 /** … and so must a client whose command writes this much at once, whatever it wrote before. */
 const LARGE_BYTES = 1024 * 1024;
-/** The number of words of a request that are looked up as keys. */
-const WORDS_MAX = 256;
+/** The number of arguments of a request that are looked up as keys. */
+const ARGUMENTS_MAX = 256;
 /** The approximate size of a written element. */
 const ELEMENT_BYTES = 128;
 
 export interface WriteThrottleOptions {
   readonly ops: Pick<RedisOperations, "findWithoutUse">;
   readonly unwritten: () => UnwrittenData;
-  /** Whether commands that add data are let in at all. */
+  /** Whether commands that add data are accepted at all. */
   readonly takesData: () => boolean;
 }
 
@@ -29,20 +29,20 @@ export class WriteThrottle {
   readonly #ops: WriteThrottleOptions["ops"];
   readonly #unwritten: () => UnwrittenData;
   readonly #takesData: () => boolean;
-  readonly #letGo: (session: Session) => void;
+  readonly #resume: (session: Session) => void;
   readonly #held = new Set<Session>();
   /** The session that sent the latest command that writes much at once. */
   #copier: Session | undefined;
 
-  /** `letGo` has a session try its held command again, after `letGo` has returned. */
+  /** `resume` makes a session retry its waiting command, asynchronously. */
   constructor(
     { ops, unwritten, takesData }: WriteThrottleOptions,
-    letGo: (session: Session) => void,
+    resume: (session: Session) => void,
   ) {
     this.#ops = ops;
     this.#takesData = takesData;
     this.#unwritten = unwritten;
-    this.#letGo = letGo;
+    this.#resume = resume;
   }
 
   /** The number of clients that wait until their writes are in state.db. */
@@ -59,7 +59,7 @@ export class WriteThrottle {
 
   /** Whether a request must wait. Its session is resumed when it may try again. */
   holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    // On a full disk only deletions are let in, and state.db may catch up only after them.
+    // On a full disk only deletions are accepted, and state.db may catch up only after them.
     if (!writes(session, command) || !this.#takesData()) return false;
     const unwritten = this.#unwritten();
     const isHeld = this.#isLarge(session, command, argv)
@@ -77,7 +77,7 @@ export class WriteThrottle {
     if (this.#held.size === 0 || (mustWait && this.#takesData())) return;
     const held = [...this.#held];
     this.#held.clear();
-    for (const session of held) this.#letGo(session);
+    for (const session of held) this.#resume(session);
   }
 
   get #isCopying(): boolean {
@@ -94,7 +94,7 @@ export class WriteThrottle {
   #isLarge({ db }: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     if (!copiesData(command, argv)) return false;
     let bytes = 0;
-    for (const word of argv.slice(1, WORDS_MAX)) {
+    for (const word of argv.slice(1, ARGUMENTS_MAX)) {
       const record = this.#ops.findWithoutUse(db, word);
       if (record !== undefined) bytes += lengthOf(record) + record.size * ELEMENT_BYTES;
     }

@@ -1,18 +1,18 @@
-import type { Bytes } from "../base/bytes.ts";
-import type { DataCommand, RunnableCommand } from "../commands/command.ts";
-import type { AccessControl } from "./clients/access_control.ts";
-import type { Answers } from "./clients/answers.ts";
-import type { LongWrites } from "./clients/long_writes.ts";
-import type { ClientPause } from "./clients/pause.ts";
-import type { Session } from "./clients/session.ts";
-import { notForSubscriber } from "./clients/subscriber_mode.ts";
-import type { StateVersions } from "./cluster/state_versions.ts";
-import { NOT_AUTHENTICATED } from "./errors.ts";
-import type { MemoryLimit } from "./eviction/memory_limit.ts";
-import type { SourceLink } from "./replication/source_link.ts";
-import type { DiskLimit } from "./writes/disk_limit.ts";
-import type { ReplicaLimit } from "./writes/replica_limit.ts";
-import type { WriteThrottle } from "./writes/throttle.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { AccessControl } from "../clients/access_control.ts";
+import type { Answers } from "../clients/answers.ts";
+import type { LongWrites } from "./long_writes.ts";
+import type { ClientPause } from "./pause.ts";
+import type { Session } from "../clients/session.ts";
+import { notForSubscriber } from "./subscriber_mode.ts";
+import type { StateVersions } from "../cluster/state_versions.ts";
+import { NOT_AUTHENTICATED } from "../errors.ts";
+import type { MemoryLimit } from "./memory_limit.ts";
+import type { SourceLink } from "../replication/source_link.ts";
+import type { DiskLimit } from "./disk_limit.ts";
+import type { ReplicaLimit } from "./replica_limit.ts";
+import type { WriteThrottle } from "./throttle.ts";
 
 export interface AdmissionOptions {
   readonly answers: Answers;

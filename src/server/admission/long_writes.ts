@@ -1,13 +1,13 @@
 import type { Clock } from "../../base/clock.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import type { Pending, Session } from "./session.ts";
+import type { Pending, Session } from "../clients/session.ts";
 
-/** A command with fewer words takes long by chance only, as for a collection of garbage. */
-const WORDS_MIN = 1024;
-/** A command that was applied in less time holds nobody up. */
+/** A command with fewer arguments is slow only by accident, as during garbage collection. */
+const ARGUMENTS_MIN = 1024;
+/** A command that was applied in less time delays no other client. */
 const LONG_MS = 15;
 const PAUSE_MS_MAX = 250;
-/** Whoever wrote nothing for so long is no other writer. */
+/** A client that has not written for this long does not count as active. */
 const ACTIVE_MS = 1000;
 
 export interface LongWritesOptions {
@@ -23,7 +23,7 @@ export interface LongWritesOptions {
  */
 export class LongWrites {
   readonly #options: LongWritesOptions;
-  readonly #letGo: (session: Session) => void;
+  readonly #resume: (session: Session) => void;
   /** The sessions that pause, and until when. */
   readonly #pausing = new Map<Session, number>();
   /** The session of the last applied command; undefined if it is on another node. */
@@ -31,10 +31,10 @@ export class LongWrites {
   #sharedUntilMs = -Infinity;
   #nowMs = 0;
 
-  /** `letGo` has a session try its held command again. */
-  constructor(options: LongWritesOptions, letGo: (session: Session) => void) {
+  /** `resume` makes a session retry its waiting command, asynchronously. */
+  constructor(options: LongWritesOptions, resume: (session: Session) => void) {
     this.#options = options;
-    this.#letGo = letGo;
+    this.#resume = resume;
   }
 
   /** A command was applied. `session`: its session, if that is on this node. */
@@ -43,9 +43,9 @@ export class LongWrites {
     this.#latest = session;
   }
 
-  /** A command of this node's client took so long to apply. */
+  /** A command of this node's client took `durationMs` to apply. */
   took({ session, argv }: Pick<Pending, "session" | "argv">, durationMs: number): void {
-    if (durationMs < LONG_MS || argv.length < WORDS_MIN) return;
+    if (durationMs < LONG_MS || argv.length < ARGUMENTS_MIN) return;
     const { raft, clock } = this.#options;
     if (!raft.hasOtherVoters || this.#nowMs >= this.#sharedUntilMs) return;
     this.#pausing.set(session, clock.monotonicMs() + Math.min(2 * durationMs, PAUSE_MS_MAX));
@@ -62,7 +62,7 @@ export class LongWrites {
     for (const [session, untilMs] of this.#pausing) {
       if (untilMs > nowMs) continue;
       this.#pausing.delete(session);
-      this.#letGo(session);
+      this.#resume(session);
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { Bytes } from "../../base/bytes.ts";
+import type { Bytes } from "../base/bytes.ts";
 
 export const SLOTS = 16_384;
 const POLYNOMIAL = 0x1021;

@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from "bun:test";
 import type { RunnableCommand } from "../../../src/commands/command.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { Session } from "../../../src/server/clients/session.ts";
-import { WriteThrottle } from "../../../src/server/writes/throttle.ts";
+import { WriteThrottle } from "../../../src/server/admission/throttle.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../../src/storage/flush/unwritten_data.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
@@ -15,7 +15,7 @@ let cache:
   & { generation: number; isFlushing: boolean }
   & Record<`${"dirty" | "frozen" | "spilled"}Bytes`, number>;
 let unwritten: UnwrittenData;
-let letGo: Session[];
+let resume: Session[];
 let throttle: WriteThrottle;
 let takesData: boolean;
 
@@ -23,10 +23,10 @@ beforeEach(() => {
   ops = new ModelRedisOperations();
   cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
   unwritten = new UnwrittenData(cache, CACHE_BYTES);
-  letGo = [];
+  resume = [];
   takesData = true;
   const options = { ops, unwritten: () => unwritten, takesData: () => takesData };
-  throttle = new WriteThrottle(options, (each) => letGo.push(each));
+  throttle = new WriteThrottle(options, (each) => resume.push(each));
 });
 
 function writes(session: Session | undefined, bytes: number): void {
@@ -62,13 +62,13 @@ test("who has written much waits until that is in state.db, nobody else does", (
   expect(isHeld(much, "GET", "k")).toBe(false);
   expect(isHeld(little, "SET", "k", "v")).toBe(false);
   throttle.tick();
-  expect([throttle.heldCount, letGo]).toEqual([1, []]);
+  expect([throttle.heldCount, resume]).toEqual([1, []]);
   flush("begins");
   writes(little, 4_000_000);
   expect(isHeld(much, "SET", "k", "v")).toBe(true);
   flush("ends");
   throttle.tick();
-  expect([throttle.heldCount, letGo]).toEqual([0, [much]]);
+  expect([throttle.heldCount, resume]).toEqual([0, [much]]);
   expect(isHeld(much, "SET", "k", "v")).toBe(false);
 });
 
@@ -97,7 +97,7 @@ test("commands that write as much as they read go one at a time, and not beside 
   expect(isHeld(two, "SORT", "large")).toBe(false);
   one.loggedEnds();
   throttle.tick();
-  expect(letGo).toEqual([one, two]);
+  expect(resume).toEqual([one, two]);
   expect(isHeld(two, "BITOP", "NOT", "c", "large")).toBe(false);
   writes(one, CACHE_BYTES);
   expect(isHeld(two, "BITOP", "NOT", "d", "large")).toBe(true);
@@ -115,7 +115,7 @@ test("while much is unwritten, a client that brings much more waits, whatever it
   flush("begins");
   flush("ends");
   throttle.tick();
-  expect(letGo).toEqual([another]);
+  expect(resume).toEqual([another]);
 });
 
 test("on a full disk nobody waits: only deletions are let in, and state.db needs them", () => {
@@ -123,9 +123,9 @@ test("on a full disk nobody waits: only deletions are let in, and state.db needs
   writes(session, CACHE_BYTES);
   expect(isHeld(session, "SET", "k", "v")).toBe(true);
   throttle.tick();
-  expect(letGo).toEqual([]);
+  expect(resume).toEqual([]);
   takesData = false;
   throttle.tick();
-  expect(letGo).toEqual([session]);
+  expect(resume).toEqual([session]);
   expect(isHeld(session, "FLUSHALL")).toBe(false);
 });

@@ -1,22 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { mayWrite } from "../writes/replica_limit.ts";
-import type { Session } from "./session.ts";
+import { mayWrite } from "./replica_limit.ts";
+import type { Session } from "../clients/session.ts";
 
 /** CLIENT PAUSE: holds back the commands of all clients for a time. */
 export class ClientPause {
   readonly #scripting: ScriptSurroundings;
-  readonly #letGo: (session: Session) => void;
+  readonly #resume: (session: Session) => void;
   readonly #held = new Set<Session>();
   #mode: "none" | "write" | "all" = "none";
   /** When the pause ends, on the monotonic clock. */
   #untilMs = 0;
 
-  /** `letGo` has a session try its held command again, after `letGo` has returned. */
-  constructor(scripting: ScriptSurroundings, letGo: (session: Session) => void) {
+  /** `resume` makes a session retry its waiting command, asynchronously. */
+  constructor(scripting: ScriptSurroundings, resume: (session: Session) => void) {
     this.#scripting = scripting;
-    this.#letGo = letGo;
+    this.#resume = resume;
   }
 
   /** The number of clients that wait for the end of the pause. */
@@ -29,7 +29,7 @@ export class ClientPause {
     this.#untilMs = mode === "none" ? 0 : Math.max(this.#untilMs, untilMs);
     this.#mode = mode;
     // The new mode may hold back fewer commands.
-    for (const session of this.#held) this.#letGo(session);
+    for (const session of this.#held) this.#resume(session);
     this.#held.clear();
   }
 
