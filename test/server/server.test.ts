@@ -28,7 +28,6 @@ let server: Server;
 let turns: (() => void)[];
 let written: string;
 let isDestroyed: boolean;
-let isPaused: boolean;
 let session: RespSession;
 let clock: FakeClock;
 let cache:
@@ -39,7 +38,7 @@ beforeEach(() => {
   turns = [];
   clock = new FakeClock();
   written = "";
-  isDestroyed = isPaused = false;
+  isDestroyed = false;
   cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
   const unwritten = new UnwrittenData(cache, 100_000);
   const identity = { clusterId: "", nodeId: 1, incarnation: 1, runs: [] };
@@ -87,8 +86,8 @@ beforeEach(() => {
       written += text;
       return true;
     },
-    pause: () => isPaused = true,
-    resume: () => isPaused = false,
+    pause: () => {},
+    resume: () => {},
     end: () => {},
     destroy: () => isDestroyed = true,
   } as unknown as Socket;
@@ -104,19 +103,6 @@ beforeEach(() => {
 function run(): void {
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
 }
-
-test("others come between the chunks of a long request", async () => {
-  const value = "x".repeat(1_000_000);
-  const chunk = (text: string) => session.receive(Buffer.from(text, "latin1"));
-  chunk(`*2\r\n$4\r\nECHO\r\n$${value.length}\r\n${value.slice(0, 100_000)}`);
-  expect(isPaused).toBe(false);
-  chunk(value.slice(100_000, 500_000));
-  expect(isPaused).toBe(true);
-  await new Promise((resolve) => setImmediate(resolve));
-  expect(isPaused).toBe(false);
-  chunk(`${value.slice(500_000)}\r\n`);
-  expect(isPaused).toBe(false);
-});
 
 test("who takes nothing of a long reply is cut off when others need the room", () => {
   const { unread } = server.answers;

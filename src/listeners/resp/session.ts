@@ -98,19 +98,6 @@ export class RespSession extends Session {
     this.#exhausted = false;
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
-    if (this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES) this.#readLater();
-  }
-
-  /**
-   * Reads the rest of a long request in the next turns of the event loop. Bun reads up to ten
-   * chunks of 512 KiB in one turn, and all other clients would wait for them.
-   */
-  #readLater(): void {
-    if (this.#paused || this.closed) return;
-    this.#socket.pause();
-    setImmediate(() => {
-      if (!this.#paused && !this.closed) this.#socket.resume();
-    });
   }
 
   /** The client has closed its side. Requests that it sent before are still answered. */
