@@ -3,7 +3,7 @@ import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "../../http/response.ts";
 import { ErrorReply, TransactionReply } from "../../resp/reply.ts";
 import type { Access } from "./auth.ts";
-import type { RequestOptions } from "./request_options.ts";
+import type { ReplyFormat, RequestOptions } from "./request_options.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
@@ -73,8 +73,8 @@ export class HttpCommands {
   async transaction(
     commands: readonly (readonly Bytes[])[],
     { requestOptions, access, accessNow }: Sender,
+    format: ReplyFormat = requestOptions.format === "resp2" ? "json" : requestOptions.format,
   ): Promise<HttpResponse> {
-    const format = requestOptions.format === "resp2" ? "json" : requestOptions.format;
     for (const argv of commands) {
       const refused = refusal(argv, access);
       if (refused !== undefined) return this.#responses.reply(refused, format);
