@@ -28,7 +28,6 @@ let server: Server;
 let turns: (() => void)[];
 let written: string;
 let isDestroyed: boolean;
-let isPaused: boolean;
 let session: RespSession;
 let clock: FakeClock;
 let cache:
@@ -39,7 +38,7 @@ beforeEach(() => {
   turns = [];
   clock = new FakeClock();
   written = "";
-  isDestroyed = isPaused = false;
+  isDestroyed = false;
   cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
   const unwritten = new UnwrittenData(cache, 100_000);
   const identity = { clusterId: "", nodeId: 1, incarnation: 1, runs: [] };
@@ -74,7 +73,10 @@ beforeEach(() => {
     diskRoom: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, tidyUp: () => {} },
     view: (server) => ({
       pauseClients: (timeoutMs, mode) =>
-        server.features.pause.set(server.monotonicMs() + timeoutMs, timeoutMs > 0 ? mode : "none"),
+        server.connections.pause.set(
+          server.monotonicMs() + timeoutMs,
+          timeoutMs > 0 ? mode : "none",
+        ),
       shutdown: () => new Promise(() => {}),
     } as Partial<NodeView> as NodeView),
   });
@@ -84,8 +86,8 @@ beforeEach(() => {
       written += text;
       return true;
     },
-    pause: () => isPaused = true,
-    resume: () => isPaused = false,
+    pause: () => {},
+    resume: () => {},
     end: () => {},
     destroy: () => isDestroyed = true,
   } as unknown as Socket;
@@ -101,19 +103,6 @@ beforeEach(() => {
 function run(): void {
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
 }
-
-test("others come between the chunks of a long request", async () => {
-  const value = "x".repeat(1_000_000);
-  const chunk = (text: string) => session.receive(Buffer.from(text, "latin1"));
-  chunk(`*2\r\n$4\r\nECHO\r\n$${value.length}\r\n${value.slice(0, 100_000)}`);
-  expect(isPaused).toBe(false);
-  chunk(value.slice(100_000, 500_000));
-  expect(isPaused).toBe(true);
-  await new Promise((resolve) => setImmediate(resolve));
-  expect(isPaused).toBe(false);
-  chunk(`${value.slice(500_000)}\r\n`);
-  expect(isPaused).toBe(false);
-});
 
 test("who takes nothing of a long reply is cut off when others need the room", () => {
   const { unread } = server.answers;
@@ -149,10 +138,10 @@ test("commands behind a CLIENT UNPAUSE are answered behind it", () => {
 });
 
 test("a command without a connection goes on when CLIENT PAUSE is over", async () => {
-  server.features.pause.set(server.monotonicMs() + 1000, "all");
+  server.connections.pause.set(server.monotonicMs() + 1000, "all");
   const replies = new BatchSession(server, [["PING"]], OPTIONS).run();
   run();
-  server.features.pause.set(0, "none");
+  server.connections.pause.set(0, "none");
   run();
   expect(await Promise.race([replies, "still held"])).toMatchObject({ replies: [PONG] });
 });
@@ -161,22 +150,22 @@ test("a CLIENT PAUSE does not end sooner for a shorter one behind it", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 WRITE\r\nCLIENT PAUSE 1 WRITE\r\n"));
   session.receive(Buffer.from("SET k v\r\n"));
   run();
-  server.features.pause.tick(server.monotonicMs() + 30_000);
-  expect(server.features.pause.heldCount).toBe(1);
-  server.features.pause.tick(server.monotonicMs() + 61_000);
-  expect(server.features.pause.heldCount).toBe(0);
+  server.connections.pause.tick(server.monotonicMs() + 30_000);
+  expect(server.connections.pause.heldCount).toBe(1);
+  server.connections.pause.tick(server.monotonicMs() + 61_000);
+  expect(server.connections.pause.heldCount).toBe(0);
 });
 
 test("a client that wrote more than state.db takes waits until it has that", () => {
   cache.dirtyBytes = 95_000;
-  server.features.throttle.applied(session);
+  server.throttle.applied(session);
   session.receive(Buffer.from("SET k v\r\nGET k\r\n"));
   run();
-  expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([0, 1]);
+  expect([session.pendingLog, server.throttle.heldCount]).toEqual([0, 1]);
   cache.dirtyBytes = 0;
   server.tick();
   run();
-  expect([session.pendingLog, server.features.throttle.heldCount]).toEqual([2, 0]);
+  expect([session.pendingLog, server.throttle.heldCount]).toEqual([2, 0]);
 });
 
 test("a stop does not wait for the SHUTDOWN that asked for it", () => {

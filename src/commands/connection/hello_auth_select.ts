@@ -14,11 +14,11 @@ import {
 } from "../../resp/reply.ts";
 import { clientCommand, INVALID_CLIENT_NAME, isClientAttribute } from "./client.ts";
 import type { Command } from "../command.ts";
-import { quick } from "../define.ts";
 import { localCommand } from "../define_local.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
+import { redactRange } from "../redact.ts";
 
 const WRONG_PASSWORD = new ErrorReply(
   "WRONGPASS invalid username-password pair or user is disabled.",
@@ -127,6 +127,11 @@ function reset({ client }: LocalContext): Reply {
   return RESET_DONE;
 }
 
+function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
+  const at = argv.findIndex((each) => each.toLowerCase() === "auth");
+  return at < 0 ? argv : redactRange(argv, at + 1, at + 2);
+}
+
 /** SELECT index */
 function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   const index = parseInt32(argv[1]);
@@ -137,12 +142,31 @@ function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 export const connectionCommands: readonly Command[] = [
-  quick({ ...localCommand("ping", -1, ping), isApart: true }),
-  quick({ ...localCommand("echo", 2, echo), isApart: true }),
-  localCommand("auth", -2, auth, true),
-  localCommand("hello", -1, hello, true),
-  localCommand("quit", -1, quit, true),
-  localCommand("reset", 1, reset, true),
-  { ...localCommand("select", 2, select), isApart: true },
+  localCommand("ping", -1, ping, {
+    isQuick: true,
+    allowedWhileSubscribed: true,
+    readOnlyToken: true,
+    isApart: true,
+  }),
+  localCommand("echo", 2, echo, { isQuick: true, readOnlyToken: true, isApart: true }),
+  localCommand("auth", -2, auth, {
+    noAuth: true,
+    noHttp: true,
+    redact: (argv) => redactRange(argv, 1),
+  }),
+  localCommand("hello", -1, hello, { noAuth: true, noHttp: true, redact: redactHello }),
+  localCommand("quit", -1, quit, {
+    noAuth: true,
+    inMulti: "immediate",
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("reset", 1, reset, {
+    noAuth: true,
+    inMulti: "immediate",
+    allowedWhileSubscribed: true,
+    noHttp: true,
+  }),
+  localCommand("select", 2, select, { noHttp: true, isApart: true }),
   clientCommand,
 ];

@@ -89,7 +89,7 @@ export class ConsoleApi {
     authorization: string | null,
   ): Promise<HttpResponse> {
     const { executor, commands, responses } = this.#options;
-    const { access, manner: { db } } = sender;
+    const { access, requestOptions: { db } } = sender;
     const refusal = (argv: Argv) => this.#refusal(access, argv);
     const parsed = <Schema extends v.GenericSchema>(
       schema: Schema,
@@ -157,12 +157,12 @@ export class ConsoleApi {
     return responses.reply(ids.map((id, i) => [id, replies[i] ?? null]), "resp2");
   }
 
-  #earlier(request: EarlierValuesRequest, { access, manner }: Sender): HttpResponse {
+  #earlier(request: EarlierValuesRequest, { access, requestOptions }: Sender): HttpResponse {
     const { responses, services: { earlierValues } } = this.#options;
     const refused = this.#refusal(access, ["raft.backup"]) ??
       this.#refusal(access, ["dump", request.key]);
     if (refused !== undefined) return responses.reply(refused, "json");
-    const state = earlierValues?.find(request, manner.db) ?? NO_BACKUPS;
+    const state = earlierValues?.find(request, requestOptions.db) ?? NO_BACKUPS;
     return state instanceof HttpProblem
       ? responses.problem(state)
       : responses.text(JSON.stringify(state));

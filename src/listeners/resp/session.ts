@@ -94,23 +94,10 @@ export class RespSession extends Session {
     this.#server.metrics.socketReads++;
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
-    this.#server.features.clientMemory.grew(chunk.length);
+    this.#server.connections.clientMemory.grew(chunk.length);
     this.#exhausted = false;
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
-    if (this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES) this.#readLater();
-  }
-
-  /**
-   * Reads the rest of a long request in the next turns of the event loop. Bun reads up to ten
-   * chunks of 512 KiB in one turn, and all other clients would wait for them.
-   */
-  #readLater(): void {
-    if (this.#paused || this.closed) return;
-    this.#socket.pause();
-    setImmediate(() => {
-      if (!this.#paused && !this.closed) this.#socket.resume();
-    });
   }
 
   /** The client has closed its side. Requests that it sent before are still answered. */
@@ -295,7 +282,7 @@ export class RespSession extends Session {
     this.#server.metrics.recentOutputBytes.add(bytes);
     const besideReplies = bytes - this.#queue.replyBytes;
     if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#cutOff();
-    else this.#server.features.clientMemory.grew(addedBytes);
+    else this.#server.connections.clientMemory.grew(addedBytes);
   }
 
   get #outputLimit(): OutputLimit {
