@@ -144,7 +144,7 @@ export class Snapshots implements SnapshotService {
     }
     for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
     for (const [id, atMs] of this.#withheldMs) {
-      const isOutdated = this.#isTooOld(server.features.versions.knownBy(id));
+      const isOutdated = this.#isTooOld(server.group.versions.knownBy(id));
       if (!isOutdated || nowMs - atMs >= WITHHELD_MS) this.#withheldMs.delete(id);
     }
     this.#source.tick(nowMs);
@@ -391,7 +391,7 @@ export class Snapshots implements SnapshotService {
 
   async #send(peer: NodeId, transfer: Transfer): Promise<SnapshotInfo> {
     const { storage: { log }, clock } = this.#options;
-    if (this.#isTooOld(this.#server!.features.versions.knownBy(peer))) {
+    if (this.#isTooOld(this.#server!.group.versions.knownBy(peer))) {
       this.#withheldMs.set(peer, this.#server!.monotonicMs());
       throw new PeerRefusal(TOO_OLD);
     }
@@ -437,7 +437,7 @@ export class Snapshots implements SnapshotService {
   /** Whether a peer that knows this version would install a snapshot, and then fail to open it. */
   #isTooOld(knows = Infinity): boolean {
     return knows < SNAPSHOT_VERSION_MIN &&
-      this.#server!.features.versions.newest >= SNAPSHOT_VERSION_MIN;
+      this.#server!.group.versions.newest >= SNAPSHOT_VERSION_MIN;
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */

@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { SideTable } from "../beside_keys/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import { CacheRecord, PAGE } from "../cache/record.ts";
-import { type AppliedState, readTogether } from "../redis_operations.ts";
+import { type AppliedState } from "../redis_operations.ts";
 import { rollBack } from "../sqlite/read_transaction.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { FlushRetry } from "./retry.ts";

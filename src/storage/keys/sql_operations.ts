@@ -21,7 +21,6 @@ import {
   type KeyName,
   type KeyRecord,
   NO_EXPIRY,
-  readTogether,
   type RedisOperations,
   type ScannedKey,
   type ScanPage,
