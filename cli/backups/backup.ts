@@ -6,7 +6,7 @@ import type { GrowingFile } from "../data/write_whole.ts";
 import { flagHelp } from "../flags.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
 import { sizeText } from "./format.ts";
-import { awaitWrites, copyPieces, copyRefusal } from "./read_copy.ts";
+import { awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
 
 /** `balsa backup FILE`. Returns the exit code. */
 export function backup(args: readonly string[]): Promise<number> {

@@ -12,7 +12,7 @@ import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
 import { sizeText, timeText } from "./format.ts";
 import { type Choice, restoreSource, sourceOf } from "./source.ts";
-import { withSqlite } from "./with_sqlite.ts";
+import { withSqlite } from "../with_sqlite.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {

@@ -13,7 +13,7 @@ import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { timeText } from "./format.ts";
 import { restoreSource, sourceOf } from "./source.ts";
-import { withSqlite } from "./with_sqlite.ts";
+import { withSqlite } from "../with_sqlite.ts";
 
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
 type Source = ReturnType<typeof sourceOf>;

@@ -11,7 +11,7 @@ import { checkedValue } from "../checked_value.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupUrl } from "../value_kinds.ts";
 import { sizeText } from "./format.ts";
-import { backupPlace } from "./place.ts";
+import { backupPlace } from "../serve/backup_config.ts";
 
 /** The text of `--at` and what else chooses the data. */
 export interface Choice {

@@ -11,7 +11,7 @@ import {
   type WrittenCounts,
 } from "../../src/commands/rdb/value.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
-import { awaitWrites, copyPieces, copyRefusal } from "../backups/read_copy.ts";
+import { awaitWrites, copyPieces, copyRefusal } from "./read_copy.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
 import { flagHelp } from "../flags.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
-import { withSqlite } from "../backups/with_sqlite.ts";
+import { withSqlite } from "../with_sqlite.ts";
 import type { ServerAddress } from "../client/server_address.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";

@@ -1,6 +1,6 @@
 import process from "node:process";
 import { giveWay } from "../../src/runtime/priority.ts";
-import { CopyError } from "../backups/read_copy.ts";
+import { CopyError } from "./read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
 import { parseCommandLine, type Settings } from "../flags.ts";

@@ -8,7 +8,7 @@ import { SERVE_FLAGS } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
 import { bareHost, hostOf, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
-import { backupConfig } from "../backups/place.ts";
+import { backupConfig } from "./backup_config.ts";
 
 const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;

@@ -20,10 +20,9 @@ writeLicenses(packagesOf([...ofConsole.inputs, ...ofProgram]));
 
 /** Returns the source files that went in. */
 async function bundle(): Promise<readonly string[]> {
-  const workers = ["src/storage/workers", "src/storage/flush", "src/server/rdb"].flatMap((folder) =>
-    readdirSync(join(ROOT, folder)).filter((name) => name.endsWith("_worker.ts"))
-      .map((name) => join(ROOT, folder, name))
-  );
+  const workers = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith("_worker.ts")).sort()
+    .map((path) => join(ROOT, "src", path));
   const result = await Bun.build({
     entrypoints: [
       join(ROOT, "cli/main.ts"),

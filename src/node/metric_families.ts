@@ -5,7 +5,7 @@ import { BALSA_VERSION, DATABASE_COUNT } from "../constants.ts";
 import type { HttpCounts } from "../listeners/http/counts.ts";
 import type { RaftStatus } from "../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
-import type { CommandFigures } from "../server/monitoring/metrics.ts";
+import type { CommandFigures } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
 import type { SnapshotCounts } from "./snapshots/snapshots.ts";

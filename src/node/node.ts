@@ -23,7 +23,7 @@ import type { NodeView } from "../commands/local_context.ts";
 import { History } from "../server/monitoring/history.ts";
 import { readHistorySource } from "../server/monitoring/history_source.ts";
 import { PeerCommands } from "../server/monitoring/peer_commands.ts";
-import { SentinelNames } from "../server/cluster/sentinel_names.ts";
+import { SentinelNames } from "../server/clients/sentinel_names.ts";
 import { Dumps } from "../server/rdb/dumps.ts";
 import { ServerNodeView } from "../server/node_view.ts";
 import { hasStarted } from "../server/cluster/readiness.ts";

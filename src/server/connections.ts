@@ -24,7 +24,7 @@ import { Outlets } from "./clients/script_outlets.ts";
 import type { Pending, Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./clients/tracking.ts";
-import { Transactions } from "./clients/transactions.ts";
+import { Transactions } from "./transactions.ts";
 import type { PeerLink } from "./cluster/peer_link.ts";
 import type { StateVersions } from "./cluster/state_versions.ts";
 import { Migrations } from "./migrate/migrations.ts";

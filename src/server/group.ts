@@ -22,7 +22,7 @@ import { Backlog } from "./replication/backlog.ts";
 import { Effects } from "./replication/effects.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
-import type { DiskRoom, Room } from "./writes/disk_guard.ts";
+import type { DiskRoom, Room } from "./cluster/disk_guard.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { ReplicaLimit } from "./admission/replica_limit.ts";

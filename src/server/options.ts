@@ -1,4 +1,4 @@
-import type { DiskRoom, Room } from "./writes/disk_guard.ts";
+import type { DiskRoom, Room } from "./cluster/disk_guard.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { SnapshotService } from "./cluster/snapshot_service.ts";
 import type { Server } from "./server.ts";

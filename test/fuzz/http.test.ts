@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { HeldBody } from "../../src/http/request_body.ts";
 import { RequestReader } from "../../src/http/request_reader.ts";
 import { HttpSyntaxError } from "../../src/http/syntax_error.ts";
-import { makeHttpApp } from "../../src/listeners/http/listener.ts";
+import { makeHttpApp } from "../../src/listeners/http_app.ts";
 import { parseCommand, parsePipeline } from "../../src/listeners/http/json.ts";
 import { fakeExecutor } from "../listeners/http/fake_app.ts";
 import { anyBytes, damaged, holds, holdsAsync } from "./fuzz.ts";

@@ -15,7 +15,7 @@ import {
   decodeSegment,
   encodeBatch,
   encodeSegment,
-} from "../../src/server/writes/batch.ts";
+} from "../../src/server/entries/batch.ts";
 import { encodeFrame, FrameError, FrameReader } from "../../src/transport/frame.ts";
 import * as handshake from "../../src/transport/handshake.ts";
 import { CONFIGURATION, entriesOf } from "../storage/log/fixture.ts";

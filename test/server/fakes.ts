@@ -5,7 +5,7 @@ import type { Reply } from "../../src/resp/reply.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { type Clock, SYSTEM_CLOCK, type Timer } from "../../src/base/clock.ts";
 import type { Logger } from "../../src/base/log.ts";
-import type { Notifications } from "../../src/server/writes/state_machine.ts";
+import type { Notifications } from "../../src/server/clients/notifications.ts";
 import type { PeerLink } from "../../src/server/cluster/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
 import type { LogStore } from "../../src/storage/log/types.ts";

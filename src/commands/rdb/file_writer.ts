@@ -4,7 +4,7 @@ import { Crc64 } from "./crc64.ts";
 import { OPCODE } from "./value.ts";
 
 import { FOOTER_BYTES, VERSION } from "./footer.ts";
-import { signed } from "./packed.ts";
+import { signed } from "../../base/little_endian.ts";
 import { writeLength, writeString } from "./writer.ts";
 
 /**

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { crc64 } from "./crc64.ts";
-import { littleEndian } from "./packed.ts";
+import { littleEndian } from "../../base/little_endian.ts";
 
 /**
  * The RDB versions of Redis 7.0, of 7.4 for hashes with field expiry, and for streams of 8.6 with

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { littleEndian, signed } from "../../base/little_endian.ts";
 import { backLengthBytes } from "../../storage/listpack_size.ts";
 import { isAmbiguousSize } from "./back_length.ts";
 import { COUNT_UNKNOWN, LISTPACK_END as END } from "./listpack_writer.ts";
@@ -111,23 +112,4 @@ export function writeIntset(items: readonly Bytes[]): Bytes | undefined {
   const size = fits(16n) ? 2 : fits(32n) ? 4 : 8;
   const parts = numbers.map((number) => signed(number, size));
   return littleEndian(size, 4) + littleEndian(numbers.length, 4) + parts.join("");
-}
-
-/** Encodes an unsigned integer below 2^53 as little-endian. */
-export function littleEndian(value: number, size: number): Bytes {
-  if (size > 4 || (value | 0) !== value) return signed(BigInt(value), size);
-  let text = "";
-  for (let at = 0; at < size; at++) text += String.fromCharCode((value >> (8 * at)) & 0xff);
-  return text;
-}
-
-/** Encodes an integer as little-endian. */
-export function signed(value: bigint, size: number): Bytes {
-  let text = "";
-  let left = BigInt.asUintN(8 * size, value);
-  for (let i = 0; i < size; i++) {
-    text += String.fromCharCode(Number(left & 0xffn));
-    left >>= 8n;
-  }
-  return text;
 }

@@ -14,7 +14,7 @@ import {
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { AMBIGUOUS_LENGTH_MIN, type BackLengthForm, isAmbiguousLength } from "./back_length.ts";
 import { beginListpack } from "./listpack_writer.ts";
-import { signed } from "./packed.ts";
+import { signed } from "../../base/little_endian.ts";
 import { RDB_TYPE, type RdbTarget } from "./value.ts";
 import { bigEndian, writeLength, writeString } from "./writer.ts";
 

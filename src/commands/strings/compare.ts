@@ -6,7 +6,7 @@ import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import type { FoundKey } from "../found_key.ts";
 import { optionName } from "../parse.ts";
 import { since } from "../since.ts";
-import { xxh3 } from "./xxh3.ts";
+import { xxh3 } from "../../base/xxh3.ts";
 
 const DIGEST_DIGITS = 16;
 const NOT_A_DIGEST = err(`must be exactly ${DIGEST_DIGITS} hexadecimal characters`);

@@ -1,5 +1,3 @@
-import type { ConsoleServices } from "../console/api.ts";
-import type { ConsoleFiles } from "../console/files.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
@@ -10,8 +8,6 @@ import type { PubSub } from "../../server/clients/pubsub.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
-import type { KeyRestores } from "../console/restore_types.ts";
-import type { OutputTurns } from "../output_turns.ts";
 
 /** How the commands of a request are run. */
 export interface ExecuteOptions {
@@ -87,37 +83,6 @@ export interface HttpExecutor {
 
 /** The changes of the latest log entries. */
 export type ChangeSource = Pick<ChangeFeed, "trimmedIndex" | "read" | "follow">;
-
-export interface HttpOptions {
-  /** Tokens with full access. Without any, only ACL users can authenticate. */
-  readonly tokens: readonly string[];
-  /** Tokens with read-only access. */
-  readonly readonlyTokens?: readonly string[];
-  /** Longer request bodies are refused with 413 and not kept in memory. */
-  readonly bodyBytesMax: number;
-  /**
-   * Origins whose web pages may send requests: "*", or a list separated by commas; none when
-   * absent.
-   */
-  readonly corsOrigin?: string;
-  /** Host names that are allowed without a token, in addition to private names; "*": any name. */
-  readonly hostNames?: readonly string[];
-  /** The base time limit for a request's body. Long bodies get more time. */
-  readonly bodyTimeoutMs?: number;
-  /** The most event streams at the same time. */
-  readonly streamsMax?: number;
-  /** The time without events after which a stream gets a heartbeat. */
-  readonly heartbeatMs?: number;
-  /**
-   * The scheduler for long output, shared with the node's other listeners. When absent, a new one
-   * is created.
-   */
-  readonly turns?: OutputTurns;
-  /** Restores of single keys; absent where they cannot run. */
-  readonly restores?: KeyRestores;
-  /** Serves /console; absent without a console. */
-  readonly console?: ConsoleServices & { readonly files: ConsoleFiles };
-}
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 500 | 503;
 

@@ -6,7 +6,7 @@ import type { Entry } from "../../raft/types.ts";
 import { Waiters } from "../../server/blocked_clients/waiters.ts";
 import { Touches, type TouchListener } from "../../server/clients/touches.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { type LocalReplies, StateMachine } from "../../server/writes/state_machine.ts";
+import { type LocalReplies, StateMachine } from "../../server/state_machine/state_machine.ts";
 import { BackupError } from "./copy_file.ts";
 import type { Segment } from "./objects.ts";
 import { entryTimeMs } from "./source.ts";

@@ -1,5 +1,5 @@
 import type { Entry, LogReader } from "../../raft/types.ts";
-import { batchTime } from "../../server/writes/batch.ts";
+import { batchTime } from "../../server/entries/batch.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { CopyInfo } from "./copy_file.ts";

@@ -2,7 +2,7 @@ import { sleep } from "../../base/clock.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Leadership } from "../../server/cluster/leadership.ts";
-import { batchTime } from "../../server/writes/batch.ts";
+import { batchTime } from "../../server/entries/batch.ts";
 import { TermWriter, type TermWriterOptions } from "./term_writer.ts";
 
 /** A backup that lacks a write for this much longer than its interval is not in order. */

@@ -6,8 +6,8 @@ import type { ClusterRoom } from "../cluster/cluster_room.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { DISK_FULL, NO_ROOM_FOR_IT } from "../errors.ts";
 import { addsData } from "./adds_data.ts";
-import { commandBytes } from "../writes/batch.ts";
-import { type DiskRoom, type Room, TIDYING_MS } from "../writes/disk_guard.ts";
+import { commandBytes } from "../entries/batch.ts";
+import { type DiskRoom, type Room, TIDYING_MS } from "../cluster/disk_guard.ts";
 import type { Writes } from "../writes/writes.ts";
 
 export interface DiskLimitOptions {

@@ -6,7 +6,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 import { isSilentScript, needsRoom } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
 import { addsData } from "./adds_data.ts";
-import { asFull } from "../writes/run_as.ts";
+import { asFull } from "../entries/run_as.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { DataLimits } from "../eviction/data_limits.ts";
 

@@ -11,7 +11,7 @@ import { OUTCOME_UNKNOWN } from "../errors.ts";
 import { isUndecided } from "../reads/reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
-import { withoutUser, withUser } from "../writes/run_as.ts";
+import { withoutUser, withUser } from "../entries/run_as.ts";
 import { type Attempt, type Waiter, Waiters } from "./waiters.ts";
 import {
   CANCEL_NAME,

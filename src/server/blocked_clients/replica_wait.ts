@@ -1,9 +1,7 @@
-import { toBuffer } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
-import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
-import type { NodeId } from "../../raft/types.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { holdersHere } from "../cluster/log_holders.ts";
 import type { Server } from "../server.ts";
 import type { Session } from "../clients/session.ts";
 
@@ -69,31 +67,4 @@ export async function waitForReplicas(
   } finally {
     session.blocked = undefined;
   }
-}
-
-/**
- * The number of other nodes that hold the log up to `index`, as far as this node knows. Replicas do
- * not count, as no write relies on them.
- */
-export function holdersHere(server: Server, index: number): number {
-  const { peers, id, configuration } = server.driver.raft.status();
-  if (server.leadership.isLeader) {
-    return peers.filter((peer) => peer.match >= index && !isReplica(configuration, peer.id)).length;
-  }
-  // An applied entry is committed: a majority has it.
-  const voters = votersAsOfApplied(server);
-  return voters.length === 0 ? 0 : Math.floor(voters.length / 2) + (voters.includes(id) ? 0 : 1);
-}
-
-/**
- * The voters of whom a majority has all applied entries. A later configuration may not be in effect
- * for these entries yet. In joint consensus, the new voters count: the leader may have left the old
- * ones as soon as it was committed.
- */
-function votersAsOfApplied(server: Server): readonly NodeId[] {
-  const { configuration, index } = server.ops.applied;
-  if (configuration !== "") return decodeConfiguration(toBuffer(configuration)).voters;
-  const latest = server.driver.raft.status();
-  const { voters, votersOutgoing } = latest.configuration;
-  return latest.configurationIndex <= index ? voters : votersOutgoing;
 }

@@ -11,8 +11,8 @@ import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TouchKind } from "../../storage/beside_keys/change_recorder.ts";
 import type { WaitersTable } from "../../storage/beside_keys/waiters.ts";
-import { decodeArguments, encodeArguments } from "../writes/batch.ts";
-import { splitUser, withUser } from "../writes/run_as.ts";
+import { decodeArguments, encodeArguments } from "../entries/batch.ts";
+import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
 
 /** A blocked command, whichever node its client is connected to. */

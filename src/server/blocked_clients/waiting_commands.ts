@@ -4,9 +4,9 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { BatchCommand } from "../writes/batch.ts";
+import type { BatchCommand } from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";
-import { splitUser } from "../writes/run_as.ts";
+import { splitUser } from "../entries/run_as.ts";
 import { type Attempt, refusalOf, type Waiter, type Waiters, waitingOf } from "./waiters.ts";
 
 /** Identifies a command in the log. */

@@ -19,7 +19,7 @@ import { ACL_LOG_DEFAULT } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/beside_keys/users.ts";
 import type { Answers } from "./answers.ts";
-import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../writes/run_as.ts";
+import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 
 export interface AccessControlOptions {

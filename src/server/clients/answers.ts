@@ -4,9 +4,9 @@ import type { LocalCommand, RunnableCommand } from "../../commands/command.ts";
 import { findCommand } from "../../commands/table.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { ErrorReply, type Reply, SequenceReply } from "../../resp/reply.ts";
-import { Metrics } from "../monitoring/metrics.ts";
-import { SampleTimer } from "../writes/call_timer.ts";
-import { withoutUser } from "../writes/run_as.ts";
+import { Metrics } from "../metrics/metrics.ts";
+import { SampleTimer } from "../metrics/call_timer.ts";
+import { withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnLack, UnreadReplies } from "./unread_replies.ts";
 

@@ -1,11 +1,28 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Notifications } from "../writes/state_machine.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Session } from "./session.ts";
 import type { Touches } from "./touches.ts";
 import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
+
+/** Notifies this node's clients of the effects of commands as they are applied. */
+export interface Notifications {
+  /** The session whose command is being applied; only set while somebody listens to changes. */
+  current: Session | undefined;
+  /** Databases were emptied, even if they had no keys. */
+  flushed(): void;
+  /** Entries are being applied: messages that a command publishes wait until it is done. */
+  isHolding: boolean;
+  /** Whether messages wait. */
+  readonly hasMessages: boolean;
+  /** The command is done: sends its messages. */
+  release(): void;
+  /** The command was undone: takes back everything that its changes have caused. */
+  retract(): void;
+  /** While set, entries are applied that were applied and reported before: nobody is told again. */
+  isSilent: boolean;
+}
 
 export interface ClientNotificationsOptions {
   readonly pubsub: PubSub;

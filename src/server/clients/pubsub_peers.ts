@@ -4,7 +4,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { globMatches } from "../../commands/glob.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { BatchFormatError, decodeArguments, encodeArguments } from "../writes/batch.ts";
+import { BatchFormatError, decodeArguments, encodeArguments } from "../entries/batch.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import { CHANNEL_SPACES, type PubSub, type PubSubRelay } from "./pubsub.ts";
 

@@ -5,11 +5,10 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { InProgress } from "./in_progress.ts";
-import type { PieceOf } from "../writes/pieces.ts";
 import type { Subscription } from "./pubsub.ts";
 import { Transaction } from "./transaction.ts";
 import type { User } from "../../storage/beside_keys/users.ts";
-import { UnwrittenShare } from "../writes/unwritten_share.ts";
+import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnLack } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 
@@ -217,4 +216,13 @@ export function makePending(
     wasSent: false,
     isAbandoned: false,
   };
+}
+
+/** The large command that an item of the outbox is a piece of. */
+export interface PieceOf {
+  readonly whole: Pending;
+  /** Whether this piece completes the command, which is then carried out. */
+  readonly isLast: boolean;
+  /** How long the command may wait until its next piece is applied. */
+  readonly timeoutMs: number;
 }

@@ -10,7 +10,7 @@ import {
 import { PushReply } from "../../resp/reply.ts";
 import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
 import type { Answers } from "./answers.ts";
-import { withoutUser } from "../writes/run_as.ts";
+import { withoutUser } from "../entries/run_as.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 

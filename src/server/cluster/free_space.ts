@@ -1,5 +1,5 @@
 import type { NodeId, RaftStatus } from "../../raft/types.ts";
-import type { DiskRoom } from "../writes/disk_guard.ts";
+import type { DiskRoom } from "./disk_guard.ts";
 
 const UNIT_BYTES = 64 * 1024;
 /** Free space above this is reported as unlimited. */

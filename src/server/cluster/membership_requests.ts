@@ -19,7 +19,7 @@ import type {
 import type { Identity } from "../../storage/log/types.ts";
 import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
-import { holdersHere } from "../blocked_clients/replica_wait.ts";
+import { holdersHere } from "./log_holders.ts";
 import type { Server } from "../server.ts";
 
 export interface ClusterOptions {

@@ -15,7 +15,7 @@ import type {
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
-import type { DiskRoom } from "../writes/disk_guard.ts";
+import type { DiskRoom } from "./disk_guard.ts";
 import { Lag } from "./lag.ts";
 
 /** Receives what the driver hands on from the Raft core. */

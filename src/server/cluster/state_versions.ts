@@ -10,7 +10,6 @@ import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Writes } from "../writes/writes.ts";
 
 /** `RAISE_NAME, version`: from now on, this version of the state machine applies the entries. */
 export const RAISE_NAME = "\0raise";
@@ -48,7 +47,7 @@ interface Early {
 export interface StateVersionsOptions {
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
-  readonly writes: Writes;
+  readonly writes: { proposeOwn(argv: readonly Bytes[], version: number): boolean };
   readonly identity: Identity;
   readonly logger: Logger;
   /** The newest version that this node knows; by default, its release's. */

@@ -5,7 +5,7 @@ import { DATABASE_COUNT } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { NodeStorage } from "../node_storage.ts";
-import { decodeBatch, type Segment } from "../writes/batch.ts";
+import { decodeBatch, type Segment } from "../entries/batch.ts";
 
 type Data = Pick<NodeStorage, "log" | "ops" | "beside">;
 

@@ -6,7 +6,7 @@ import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { JSON_MODULE } from "../../commands/server/module.ts";
 import { BALSA_VERSION, DATABASE_COUNT, REDIS_VERSION } from "../../constants.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
-import { figuresSince } from "./key_figures.ts";
+import { figuresSince } from "../metrics/key_figures.ts";
 import { averageTtl } from "./average_ttl.ts";
 import { memorySection } from "./info_memory.ts";
 import { unusedFields } from "./info_unused.ts";

@@ -7,7 +7,7 @@ import type {
 } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Answers } from "../clients/answers.ts";
-import { SampleTimer } from "../writes/call_timer.ts";
+import { SampleTimer } from "../metrics/call_timer.ts";
 import type { Monitors } from "./monitors.ts";
 
 /** Counts the commands that scripts call for this node's clients, and reports them to monitors. */

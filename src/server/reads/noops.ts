@@ -6,7 +6,7 @@ import { err, type Reply } from "../../resp/reply.ts";
 import type { SourceTable } from "../../storage/beside_keys/source.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Session } from "../clients/session.ts";
-import { commandBytes } from "../writes/batch.ts";
+import { commandBytes } from "../entries/batch.ts";
 
 /** Longer requests are not tried, as they would be looked at twice. */
 const TRIED_WORDS_MAX = 64;

@@ -14,7 +14,7 @@ import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
 import type { BesideKeys } from "../beside_keys.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
-import { CallTimer } from "../writes/call_timer.ts";
+import { CallTimer } from "../metrics/call_timer.ts";
 import { HeldCalls } from "../monitoring/observed_calls.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import { DataAge } from "./data_age.ts";

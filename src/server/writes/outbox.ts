@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import { BATCH_BYTES_MAX } from "../../constants.ts";
-import { commandBytes } from "./batch.ts";
+import { commandBytes } from "../entries/batch.ts";
 import { PIECE_NAME } from "./pieces.ts";
 import type { Pending } from "../clients/session.ts";
 

@@ -6,7 +6,7 @@ import {
   BatchFormatError,
   decodeParts,
   encodeInParts,
-} from "./batch.ts";
+} from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";
 
 /**
@@ -14,15 +14,6 @@ import type { Pending } from "../clients/session.ts";
  * alone drops the pieces sent before. No client can send a command of this name.
  */
 export const PIECE_NAME = "\0piece";
-
-/** The large command that an item of the outbox is a piece of. */
-export interface PieceOf {
-  readonly whole: Pending;
-  /** Whether this piece completes the command, which is then carried out. */
-  readonly isLast: boolean;
-  /** How long the command may wait until its next piece is applied. */
-  readonly timeoutMs: number;
-}
 
 /** A command that goes into the log in pieces. */
 export class LargeCommand {

@@ -3,9 +3,9 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { assert } from "../../base/assert.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, TransactionReply } from "../../resp/reply.ts";
-import type { BatchCommand } from "./batch.ts";
-import { resolveScript } from "./run_as.ts";
-import { WrittenReplies } from "./written_replies.ts";
+import type { BatchCommand } from "../entries/batch.ts";
+import { resolveScript } from "../entries/run_as.ts";
+import { WrittenReplies } from "../entries/written_replies.ts";
 import { areUnchanged, type WatchedKey } from "../clients/watches.ts";
 
 /** Names an EXEC in the log. No client can send a command of this name. */

@@ -24,7 +24,7 @@ import {
   type EntrySegment,
   type Segment,
   segmentBytes,
-} from "./batch.ts";
+} from "../entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED, TOO_LARGE } from "../errors.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";

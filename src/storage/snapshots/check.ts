@@ -32,7 +32,7 @@ export function checkState(driver: SqliteDriver, statePath: string): void {
 /** Runs `checkState` on another thread. */
 export function checkStateAside(task: CheckTask): Promise<void> {
   return new Promise((resolve, reject) => {
-    const worker = startWorker("snapshot_worker.ts", task);
+    const worker = startWorker("snapshot_worker.ts", task, import.meta.url);
     worker.once("message", ({ code, message }: CheckResult) => {
       // The worker has closed its connection, so it can be terminated.
       worker.terminate();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterStatus } from "../../../src/commands/server/cluster_view.ts";
 import { BatchSession } from "../../../src/listeners/http/batch_session.ts";
-import { makeHttpApp } from "../../../src/listeners/http/listener.ts";
+import { makeHttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { ExecuteOptions } from "../../../src/listeners/http/types.ts";
 import { OK } from "../../../src/resp/reply.ts";

@@ -1,7 +1,7 @@
 import process from "node:process";
-import { makeHttpApp } from "../../../src/listeners/http/listener.ts";
+import { type HttpOptions, makeHttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
-import type { HttpExecutor, HttpOptions } from "../../../src/listeners/http/types.ts";
+import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import * as replies from "../../../src/resp/reply.ts";
 
 export const TOKEN = "s3cret/token";

@@ -1,6 +1,6 @@
 // Serves an HTTP application with short limits, on the runtime that starts this file.
 import process from "node:process";
-import { makeHttpApp } from "../../../src/listeners/http/listener.ts";
+import { makeHttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { Monitors } from "../../../src/server/monitoring/monitors.ts";

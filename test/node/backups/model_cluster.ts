@@ -4,7 +4,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { BackupSource } from "../../../src/node/backups/source.ts";
 import { BackupWriter } from "../../../src/node/backups/writer.ts";
 import type { Entry } from "../../../src/raft/types.ts";
-import { encodeBatch } from "../../../src/server/writes/batch.ts";
+import { encodeBatch } from "../../../src/server/entries/batch.ts";
 import { NO_OFFSETS } from "../../../src/storage/wall_offsets.ts";
 import { keyedObjects, MemoryStore } from "../../simulator/nodes/backup_store.ts";
 import { Scheduler } from "../../simulator/scheduler.ts";

@@ -4,10 +4,7 @@ import type { DataCommand, LocalCommand } from "../../../src/commands/command.ts
 import type { DataContext } from "../../../src/commands/data_context.ts";
 import { OK } from "../../../src/resp/reply.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
-import {
-  Transactions,
-  type TransactionsOptions,
-} from "../../../src/server/clients/transactions.ts";
+import { Transactions, type TransactionsOptions } from "../../../src/server/transactions.ts";
 import { areUnchanged } from "../../../src/server/clients/watches.ts";
 import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
 import { FakeSession } from "../fakes.ts";

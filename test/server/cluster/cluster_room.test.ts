@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from "bun:test";
 import type { PeerStatus, RaftCore } from "../../../src/raft/types.ts";
 import { ClusterRoom } from "../../../src/server/cluster/cluster_room.ts";
 import type { PeerLink } from "../../../src/server/cluster/peer_link.ts";
-import type { Room } from "../../../src/server/writes/disk_guard.ts";
+import type { Room } from "../../../src/server/cluster/disk_guard.ts";
 
 /** One of three nodes that hear each other at once; the first leads. */
 class Node {

@@ -5,7 +5,7 @@ import { UsersTable } from "../../../src/storage/beside_keys/users.ts";
 import { Keyspace } from "../../../src/storage/keys/keyspace.ts";
 import { Cache } from "../../../src/storage/cache/cache.ts";
 import { TreeCursor } from "../../../src/storage/pages/tree.ts";
-import type { LogPosition, StateMachine } from "../../../src/server/writes/state_machine.ts";
+import type { LogPosition, StateMachine } from "../../../src/server/state_machine/state_machine.ts";
 
 type Points = readonly (readonly [type: { readonly prototype: object }, names: string])[];
 

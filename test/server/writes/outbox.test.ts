@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import { BATCH_BYTES_MAX } from "../../../src/constants.ts";
-import { commandBytes } from "../../../src/server/writes/batch.ts";
+import { commandBytes } from "../../../src/server/entries/batch.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { FakeSession, pendingOf } from "../fakes.ts";

@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import type { Segment } from "../../../src/server/writes/batch.ts";
+import type { Segment } from "../../../src/server/entries/batch.ts";
 import { FAILED } from "../../../src/server/writes/undo.ts";
 import { idempotentWords } from "../../simulator/workload/commands.ts";
 import { drawFocus, freeWords, WAITING_WORDS } from "../../simulator/workload/free_databases.ts";

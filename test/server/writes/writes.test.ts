@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { PIECE_BYTES, PIECES_UNDER_WAY_MAX } from "../../../src/constants.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
-import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/writes/batch.ts";
+import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import { Writes } from "../../../src/server/writes/writes.ts";

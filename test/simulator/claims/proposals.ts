@@ -1,6 +1,6 @@
 import { memberIds } from "../../../src/raft/membership.ts";
 import type { Entry, NodeId, Ready } from "../../../src/raft/types.ts";
-import { decodeBatch, decodeSegment, type Segment } from "../../../src/server/writes/batch.ts";
+import { decodeBatch, decodeSegment, type Segment } from "../../../src/server/entries/batch.ts";
 import { RAISE_NAME } from "../../../src/server/cluster/state_versions.ts";
 import type { Server } from "../../../src/server/server.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../../src/server/writes/writes.ts";

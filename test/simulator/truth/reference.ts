@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { decodeConfiguration, memberIds } from "../../../src/raft/membership.ts";
 import type { Entry } from "../../../src/raft/types.ts";
-import { decodeArguments, decodeBatch } from "../../../src/server/writes/batch.ts";
+import { decodeArguments, decodeBatch } from "../../../src/server/entries/batch.ts";
 import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
 import { FREE_DBS } from "./free_databases.ts";
 import { change, elementsOf } from "./reference_collections.ts";

@@ -1,7 +1,7 @@
 import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
-import { decodeArguments } from "../../../src/server/writes/batch.ts";
-import { splitUser } from "../../../src/server/writes/run_as.ts";
+import { decodeArguments } from "../../../src/server/entries/batch.ts";
+import { splitUser } from "../../../src/server/entries/run_as.ts";
 import type { NodeStorage } from "../../../src/server/node_storage.ts";
 import type { Change } from "../../../src/storage/beside_keys/changes.ts";
 import { compareIds, type StreamId } from "../../../src/storage/streams/id.ts";

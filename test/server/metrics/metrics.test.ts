@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { resolve } from "../../../src/commands/table.ts";
 import type { RunnableCommand } from "../../../src/commands/command.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
-import { Metrics } from "../../../src/server/monitoring/metrics.ts";
+import { Metrics } from "../../../src/server/metrics/metrics.ts";
 
 test("the codes that scripts make up are counted as one beyond some", () => {
   const metrics = new Metrics();

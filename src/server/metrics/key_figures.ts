@@ -1,5 +1,3 @@
-import type { StateMachine } from "../writes/state_machine.ts";
-
 /** Metrics of keys, and of commands on them, on this node since its start. */
 export interface KeyFigures {
   /** Expired keys, and expired fields of hashes, that were deleted. */
@@ -14,11 +12,19 @@ export interface KeyFigures {
   readonly defects: number;
 }
 
+/** What counts the keys that it looks up. */
+interface LookupCounts {
+  readonly lookups: Pick<KeyFigures, "hits" | "misses">;
+}
+
+/** The counters of the state machine. */
+interface AppliedCounts
+  extends LookupCounts, Pick<KeyFigures, "expiredKeys" | "expiredFields" | "evictedKeys"> {
+  readonly undo: { readonly failures: number };
+}
+
 /** The metrics of the state machine and of the reads together. */
-export function keyFiguresOf(
-  machine: StateMachine,
-  reads: Pick<StateMachine, "lookups">,
-): KeyFigures {
+export function keyFiguresOf(machine: AppliedCounts, reads: LookupCounts): KeyFigures {
   const { expiredKeys, expiredFields, evictedKeys, lookups } = machine;
   const hits = lookups.hits + reads.lookups.hits;
   const misses = lookups.misses + reads.lookups.misses;

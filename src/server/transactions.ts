@@ -1,16 +1,16 @@
-import { DATABASE_COUNT } from "../../constants.ts";
-import type { Bytes } from "../../base/bytes.ts";
-import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { DATABASE_COUNT } from "../constants.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { tooMuchMemory } from "../commands/memory_limit.ts";
+import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import {
   type DataCommand,
   inOneShape,
   type LocalCommand,
   type RunnableCommand,
-} from "../../commands/command.ts";
-import type { DataContext } from "../../commands/data_context.ts";
-import type { NodeView } from "../../commands/local_context.ts";
-import { parseInt32 } from "../../commands/parse.ts";
+} from "../commands/command.ts";
+import type { DataContext } from "../commands/data_context.ts";
+import type { NodeView } from "../commands/local_context.ts";
+import { parseInt32 } from "../commands/parse.ts";
 import {
   err,
   ErrorReply,
@@ -19,20 +19,20 @@ import {
   QUEUED,
   type Reply,
   TransactionReply,
-} from "../../resp/reply.ts";
-import { memoryBytes } from "../../resp/reply_slices.ts";
-import { readWithin } from "../reads/bounded_read.ts";
-import { asReader } from "../reads/script_reads.ts";
-import type { Answers } from "./answers.ts";
-import { commandBytes } from "../writes/batch.ts";
-import { WrittenReplies } from "../writes/written_replies.ts";
-import { TOO_LARGE } from "../errors.ts";
-import { isUndecided } from "../reads/reads.ts";
-import type { Session } from "./session.ts";
-import type { Touches } from "./touches.ts";
-import { QUEUED_BYTES_MAX, type QueuedCommand } from "./transaction.ts";
-import { encodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
-import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./watches.ts";
+} from "../resp/reply.ts";
+import { memoryBytes } from "../resp/reply_slices.ts";
+import { readWithin } from "./reads/bounded_read.ts";
+import { asReader } from "./reads/script_reads.ts";
+import type { Answers } from "./clients/answers.ts";
+import { commandBytes } from "./entries/batch.ts";
+import { WrittenReplies } from "./entries/written_replies.ts";
+import { TOO_LARGE } from "./errors.ts";
+import { isUndecided } from "./reads/reads.ts";
+import type { Session } from "./clients/session.ts";
+import type { Touches } from "./clients/touches.ts";
+import { QUEUED_BYTES_MAX, type QueuedCommand } from "./clients/transaction.ts";
+import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
+import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 
 const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of previous errors.");
 const NOT_IN_TRANSACTION = err("Command not allowed inside a transaction");

@@ -4,12 +4,12 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { COMMAND_UNITS_MAX } from "../../../src/constants.ts";
 import { EXEC_NAME } from "../../../src/server/writes/transaction_entry.ts";
-import type { Segment } from "../../../src/server/writes/batch.ts";
+import type { Segment } from "../../../src/server/entries/batch.ts";
 import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
 import type { WorkLimits } from "../../../src/storage/keys/options.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import { drawFocus, freeWords, WAITING_WORDS } from "../../simulator/workload/free_databases.ts";
-import { ApplyingNode, removeAll } from "./applying_node.ts";
+import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 
 const LOWERED = 20_000;
 const { spend } = WorkMeter.prototype;

@@ -7,13 +7,13 @@ import {
   encodeBatch,
   encodeSegment,
   type Segment,
-} from "../../../src/server/writes/batch.ts";
+} from "../../../src/server/entries/batch.ts";
 import { makeBesideKeys } from "../../../src/server/beside_keys.ts";
 import { NOT_DONE } from "../../../src/server/errors.ts";
 import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
-import { StateMachine } from "../../../src/server/writes/state_machine.ts";
+import { StateMachine } from "../../../src/server/state_machine/state_machine.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";

@@ -1,8 +1,8 @@
 import type { HttpRequest } from "../../http/request_body.ts";
-import { percentDecode } from "./arguments.ts";
+import { percentDecode } from "../http/arguments.ts";
 import { ChangeStream, goneProblem, parseCursor } from "../event_streams/change_stream.ts";
 import type { EventSource } from "../event_streams/event_stream.ts";
-import { type ChangeSource, HttpProblem } from "./types.ts";
+import { type ChangeSource, HttpProblem } from "../http/types.ts";
 
 /**
  * Returns a function that creates the stream for `GET /changes?since=INDEX&prefix=…`.

@@ -8,7 +8,7 @@ import {
   encodeBatch,
   encodeSegment,
   type Segment,
-} from "../../../src/server/writes/batch.ts";
+} from "../../../src/server/entries/batch.ts";
 
 const ALL_BYTES = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte)).join("");
 

@@ -1,5 +1,5 @@
-import { assert } from "../../base/assert.ts";
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { assert } from "./assert.ts";
+import { type Bytes, toBuffer } from "./bytes.ts";
 
 const PRIME32_1 = 0x9e3779b1;
 const PRIME32_2 = 0x85ebca77n;

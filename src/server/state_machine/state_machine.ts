@@ -15,39 +15,22 @@ import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { BesideKeys } from "../beside_keys.ts";
-import { type Batch, type BatchCommand, decodeBatch, type Segment } from "./batch.ts";
-import { CallTimer } from "./call_timer.ts";
+import { type Batch, type BatchCommand, decodeBatch, type Segment } from "../entries/batch.ts";
+import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
 import { NOT_DONE } from "../errors.ts";
-import { KeyPrefetcher } from "./key_prefetcher.ts";
+import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
 import { deleteExpired } from "./expiry.ts";
-import { Pieces } from "./pieces.ts";
+import { Pieces } from "../writes/pieces.ts";
 import type { Effects } from "../replication/effects.ts";
 import { resolveLogged } from "./resolve_logged.ts";
-import { withoutUser } from "./run_as.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import type { Notifications } from "../clients/notifications.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { type Applying, REPLY_LOST, TOO_MUCH, Undo, type UndoOptions } from "./undo.ts";
+import { type Applying, REPLY_LOST, TOO_MUCH, Undo, type UndoOptions } from "../writes/undo.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import { type LocalBlocking, WaitingCommands } from "../blocked_clients/waiting_commands.ts";
-
-/** Notifies this node's clients of the effects of commands as they are applied. */
-export interface Notifications {
-  /** The session whose command is being applied; only set while somebody listens to changes. */
-  current: Session | undefined;
-  /** Databases were emptied, even if they had no keys. */
-  flushed(): void;
-  /** Entries are being applied: messages that a command publishes wait until it is done. */
-  isHolding: boolean;
-  /** Whether messages wait. */
-  readonly hasMessages: boolean;
-  /** The command is done: sends its messages. */
-  release(): void;
-  /** The command was undone: takes back everything that its changes have caused. */
-  retract(): void;
-  /** While set, entries are applied that were applied and reported before: nobody is told again. */
-  isSilent: boolean;
-}
 
 /** Receives the replies to commands that came through this node. */
 export interface LocalReplies {

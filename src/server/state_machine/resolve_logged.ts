@@ -7,10 +7,10 @@ import { RAISE, RAISE_NAME } from "../cluster/state_versions.ts";
 import { EVICT, EVICT_NAME } from "../eviction/evict_command.ts";
 import { SOURCE, SOURCE_NAME } from "../replication/source_command.ts";
 import { STREAM, STREAM_NAME } from "../replication/stream_command.ts";
-import { RETIME, RETIME_NAME } from "./late_keys.ts";
-import { DELETE_MOVED, MOVED_NAME } from "./moved_key.ts";
-import { AS_NAME, FULL_NAME, resolveScript } from "./run_as.ts";
-import { EXEC_NAME, resolveTransaction } from "./transaction_entry.ts";
+import { RETIME, RETIME_NAME } from "../writes/late_keys.ts";
+import { DELETE_MOVED, MOVED_NAME } from "../writes/moved_key.ts";
+import { AS_NAME, FULL_NAME, resolveScript } from "../entries/run_as.ts";
+import { EXEC_NAME, resolveTransaction } from "../writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
 

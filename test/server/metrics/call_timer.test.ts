@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { DataCommand } from "../../../src/commands/command.ts";
-import { CallTimer, SampleTimer } from "../../../src/server/writes/call_timer.ts";
+import { CallTimer, SampleTimer } from "../../../src/server/metrics/call_timer.ts";
 
 const run = () => null;
 const QUICK: DataCommand = { name: "get", arity: 2, path: "read", isQuick: true, run };

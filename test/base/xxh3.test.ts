@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { fromUint8Array } from "../../../src/base/bytes.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { xxh3 } from "../../../src/commands/strings/xxh3.ts";
+import { fromUint8Array } from "../../src/base/bytes.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { xxh3 } from "../../src/base/xxh3.ts";
 
 const LONG = "v8lf0c11xh8ymlqztfd3eeq16kfn4sspw7fqmnuuq3k3t75em5wdizgcdw7uc26nnf961u2jkfzkjytls2k" +
   "wlj7626sd";

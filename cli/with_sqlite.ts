@@ -1,5 +1,5 @@
 import process from "node:process";
-import type { ServeConfig } from "../../src/server/config.ts";
+import type { ServeConfig } from "../src/server/config.ts";
 
 type Driver = ServeConfig["sqliteDriver"];
 
@@ -17,7 +17,7 @@ export async function withSqlite(
     return await run(driver);
   } catch (error) {
     if (driver === "auto" && (error as Error).name === "SqliteTooOldError") {
-      const { findOtherRuntime, runElsewhere } = await import("../serve/other_runtime.ts");
+      const { findOtherRuntime, runElsewhere } = await import("./serve/other_runtime.ts");
       const runtime = findOtherRuntime(process.argv[1]);
       if (runtime !== undefined) return runElsewhere(runtime, args);
     }

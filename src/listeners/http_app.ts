@@ -1,12 +1,12 @@
 import type { Buffer } from "node:buffer";
-import { pushAll } from "../../base/arrays.ts";
-import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
-import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../../constants.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
-import { HttpResponse } from "../../http/response.ts";
-import { channelStream } from "../event_streams/channel_stream.ts";
-import type { EventSource } from "../event_streams/event_stream.ts";
-import { EventStreams } from "../event_streams/streams.ts";
+import { pushAll } from "../base/arrays.ts";
+import { type Bytes, fromUint8Array } from "../base/bytes.ts";
+import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../constants.ts";
+import type { HttpRequest } from "../http/request_body.ts";
+import { HttpResponse } from "../http/response.ts";
+import { channelStream } from "./event_streams/channel_stream.ts";
+import type { EventSource } from "./event_streams/event_stream.ts";
+import { EventStreams } from "./event_streams/streams.ts";
 import {
   pathArguments,
   queryArguments,
@@ -14,31 +14,63 @@ import {
   type RequestTarget,
   splitTarget,
   withoutTrailingSlash,
-} from "./arguments.ts";
-import { type Access, Authorizer } from "./auth.ts";
-import { API_PAGES, ConsoleApi } from "../console/api.ts";
-import { ClusterPage } from "../console/cluster_page.ts";
-import { RESTORE_PAGES, restoreMethods, RestorePage } from "../console/restore_page.ts";
-import { backupBody } from "./reply_body.ts";
-import { BodyReader } from "./body.ts";
-import { changesSource, NOT_STARTED } from "./changes.ts";
-import { HttpCommands, type Sender } from "./commands.ts";
-import { noPermission } from "./permissions.ts";
-import { type ConsoleFiles, isOfConsole } from "../console/files.ts";
-import { CorsPolicy } from "./cors.ts";
-import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
-import { HttpCounts } from "./counts.ts";
-import { HostNames } from "./host_names.ts";
-import { parseCommand, parsePipeline } from "./json.ts";
-import { ParsedHeaders } from "./request_options.ts";
-import { errorJson } from "./reply.ts";
-import type { CopyFormat } from "../../commands/server/cluster_view.ts";
-import type { ErrorReply } from "../../resp/reply.ts";
-import { monitorStream } from "../event_streams/monitor_stream.ts";
-import { HttpResponses } from "./response.ts";
-import { Routes } from "./routes.ts";
-import { OutputTurns } from "../output_turns.ts";
-import { type HttpExecutor, type HttpOptions, HttpProblem } from "./types.ts";
+} from "./http/arguments.ts";
+import { type Access, Authorizer } from "./http/auth.ts";
+import { API_PAGES, ConsoleApi, type ConsoleServices } from "./console/api.ts";
+import { ClusterPage } from "./console/cluster_page.ts";
+import type { KeyRestores } from "./console/restore_types.ts";
+import { RESTORE_PAGES, restoreMethods, RestorePage } from "./console/restore_page.ts";
+import { backupBody } from "./http/reply_body.ts";
+import { BodyReader } from "./http/body.ts";
+import { changesSource, NOT_STARTED } from "./event_streams/changes_request.ts";
+import { HttpCommands, type Sender } from "./http/commands.ts";
+import { noPermission } from "./http/permissions.ts";
+import { type ConsoleFiles, isOfConsole } from "./console/files.ts";
+import { CorsPolicy } from "./http/cors.ts";
+import { emptyBodyProblem, trailingSlashesProblem } from "./http/empty_arguments.ts";
+import { HttpCounts } from "./http/counts.ts";
+import { HostNames } from "./http/host_names.ts";
+import { parseCommand, parsePipeline } from "./http/json.ts";
+import { ParsedHeaders } from "./http/request_options.ts";
+import { errorJson } from "./http/reply.ts";
+import type { CopyFormat } from "../commands/server/cluster_view.ts";
+import type { ErrorReply } from "../resp/reply.ts";
+import { monitorStream } from "./event_streams/monitor_stream.ts";
+import { HttpResponses } from "./http/response.ts";
+import { Routes } from "./http/routes.ts";
+import { OutputTurns } from "./output_turns.ts";
+import { type HttpExecutor, HttpProblem } from "./http/types.ts";
+
+export interface HttpOptions {
+  /** Tokens with full access. Without any, only ACL users can authenticate. */
+  readonly tokens: readonly string[];
+  /** Tokens with read-only access. */
+  readonly readonlyTokens?: readonly string[];
+  /** Longer request bodies are refused with 413 and not kept in memory. */
+  readonly bodyBytesMax: number;
+  /**
+   * Origins whose web pages may send requests: "*", or a list separated by commas; none when
+   * absent.
+   */
+  readonly corsOrigin?: string;
+  /** Host names that are allowed without a token, in addition to private names; "*": any name. */
+  readonly hostNames?: readonly string[];
+  /** The base time limit for a request's body. Long bodies get more time. */
+  readonly bodyTimeoutMs?: number;
+  /** The most event streams at the same time. */
+  readonly streamsMax?: number;
+  /** The time without events after which a stream gets a heartbeat. */
+  readonly heartbeatMs?: number;
+  /**
+   * The scheduler for long output, shared with the node's other listeners. When absent, a new one
+   * is created.
+   */
+  readonly turns?: OutputTurns;
+  /** Restores of single keys; absent where they cannot run. */
+  readonly restores?: KeyRestores;
+  /** Serves /console; absent without a console. */
+  readonly console?: ConsoleServices & { readonly files: ConsoleFiles };
+}
 
 /** The HTTP interface of a node. */
 export interface HttpApp {
