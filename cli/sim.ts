@@ -63,9 +63,9 @@ export async function sim(args: readonly string[]): Promise<number> {
   const firstSeed = settings.seed ?? Math.floor(Math.random() * SEED_MAX / 2);
   const seeds = settings.seeds ?? (isOne ? 1 : 20);
   if (settings.trace) return await printTrace(firstSeed, ticks, nodes);
-  const { runAsChild, runMany } = await import("../test/simulator/many.ts");
+  const { runAsChild, runMany } = await import("../src/simulator/many.ts");
   if (settings.child) return await runAsChild({ firstSeed, seeds, ticks, nodes });
-  const { summary } = await import("../test/simulator/report.ts");
+  const { summary } = await import("../src/simulator/report.ts");
   console.log(`seeds ${firstSeed}..${firstSeed + seeds - 1}, ${ticks} ticks each`);
   const startMs = performance.now();
   let printedMs = startMs;
@@ -94,7 +94,7 @@ export async function sim(args: readonly string[]): Promise<number> {
 }
 
 async function printTrace(seed: number, ticks: number, nodes: number | undefined) {
-  const { traceSeed } = await import("../test/simulator/many.ts");
+  const { traceSeed } = await import("../src/simulator/many.ts");
   const { trace, violation } = await traceSeed({ seed, ticks, nodes });
   console.log(trace.lines.join("\n"));
   console.log(`hash ${trace.hash.toString(16).padStart(8, "0")}`);

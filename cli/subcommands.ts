@@ -26,11 +26,11 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   },
   import: {
     summary: "bring the data of Redis into a cluster, or into a new data directory",
-    run: async (args) => (await import("./data/import.ts")).importData(args),
+    run: async (args) => (await import("./import/import.ts")).importData(args),
   },
   export: {
     summary: "write the data of a running node or cluster to an RDB file",
-    run: async (args) => (await import("./data/export.ts")).exportData(args),
+    run: async (args) => (await import("./export/export.ts")).exportData(args),
   },
   backup: {
     summary: "copy the data of a running node to a file",

@@ -14,10 +14,8 @@ const FILES = execFileSync(
   { cwd: ROOT, encoding: "utf8" },
 ).trim().split("\n").filter((path) => existsSync(join(ROOT, path)));
 const SOURCES = FILES.filter((path) => path.endsWith(".ts"));
-/** The files of the program, including those of test/ that it contains. */
-const PROGRAM = SOURCES.filter((path) =>
-  /^(src|cli|test\/(checker|simulator))\//.test(path) && !path.endsWith(".test.ts")
-);
+/** The files of the program. */
+const PROGRAM = SOURCES.filter((path) => /^(src|cli)\//.test(path));
 
 function read(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
@@ -42,14 +40,13 @@ function linesThat(paths: readonly string[], pattern: RegExp, whole = false): st
 
 /**
  * The layers that each layer may import, from the bottom up. A layer is a folder
- * of src/ or test/, a file directly in src/, or cli.
+ * of src/, a file directly in src/, or cli.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
   constants: ["base"],
   runtime: ["base"],
   resp: ["base", "constants"],
-  http: ["base", "constants"],
   raft: ["base", "constants"],
   storage: ["base", "constants", "raft", "runtime"],
   scripting: ["base", "constants"],
@@ -65,7 +62,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "scripting",
     "commands",
   ],
-  listeners: ["base", "constants", "runtime", "resp", "http", "commands", "server"],
+  listeners: ["base", "constants", "runtime", "resp", "commands", "server"],
   node: [
     "base",
     "constants",
@@ -129,6 +126,41 @@ function layerOf(path: string): string {
   return third === undefined ? second.replace(/\.ts$/, "") : second;
 }
 
+/** For each folder, the sibling folders that it imports, each with one import as an example. */
+type FolderImports = Map<string, Map<string, string>>;
+
+/** An import counts for the two folders at which the paths of its files diverge. */
+function importsBetweenSiblings(): FolderImports {
+  const graph: FolderImports = new Map();
+  for (const path of PROGRAM) {
+    const own = dirname(path).split("/");
+    for (const target of importsOf(path).filter((each) => each.startsWith("."))) {
+      const other = dirname(join(dirname(path), target)).split("/");
+      const depth = own.findIndex((name, i) => name !== other[i]);
+      if (depth === -1 || depth >= other.length) continue;
+      const [from, to] = [own, other].map((names) => names.slice(0, depth + 1).join("/"));
+      graph.set(from, (graph.get(from) ?? new Map()).set(to, `${path} imports ${target}`));
+    }
+  }
+  return graph;
+}
+
+/** Returns the cycles that a depth-first search meets, each as the imports that form it. */
+function cyclesOf(graph: FolderImports): string[][] {
+  const cycles: string[][] = [];
+  const visited = new Set<string>();
+  function visit(folder: string, ancestors: readonly string[], imports: readonly string[]): void {
+    if (ancestors.includes(folder)) cycles.push(imports.slice(ancestors.indexOf(folder)));
+    if (visited.has(folder)) return;
+    visited.add(folder);
+    for (const [next, example] of graph.get(folder) ?? []) {
+      visit(next, [...ancestors, folder], [...imports, example]);
+    }
+  }
+  for (const folder of graph.keys()) visit(folder, [], []);
+  return cycles;
+}
+
 describe("import layers", () => {
   test("each file imports of the layers below only", () => {
     const wrong = PROGRAM.flatMap((path) => {
@@ -139,6 +171,17 @@ describe("import layers", () => {
         .map((target) => `${path} imports ${target}`);
     });
     expect(wrong).toEqual([]);
+  });
+
+  test("sibling folders import each other in no cycle, not even types", () => {
+    expect(cyclesOf(importsBetweenSiblings())).toEqual([]);
+  });
+
+  test("the HTTP wire format imports nothing of the server", () => {
+    const protocol = PROGRAM.filter((path) => path.startsWith("src/listeners/http/protocol/"));
+    expect(linesThat(protocol, /from "\.\.\/(?!\.\.\/\.\.\/(base\/|constants\.ts))/, true)).toEqual(
+      [],
+    );
   });
 
   test("each layer is in the table", () => {
@@ -158,7 +201,7 @@ describe("import layers", () => {
   });
 
   // resp may import node:buffer, which only handles bytes.
-  const PURE = PROGRAM.filter((path) => /^(src\/(raft|commands|resp)|test\/checker)\//.test(path));
+  const PURE = PROGRAM.filter((path) => /^src\/(raft|commands|resp|checker)\//.test(path));
   test("raft, commands, resp and checker import no runtime module", () => {
     const wrong = PURE.flatMap((path) =>
       importsOf(path)
@@ -215,7 +258,8 @@ describe("files", () => {
 
   // The arguments of a call are on the stack. Types allow spreading an array of any length only into
   // a rest parameter, so these two rules cover all such calls.
-  const SHIPPED = SOURCES.filter((path) => /^(src|cli)\//.test(path));
+  // The simulator and the checker take no input from clients.
+  const SHIPPED = PROGRAM.filter((path) => !/^src\/(checker|simulator)\//.test(path));
   test("spread no array into a built-in function: use src/base/arrays.ts", () => {
     expect(SHIPPED.flatMap(spreadsIntoBuiltIns)).toEqual([]);
     expect(linesThat(SHIPPED, /\.apply\((null|undefined|this)\b/)).toEqual([]);
@@ -322,6 +366,12 @@ describe("the repository", () => {
       "transport",
     ];
     expect(folders.filter((name) => !FILES.includes(`src/${name}/README.md`))).toEqual([]);
+  });
+
+  test("lists each folder of src/ in src/README.md", () => {
+    const map = read("src/README.md");
+    const folders = new Set(PROGRAM.flatMap((path) => /^src\/(\w+\/)/.exec(path)?.[1] ?? []));
+    expect([...folders].filter((folder) => !map.includes(`\`${folder}\``))).toEqual([]);
   });
 
   test("locks packages by checksum, not by the host of a registry", () => {

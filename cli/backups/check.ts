@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { DATABASE_COUNT } from "../../src/constants.ts";
-import type { NewDirectory } from "../../src/node/backups/new_directory.ts";
+import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupPlace } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
@@ -43,7 +43,7 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
 async function checkLocation(from: string, place: BackupPlace, choice: Choice): Promise<boolean> {
   const { listChains } = await import("../../src/node/backups/layout.ts");
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
-  const { selectChains } = await import("../../src/node/backups/selection.ts");
+  const { selectChains } = await import("../../src/node/restores/selection.ts");
   const { verify } = await import("../../src/node/backups/verify.ts");
   const objects = openBackups(place);
   const { cluster: prefix = "", chain } = choice;

@@ -1,5 +1,9 @@
 import * as v from "valibot";
-import { type GivenMoment, MOMENT_RULE, parseMoment } from "../../src/node/backups/given_moment.ts";
+import {
+  type GivenMoment,
+  MOMENT_RULE,
+  parseMoment,
+} from "../../src/node/restores/given_moment.ts";
 import type { ValueKind } from "../value_kinds.ts";
 
 /** A moment to which data are restored. */

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import type { NewDirectory } from "../../src/node/backups/new_directory.ts";
+import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import { rawValue } from "../client/raw_arguments.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
 import { Progress } from "../data/progress.ts";
@@ -92,7 +92,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
   const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
   try {
     const pattern = rawValue("key", settings.key!);
-    const { savedKeys } = await import("../../src/node/backups/saved_keys.ts");
+    const { savedKeys } = await import("../../src/node/restores/saved_keys.ts");
     const restorer = new Restorer(client, tally, true);
     const look = async ({ storage }: NewDirectory) => {
       for (const item of savedKeys(storage, pattern, settings.db)) {

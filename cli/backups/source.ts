@@ -2,9 +2,9 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LogFields, Logger } from "../../src/base/log.ts";
-import type { GivenMoment } from "../../src/node/backups/given_moment.ts";
-import type { Restored } from "../../src/node/backups/restore_file.ts";
-import type { RestoreOptions } from "../../src/node/backups/restore.ts";
+import type { GivenMoment } from "../../src/node/restores/given_moment.ts";
+import type { Restored } from "../../src/node/restores/restore_file.ts";
+import type { RestoreOptions } from "../../src/node/restores/restore.ts";
 import type { BackupPlace } from "../../src/server/config.ts";
 import type { Progress } from "../data/progress.ts";
 import { checkedValue } from "../checked_value.ts";
@@ -58,7 +58,7 @@ export async function restoreSource(
   if ("file" in source) {
     if (at !== undefined) throw new UsageError("--at: a file has the data of one moment only");
     if (chain !== undefined) throw new UsageError("--chain: a file has no chains");
-    const { restoreFile } = await import("../../src/node/backups/restore_file.ts");
+    const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
     const { info, clusterId }: Restored = await restoreFile({
       file: source.file,
       path,
@@ -70,7 +70,7 @@ export async function restoreSource(
     return { clusterId, index: info.index, timeMs: info.timeMs, from: info.cluster };
   }
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
-  const { KEYS_CACHE_BYTES, restoreMoment } = await import("../../src/node/backups/restore.ts");
+  const { KEYS_CACHE_BYTES, restoreMoment } = await import("../../src/node/restores/restore.ts");
   return await restoreMoment({
     objects: openBackups(source),
     path,

@@ -1,5 +1,5 @@
 import { Prng } from "../../src/base/prng.ts";
-import { Recorder } from "../../test/checker/recorder.ts";
+import { Recorder } from "../../src/checker/recorder.ts";
 import {
   outcomeOf,
   readOf,
@@ -7,7 +7,7 @@ import {
   storedKeys,
   UNKNOWN,
   Workload,
-} from "../../test/checker/workload.ts";
+} from "../../src/checker/workload.ts";
 import { callWithin, Connections, type Endpoint } from "./endpoint.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";

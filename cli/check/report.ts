@@ -1,6 +1,6 @@
 import { pushAll } from "../../src/base/arrays.ts";
-import { explain, type Verdict } from "../../test/checker/check.ts";
-import type { Recorder } from "../../test/checker/recorder.ts";
+import { explain, type Verdict } from "../../src/checker/check.ts";
+import type { Recorder } from "../../src/checker/recorder.ts";
 
 export interface CheckResult {
   readonly seed: number;

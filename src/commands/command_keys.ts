@@ -2,8 +2,8 @@ import type { Bytes } from "../base/bytes.ts";
 import type { RunnableCommand } from "./command.ts";
 import type { FoundKey } from "./found_key.ts";
 import { parseOffset } from "./parse.ts";
-import { statusesOf } from "./metadata/metadata.ts";
-import { type CommandMetadata, type KeySpec } from "./metadata/types.ts";
+import { statusesOf } from "./command_docs/metadata.ts";
+import { type CommandMetadata, type KeySpec } from "./command_docs/types.ts";
 
 /** Whether any request of the command can name a key. */
 export function mayHaveKeys(metadata: CommandMetadata): boolean {

@@ -13,13 +13,13 @@ import {
 } from "../storage/wall_offsets.ts";
 import type { Denial } from "./acl/denial.ts";
 import type { EffectsView } from "./effects_view.ts";
-import type { IdempotencyTable } from "../storage/beside_keys/idempotency.ts";
+import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
-import type { SettingsTable } from "../storage/beside_keys/settings.ts";
-import type { StreamTable } from "../storage/beside_keys/stream_position.ts";
-import type { SourceTable } from "../storage/beside_keys/source.ts";
-import type { User, UsersTable } from "../storage/beside_keys/users.ts";
+import type { SettingsTable } from "../storage/metadata/settings.ts";
+import type { StreamTable } from "../storage/metadata/stream_position.ts";
+import type { SourceTable } from "../storage/metadata/source.ts";
+import type { User, UsersTable } from "../storage/metadata/users.ts";
 import type { KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
 import type { KeyType } from "../storage/types.ts";
 

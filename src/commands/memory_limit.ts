@@ -1,5 +1,5 @@
 import { ErrorReply } from "../resp/reply.ts";
-import type { SettingsTable } from "../storage/beside_keys/settings.ts";
+import type { SettingsTable } from "../storage/metadata/settings.ts";
 
 /** The parameter that overrides the limit for the memory of a command; 0: by the smallest member. */
 export const COMMAND_MEMORY = "command-memory-limit";

@@ -8,7 +8,7 @@ import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
 import type { CommandFigures } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
-import type { SnapshotCounts } from "./snapshots/snapshots.ts";
+import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 
 export interface MetricSources {
   readonly server: Server;

@@ -7,7 +7,7 @@ import { type Net, SYSTEM_NET } from "../transport/net.ts";
 
 /**
  * What a node uses of the outside world, except its disk (server/node_storage.ts). The simulator in
- * test/simulator supplies its own.
+ * src/simulator supplies its own.
  */
 export interface Outside {
   readonly clock: Clock;

@@ -6,7 +6,7 @@ import type { NodeId, RaftCore } from "../raft/types.ts";
 import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
 import type { Identity } from "../storage/log/types.ts";
 import type { RedisOperations } from "../storage/redis_operations.ts";
-import type { BesideKeys } from "./beside_keys.ts";
+import type { Metadata } from "./metadata.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep } from "./clients/inner_session.ts";
@@ -33,7 +33,7 @@ export interface RaftGroupOptions {
   readonly identity: Identity;
   readonly link: PeerLink;
   readonly ops: RedisOperations;
-  readonly beside: BesideKeys;
+  readonly beside: Metadata;
   readonly writes: Writes;
   readonly clock: Clock;
   readonly prng: Prng;

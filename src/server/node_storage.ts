@@ -27,10 +27,10 @@ import {
 } from "../storage/snapshots/state_file.ts";
 import { SnapshotStore } from "../storage/snapshots/store.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
-import { type BesideKeys, makeBesideKeys } from "./beside_keys.ts";
+import { makeMetadata, type Metadata } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
-import { RdbFiles } from "./rdb/rdb_files.ts";
-import { type RdbFile, type RdbTask, writeRdbAside } from "./rdb/task.ts";
+import { RdbFiles } from "./rdb_export/rdb_files.ts";
+import { type RdbFile, type RdbTask, writeRdbAside } from "./rdb_export/task.ts";
 
 /** A log that is due for compaction fills this many of its databases. */
 const LOG_DATABASES = 4;
@@ -42,7 +42,7 @@ export interface NodeStorage {
   readonly log: RaftLog;
   readonly ops: SqlRedisOperations;
   /** The parts of the state that are not keys. */
-  readonly beside: BesideKeys;
+  readonly beside: Metadata;
   /** The received snapshot. */
   readonly snapshots: SnapshotStore;
   /** The snapshots of this node's own state. */
@@ -63,7 +63,7 @@ export interface NodeStorage {
   close(): Promise<void>;
 }
 
-/** What storage uses of the outside world. The simulator in test/simulator supplies its own. */
+/** What storage uses of the outside world. The simulator in src/simulator supplies its own. */
 export interface StorageOutside {
   readonly clock: Clock;
   readonly entropy: Entropy;
@@ -156,7 +156,7 @@ function open(
       state = openState(driver, directory.statePath);
     }
     convertState(state, { logger: options.logger, clock });
-    const beside = makeBesideKeys(options.changesBytes);
+    const beside = makeMetadata(options.changesBytes);
     const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = beside;
     const ops = new SqlRedisOperations(state, {
       cacheBytes: options.cacheBytes,

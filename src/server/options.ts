@@ -10,7 +10,7 @@ import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
 import type { Clock } from "../base/clock.ts";
 import type { PeerLink } from "./cluster/peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
-import type { BesideKeys } from "./beside_keys.ts";
+import type { Metadata } from "./metadata.ts";
 
 /** The parts and settings of a server. */
 export interface ServerOptions {
@@ -18,7 +18,7 @@ export interface ServerOptions {
   readonly log: LogStore;
   readonly ops: RedisOperations;
   /** Belongs to the same state as `ops`. */
-  readonly beside: BesideKeys;
+  readonly beside: Metadata;
   readonly clock: Clock;
   readonly time: LogClock;
   readonly logger: Logger;

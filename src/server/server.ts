@@ -21,7 +21,7 @@ import type { Identity } from "../storage/log/types.ts";
 import { readTogether, type RedisOperations } from "../storage/redis_operations.ts";
 import { Answers } from "./clients/answers.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
-import { nextForgettingMs } from "./beside_keys.ts";
+import { nextForgettingMs } from "./metadata.ts";
 import { Admission } from "./admission/admission.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
 import { LongWrites } from "./admission/long_writes.ts";

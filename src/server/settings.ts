@@ -5,7 +5,7 @@ import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
 import { err, ErrorReply } from "../resp/reply.ts";
-import { hashPassword } from "../storage/beside_keys/users.ts";
+import { hashPassword } from "../storage/metadata/users.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
 import type { Server } from "./server.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { CheckClients } from "../../cli/check/clients.ts";
 import { Endpoint } from "../../cli/check/endpoint.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { explain } from "../checker/check.ts";
+import { explain } from "../../src/checker/check.ts";
 import { type ClusterNode, equalStates } from "../system/cluster/cluster.ts";
 import { type Runtime, sleep } from "../system/harness.ts";
 import { type Fault, type FaultName, FAULTS } from "./faults.ts";

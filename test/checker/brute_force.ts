@@ -1,5 +1,5 @@
-import { MODELS, type State } from "./models.ts";
-import { isRead, type Operation } from "./operation.ts";
+import { MODELS, type State } from "../../src/checker/models.ts";
+import { isRead, type Operation } from "../../src/checker/operation.ts";
 
 /** Whether some order explains a short history of one key. Tries all orders, by the definition. */
 export function isLinearizable(operations: readonly Operation[], start: State = null): boolean {

@@ -1,9 +1,14 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import { isLinearizable } from "./brute_force.ts";
-import { checkHistory, checkKey, explain } from "./check.ts";
-import { MODELS, type State } from "./models.ts";
-import { isRead, type ModelName, type Operation, type OperationName } from "./operation.ts";
+import { checkHistory, checkKey, explain } from "../../src/checker/check.ts";
+import { MODELS, type State } from "../../src/checker/models.ts";
+import {
+  isRead,
+  type ModelName,
+  type Operation,
+  type OperationName,
+} from "../../src/checker/operation.ts";
 
 type Line = readonly [
   name: OperationName,

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { checkKey, explain } from "./check.ts";
-import type { ModelName, OperationName } from "./operation.ts";
-import { Recorder, stateOf } from "./recorder.ts";
-import { type Request, UNKNOWN } from "./workload.ts";
+import { checkKey, explain } from "../../src/checker/check.ts";
+import type { ModelName, OperationName } from "../../src/checker/operation.ts";
+import { Recorder, stateOf } from "../../src/checker/recorder.ts";
+import { type Request, UNKNOWN } from "../../src/checker/workload.ts";
 
 /** A command, its value and its reply ("?": unknown outcome), or a call of `settle`. */
 type Step = readonly [OperationName, string | undefined, string | number | null] | "settle";

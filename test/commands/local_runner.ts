@@ -8,8 +8,8 @@ import { resolve } from "../../src/commands/table.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../src/constants.ts";
 import { encodeReply, type Protocol } from "../../src/resp/encoder.ts";
 import { ErrorReply, OK, type Reply } from "../../src/resp/reply.ts";
-import { RowsTable } from "../../src/storage/beside_keys/rows_table.ts";
-import { ScriptsTable } from "../../src/storage/beside_keys/scripts.ts";
+import { RowsTable } from "../../src/storage/metadata/rows_table.ts";
+import { ScriptsTable } from "../../src/storage/metadata/scripts.ts";
 import type { RedisOperations } from "../../src/storage/redis_operations.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 

@@ -5,11 +5,11 @@ import { DataContext } from "../../src/commands/data_context.ts";
 import { resolve } from "../../src/commands/table.ts";
 import { SCRIPT_UNITS_MAX, SCRIPT_UNITS_MAX_BEFORE } from "../../src/constants.ts";
 import type { ErrorReply } from "../../src/resp/reply.ts";
-import { makeBesideKeys } from "../../src/server/beside_keys.ts";
+import { makeMetadata } from "../../src/server/metadata.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 
 test("how much a script may do is told by the version of the log", () => {
-  const context = new DataContext(new ModelRedisOperations(), new Prng(1), makeBesideKeys());
+  const context = new DataContext(new ModelRedisOperations(), new Prng(1), makeMetadata());
   const argv = ["EVAL", "while true do end", "0"];
   const { run } = resolve(argv) as DataCommand;
   for (const [version, units] of [[1, SCRIPT_UNITS_MAX_BEFORE], [2, SCRIPT_UNITS_MAX]]) {

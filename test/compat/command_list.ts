@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { commands } from "../../src/commands/table.ts";
-import { loadMetadata } from "../../src/commands/metadata/metadata.ts";
+import { loadMetadata } from "../../src/commands/command_docs/metadata.ts";
 import { NEWER_NOT_OFFERED, NOT_OFFERED, PARTIAL } from "./command_notes.ts";
 
 /** The path of the stored list. */

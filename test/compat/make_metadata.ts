@@ -1,5 +1,5 @@
 /**
- * Writes src/commands/metadata/redis_7_0.json from a running redis-server 7.0: `bun
+ * Writes src/commands/command_docs/redis_7_0.json from a running redis-server 7.0: `bun
  * test/compat/make_metadata.ts`. The file has one line per command, sorted, with its COMMAND INFO
  * and COMMAND DOCS. RESP3 replies are converted to JSON: a map is an object, a set is {"~": […]}, a
  * set of statuses {"~+": […]}, and a bulk string a string.
@@ -12,7 +12,7 @@ import { utf8Decode } from "../../src/base/bytes.ts";
 
 type Json = string | number | readonly Json[] | { readonly [key: string]: Json };
 
-const TARGET = join(import.meta.dirname ?? ".", "../../src/commands/metadata/redis_7_0.json");
+const TARGET = join(import.meta.dirname ?? ".", "../../src/commands/command_docs/redis_7_0.json");
 
 /** Converts a decoded reply to JSON. Throws for types that the file format lacks. */
 function toJson(reply: Decoded): Json {

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
 import fc from "fast-check";
-import { HeldBody } from "../../src/http/request_body.ts";
-import { RequestReader } from "../../src/http/request_reader.ts";
-import { HttpSyntaxError } from "../../src/http/syntax_error.ts";
+import { HeldBody } from "../../src/listeners/http/protocol/request_body.ts";
+import { RequestReader } from "../../src/listeners/http/protocol/request_reader.ts";
+import { HttpSyntaxError } from "../../src/listeners/http/protocol/syntax_error.ts";
 import { makeHttpApp } from "../../src/listeners/http_app.ts";
 import { parseCommand, parsePipeline } from "../../src/listeners/http/json.ts";
 import { fakeExecutor } from "../listeners/http/fake_app.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
 import fc from "fast-check";
-import { parseChunk, parseOffer, parseState } from "../../src/node/snapshots/frames.ts";
+import { parseChunk, parseOffer, parseState } from "../../src/node/snapshot_transfer/frames.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../src/raft/message.ts";
 import type { Message } from "../../src/raft/types.ts";

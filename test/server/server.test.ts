@@ -13,7 +13,7 @@ import { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import { NOTHING_APPLIED, type RedisOperations } from "../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
-import { makeBesideKeys } from "../../src/server/beside_keys.ts";
+import { makeMetadata } from "../../src/server/metadata.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
 
 const OPTIONS = {
@@ -57,7 +57,7 @@ beforeEach(() => {
     raft: raft as RaftCore,
     log: { identity, hardState } as Partial<RaftLog> as RaftLog,
     ops: ops as RedisOperations,
-    beside: makeBesideKeys(),
+    beside: makeMetadata(),
     clock,
     time: fakeTime(clock, ops as RedisOperations),
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },

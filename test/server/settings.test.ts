@@ -8,8 +8,8 @@ import { err, type Reply } from "../../src/resp/reply.ts";
 import type { Server } from "../../src/server/server.ts";
 import { Settings, type SettingsOptions } from "../../src/server/settings.ts";
 import { SYSTEM_DISK } from "../../src/storage/disk.ts";
-import { SettingsTable } from "../../src/storage/beside_keys/settings.ts";
-import { UsersTable } from "../../src/storage/beside_keys/users.ts";
+import { SettingsTable } from "../../src/storage/metadata/settings.ts";
+import { UsersTable } from "../../src/storage/metadata/users.ts";
 import { SILENT } from "./fakes.ts";
 
 /** A node's settings, and a fake of its server, which knows `version`. */

@@ -1,6 +1,6 @@
 import process from "node:process";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { simulate } from "./simulation.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
 
 // Runs the seeds of bugs that the simulator has found. Usage: bun run found-seeds. Exit code 1 if one
 // fails.

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { runSeeds } from "./many.ts";
-import { simulate } from "./simulation.ts";
+import { runSeeds } from "../../src/simulator/many.ts";
+import { simulate } from "../../src/simulator/simulation.ts";
 
 /** Virtual time takes long on a busy machine. */
 const SLOW_MS = 600_000;

@@ -5,9 +5,9 @@ import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { entriesOf, plain, snapshotAt, stored } from "../storage/log/fixture.ts";
 import { compareWithModel } from "../storage/log/model.ts";
 import { type LogPlace, raftLogSuite } from "../storage/log/suite.ts";
-import { MemoryMachine } from "./nodes/machine.ts";
-import { Process } from "./process.ts";
-import { Scheduler } from "./scheduler.ts";
+import { MemoryMachine } from "../../src/simulator/nodes/machine.ts";
+import { Process } from "../../src/simulator/process.ts";
+import { Scheduler } from "../../src/simulator/scheduler.ts";
 
 const real = await loadSqlite();
 

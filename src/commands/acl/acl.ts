@@ -17,7 +17,7 @@ import { localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
-import type { Selector } from "../../storage/beside_keys/users.ts";
+import type { Selector } from "../../storage/metadata/users.ts";
 import { redactRange } from "../redact.ts";
 
 /** The most bits that ACL GENPASS generates. */

@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Selector } from "../../storage/beside_keys/users.ts";
+import type { Selector } from "../../storage/metadata/users.ts";
 import type { CommandKind } from "./user.ts";
 import type { Command } from "../command.ts";
-import { loadMetadata, statusesOf } from "../metadata/metadata.ts";
-import { type CommandMetadata } from "../metadata/types.ts";
+import { loadMetadata, statusesOf } from "../command_docs/metadata.ts";
+import { type CommandMetadata } from "../command_docs/types.ts";
 
 /** A command, container or subcommand of the catalog. */
 export interface CatalogCommand {

@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
-import type { User } from "../../storage/beside_keys/users.ts";
+import type { User } from "../../storage/metadata/users.ts";
 import { kindOf } from "./catalog.ts";
 import {
   defaultUser,

@@ -1,6 +1,6 @@
 import type { Denial } from "./denial.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { Selector, User } from "../../storage/beside_keys/users.ts";
+import type { Selector, User } from "../../storage/metadata/users.ts";
 import { type Catalog, commandsOf } from "./catalog.ts";
 import type { RunnableCommand } from "../command.ts";
 import { findKeys, mayHaveKeys } from "../command_keys.ts";

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { KeyPattern, Selector, User } from "../../storage/beside_keys/users.ts";
+import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 import { type Catalog, CommandSet, commandsOf } from "./catalog.ts";
 import { CATEGORIES } from "./user.ts";
 

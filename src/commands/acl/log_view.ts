@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { User } from "../../storage/beside_keys/users.ts";
+import type { User } from "../../storage/metadata/users.ts";
 
 /** An entry of ACL LOG: what was refused, to whom, and how often. */
 export interface AclLogEntry {

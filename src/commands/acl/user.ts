@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { hashPassword } from "../../storage/beside_keys/users.ts";
-import type { KeyPattern, Selector, User } from "../../storage/beside_keys/users.ts";
+import { hashPassword } from "../../storage/metadata/users.ts";
+import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
 export type CommandKind = "command" | "container" | "subcommand" | undefined;

@@ -5,7 +5,7 @@ import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
-import type { RowsTable } from "../../storage/beside_keys/rows_table.ts";
+import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { errQuoting } from "../help.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
 

@@ -1,10 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { REDIS_VERSION, SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import type { RowsTable } from "../../storage/beside_keys/rows_table.ts";
+import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { Libraries } from "./library.ts";
 import { LuaEngine } from "../../scripting/lua_engine.ts";
-import { ScriptsTable } from "../../storage/beside_keys/scripts.ts";
+import { ScriptsTable } from "../../storage/metadata/scripts.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 
 /** Receives the commands that scripts call for clients of this node. */

@@ -14,9 +14,9 @@ import { localCommand, localContainer, type LocalRun } from "../define_local.ts"
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { loadMetadata } from "../metadata/metadata.ts";
-import type { Metadata } from "../metadata/types.ts";
-import { statusesOf, toReply } from "../metadata/metadata.ts";
+import { loadMetadata } from "../command_docs/metadata.ts";
+import type { Metadata } from "../command_docs/types.ts";
+import { statusesOf, toReply } from "../command_docs/metadata.ts";
 import { optionName } from "../parse.ts";
 
 /** All commands by name in lower case. */

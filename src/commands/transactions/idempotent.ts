@@ -7,7 +7,7 @@ import {
 } from "../../constants.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
-import { fingerprint } from "../../storage/beside_keys/idempotency.ts";
+import { fingerprint } from "../../storage/metadata/idempotency.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
-import type { HttpResponse } from "../../http/response.ts";
+import type { HttpResponse } from "../http/protocol/response.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
 import { type Access, type Authorizer, bearerToken } from "../http/auth.ts";

@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import type { Bytes } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
-import type { HttpResponse } from "../../http/response.ts";
+import type { HttpResponse } from "../http/protocol/response.ts";
 import type { HttpResponses } from "../http/response.ts";
 import { type HttpExecutor, HttpProblem } from "../http/types.ts";
 

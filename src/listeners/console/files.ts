@@ -2,8 +2,8 @@ import { Buffer } from "node:buffer";
 import { gunzipSync } from "node:zlib";
 import type { Bytes } from "../../base/bytes.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
-import { HttpResponse } from "../../http/response.ts";
+import type { HttpRequest } from "../http/protocol/request_body.ts";
+import { HttpResponse } from "../http/protocol/response.ts";
 
 /** A file of the console, as `console/build.ts` makes it. */
 interface ConsoleFile {

@@ -1,6 +1,6 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import type { HttpResponse } from "../../http/response.ts";
+import type { HttpResponse } from "../http/protocol/response.ts";
 import { queryArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
 import type { HttpResponses } from "../http/response.ts";

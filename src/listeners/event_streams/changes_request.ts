@@ -1,4 +1,4 @@
-import type { HttpRequest } from "../../http/request_body.ts";
+import type { HttpRequest } from "../http/protocol/request_body.ts";
 import { percentDecode } from "../http/arguments.ts";
 import { ChangeStream, goneProblem, parseCursor } from "../event_streams/change_stream.ts";
 import type { EventSource } from "../event_streams/event_stream.ts";

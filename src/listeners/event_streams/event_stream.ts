@@ -1,5 +1,5 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import type { BodyStream } from "../../http/response.ts";
+import type { BodyStream } from "../http/protocol/response.ts";
 
 /** The source of an event stream. All text is in the format of server-sent events, in UTF-8. */
 export interface EventSource {

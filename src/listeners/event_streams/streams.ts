@@ -1,4 +1,4 @@
-import type { BodyStream } from "../../http/response.ts";
+import type { BodyStream } from "../http/protocol/response.ts";
 import { type EventSource, EventStream } from "./event_stream.ts";
 import type { HttpCounts } from "../http/counts.ts";
 import { HttpProblem } from "../http/types.ts";

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { HTTP_BODIES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
-import type { RequestBody } from "../../http/request_body.ts";
+import type { RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
 

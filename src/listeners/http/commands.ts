@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
-import type { HttpResponse } from "../../http/response.ts";
+import type { HttpResponse } from "./protocol/response.ts";
 import { ErrorReply, TransactionReply } from "../../resp/reply.ts";
 import type { Access } from "./auth.ts";
 import type { ReplyFormat, RequestOptions } from "./request_options.ts";

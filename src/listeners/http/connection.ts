@@ -1,10 +1,10 @@
 import type { Buffer } from "node:buffer";
 import { utf8Encode } from "../../base/bytes.ts";
 import { INPUT_HIGH_WATER_BYTES } from "../../constants.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
-import { type IncomingRequest, RequestReader } from "../../http/request_reader.ts";
-import { HttpResponse } from "../../http/response.ts";
-import { HttpSyntaxError } from "../../http/syntax_error.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
+import { type IncomingRequest, RequestReader } from "./protocol/request_reader.ts";
+import { HttpResponse } from "./protocol/response.ts";
+import { HttpSyntaxError } from "./protocol/syntax_error.ts";
 import type { OutputTurns } from "../output_turns.ts";
 import { HttpOutput } from "./output.ts";
 import { errorJson } from "./reply.ts";

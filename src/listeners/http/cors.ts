@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
-import { HttpResponse } from "../../http/response.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
+import { HttpResponse } from "./protocol/response.ts";
 
 /**
  * Decides which web pages may use the listener. `origins`: "*", or origins separated by commas;

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { HttpProblem } from "./types.ts";
 

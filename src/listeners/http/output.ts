@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
-import { type BodyStream, encodeHead, type HttpResponse } from "../../http/response.ts";
+import { type BodyStream, encodeHead, type HttpResponse } from "./protocol/response.ts";
 import type { OutputTurns } from "../output_turns.ts";
 import { LONG_OUTPUT_BYTES, writeParts, writeShort } from "../socket_writes.ts";
 import { OutputQueue } from "../output_queue.ts";

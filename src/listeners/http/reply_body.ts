@@ -1,6 +1,6 @@
 import { utf8Encode } from "../../base/bytes.ts";
 import type { CopiesView } from "../../commands/server/cluster_view.ts";
-import type { BodyStream } from "../../http/response.ts";
+import type { BodyStream } from "./protocol/response.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes, ReplySlices } from "../../resp/reply_slices.ts";
 import type { ReplyFormat } from "./request_options.ts";

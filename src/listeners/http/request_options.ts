@@ -7,7 +7,7 @@ import {
   IDEMPOTENCY_TTL_DEFAULT_MS,
   IDEMPOTENCY_TTL_MAX_MS,
 } from "../../constants.ts";
-import type { HttpRequest } from "../../http/request_body.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
 import { HttpProblem } from "./types.ts";
 import { indexOfSyncToken } from "./sync_token.ts";
 

@@ -1,6 +1,6 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
-import { HttpResponse } from "../../http/response.ts";
+import { HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { HttpCounts } from "./counts.ts";

@@ -1,5 +1,5 @@
 import { type Context, Hono, type Next } from "hono";
-import type { HttpResponse } from "../../http/response.ts";
+import type { HttpResponse } from "./protocol/response.ts";
 
 /**
  * The routes of the listener, which Hono's router chooses. Requests are read from plain sockets and

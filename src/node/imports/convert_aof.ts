@@ -6,7 +6,7 @@ import { type AofCommand, AofFileReader } from "../../commands/rdb/aof_file_read
 import { RdbFileError, type RdbItem } from "../../commands/rdb/file_reader.ts";
 import { temporaryPath } from "../../storage/snapshots/snapshot.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
-import { NewDirectory } from "../backups/new_directory.ts";
+import { NewDirectory } from "../restores/new_directory.ts";
 import { DataLoader, type LoadingTarget } from "./data_loader.ts";
 import { libraryCommand, Replay } from "./replay.ts";
 

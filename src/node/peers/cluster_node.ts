@@ -33,7 +33,7 @@ import { Feed } from "./feed.ts";
 import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, OTHER_CLUSTER, PeerRequests } from "./requests.ts";
 import { MemberSearch, type Whereabouts } from "./search.ts";
-import { type SnapshotCounts, Snapshots } from "../snapshots/snapshots.ts";
+import { type SnapshotCounts, Snapshots } from "../snapshot_transfer/snapshots.ts";
 
 const APART_NOTICE_MS = 30_000;
 const APART_HINT =

@@ -9,7 +9,7 @@ import type { LogStore } from "../../storage/log/types.ts";
 import { joinAddress, splitAddress } from "../../transport/address.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
-import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
 /** The size of an answer, and how long it may wait for entries. */

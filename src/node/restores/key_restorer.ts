@@ -12,7 +12,7 @@ import type { Access } from "../../listeners/http/auth.ts";
 import { HttpProblem } from "../../listeners/http/types.ts";
 import type { SelfCommand } from "../../runtime/self_command.ts";
 import type { BackupPlace, ServeConfig } from "../../server/config.ts";
-import { MOMENT_RULE, parseMoment } from "../backups/given_moment.ts";
+import { MOMENT_RULE, parseMoment } from "./given_moment.ts";
 import { KeyWriter, type KeyWriterOptions } from "./key_writer.ts";
 import { ReaderProcess } from "./reader_process.ts";
 import type { RestoreTask } from "./task.ts";

@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { KeyVersion } from "../../listeners/console/api_types.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
-import type { ReplayObserver } from "../backups/replay.ts";
-import { SavedKeys } from "../backups/saved_keys.ts";
+import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
+import type { ReplayObserver } from "./replay.ts";
+import { SavedKeys } from "./saved_keys.ts";
 import { entryTimeMs } from "../backups/source.ts";
 
 /** With more versions, only the last one of each interval is kept. */

@@ -9,10 +9,10 @@ import { giveWay } from "../../runtime/priority.ts";
 import { diskReserveBytes } from "../../server/cluster/disk_guard.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { BackupError } from "../backups/copy_file.ts";
-import type { NewDirectory } from "../backups/new_directory.ts";
+import type { NewDirectory } from "./new_directory.ts";
 import { openBackups } from "../backups/open_store.ts";
-import { KEYS_CACHE_BYTES, restoreMoment } from "../backups/restore.ts";
-import { SavedKeys, type SavedName } from "../backups/saved_keys.ts";
+import { KEYS_CACHE_BYTES, restoreMoment } from "./restore.ts";
+import { SavedKeys, type SavedName } from "./saved_keys.ts";
 import { KeyVersions } from "./key_versions.ts";
 import type { RestoreOrder, RestoreTask } from "./task.ts";
 

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { BackupPlace } from "../../server/config.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
-import type { Selection } from "../backups/selection.ts";
+import type { Selection } from "./selection.ts";
 
 /**
  * What a node asks of the process that reads a backup. It goes through a pipe, where no list of

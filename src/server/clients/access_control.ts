@@ -17,7 +17,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
 import { ACL_LOG_DEFAULT } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
-import { hashPassword, type User, type UsersTable } from "../../storage/beside_keys/users.ts";
+import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
 import type { Answers } from "./answers.ts";
 import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { EventClass, Notifier } from "../../commands/data_context.ts";
-import type { TouchKind } from "../../storage/beside_keys/change_recorder.ts";
+import type { TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { ClientNotifications } from "./notifications.ts";
 import type { PubSub } from "./pubsub.ts";

@@ -9,8 +9,8 @@ import {
 } from "../../commands/acl/rest_token.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { SettingsTable } from "../../storage/beside_keys/settings.ts";
-import { hashPassword } from "../../storage/beside_keys/users.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
+import { hashPassword } from "../../storage/metadata/users.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import type { AccessControl } from "./access_control.ts";
 

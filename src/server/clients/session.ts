@@ -7,7 +7,7 @@ import type { Reply } from "../../resp/reply.ts";
 import { InProgress } from "./in_progress.ts";
 import type { Subscription } from "./pubsub.ts";
 import { Transaction } from "./transaction.ts";
-import type { User } from "../../storage/beside_keys/users.ts";
+import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnLack } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";

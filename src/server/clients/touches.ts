@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { ChangeRecorder, TouchKind } from "../../storage/beside_keys/change_recorder.ts";
+import type { ChangeRecorder, TouchKind } from "../../storage/metadata/change_recorder.ts";
 
 /** Is told of each change of a key or database, while it is not idle. */
 export interface TouchListener {

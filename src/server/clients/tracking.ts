@@ -8,7 +8,7 @@ import {
   type TrackingState,
 } from "../../commands/connection/tracking_view.ts";
 import { PushReply } from "../../resp/reply.ts";
-import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
+import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { Answers } from "./answers.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Session } from "./session.ts";

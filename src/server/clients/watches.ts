@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { isAside, type TouchKind } from "../../storage/beside_keys/change_recorder.ts";
+import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { TouchListener } from "./touches.ts";
 
 /** A watched key as it was. `version` 0: the key did not exist, or had expired. */

@@ -6,7 +6,7 @@ import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { User } from "../../storage/beside_keys/users.ts";
+import type { User } from "../../storage/metadata/users.ts";
 
 /**
  * `AS_NAME, user, word …`: a command of the log that every node checks against the user's rules.

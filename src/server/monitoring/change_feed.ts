@@ -1,4 +1,4 @@
-import type { Change, ChangesTable, EntryChanges } from "../../storage/beside_keys/changes.ts";
+import type { Change, ChangesTable, EntryChanges } from "../../storage/metadata/changes.ts";
 
 export type { Change, EntryChanges };
 

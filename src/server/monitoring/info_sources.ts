@@ -4,7 +4,7 @@ import type { LogStore } from "../../storage/log/types.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import type { ServeConfig } from "../config.ts";
 import type { Limits } from "../limits.ts";
-import type { Dumps } from "../rdb/dumps.ts";
+import type { Dumps } from "../rdb_export/dumps.ts";
 import type { Server } from "../server.ts";
 
 /** The sources of INFO. */

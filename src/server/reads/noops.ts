@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
-import type { SourceTable } from "../../storage/beside_keys/source.ts";
+import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Session } from "../clients/session.ts";
 import { commandBytes } from "../entries/batch.ts";

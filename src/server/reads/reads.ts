@@ -11,7 +11,7 @@ import { readTogether, type RedisOperations } from "../../storage/redis_operatio
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
 import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
-import type { BesideKeys } from "../beside_keys.ts";
+import type { Metadata } from "../metadata.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
@@ -34,7 +34,7 @@ export interface ReadsOptions {
   readonly time: LogClock;
   readonly prng: Prng;
   readonly scripting: ScriptSurroundings;
-  readonly beside: Pick<BesideKeys, "source">;
+  readonly beside: Pick<Metadata, "source">;
   readonly link: PeerLink;
   /** The run of this node's process: it must not take an answer to an earlier run for its own. */
   readonly incarnation: number;

@@ -11,7 +11,7 @@ import { since } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
-import type { SourceState, SourceTable } from "../../storage/beside_keys/source.ts";
+import type { SourceState, SourceTable } from "../../storage/metadata/source.ts";
 import { Aborted } from "../writes/undo.ts";
 
 /** Names what concerns the followed server in the log. No client can send it. */

@@ -6,7 +6,7 @@ import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import { COMMAND_MEMORY_VERSION } from "../../commands/memory_limit.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { SourceTable } from "../../storage/beside_keys/source.ts";
+import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import { CannotFollow } from "./full_sync.ts";

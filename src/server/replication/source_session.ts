@@ -6,7 +6,7 @@ import { isTooMuchMemory, tooLargeToCopy } from "../../commands/memory_limit.ts"
 import { RdbFileError, ValueTooLarge } from "../../commands/rdb/file_reader.ts";
 import { ProtocolError, RequestDecoder } from "../../resp/decoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { SourceState } from "../../storage/beside_keys/source.ts";
+import type { SourceState } from "../../storage/metadata/source.ts";
 import { CannotFollow, readFile, SyncedData, type SyncStep } from "./full_sync.ts";
 import { STALE } from "./source_command.ts";
 import { SourceError, SourceSocket } from "./source_socket.ts";

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { EXPIRE_KEYS_PER_ENTRY } from "../../constants.ts";
-import type { ChangeRecorder } from "../../storage/beside_keys/change_recorder.ts";
+import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 
 /**
  * Deletes a bounded number of expired keys and hash fields; later entries delete the rest. Returns

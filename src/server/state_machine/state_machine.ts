@@ -14,7 +14,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
-import type { BesideKeys } from "../beside_keys.ts";
+import type { Metadata } from "../metadata.ts";
 import { type Batch, type BatchCommand, decodeBatch, type Segment } from "../entries/batch.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
@@ -72,7 +72,7 @@ export class StateMachine implements Applying {
   /** The random numbers of the entry that is being applied. */
   #prng = new Prng(0);
   readonly #prefetcher: KeyPrefetcher;
-  readonly #beside: BesideKeys;
+  readonly #beside: Metadata;
   readonly #pieces: Pieces;
   #index = 0;
   #position = 0;
@@ -93,7 +93,7 @@ export class StateMachine implements Applying {
 
   constructor(
     ops: RedisOperations,
-    beside: BesideKeys,
+    beside: Metadata,
     waiters: Waiters,
     local: LocalReplies,
     undo: UndoOptions,

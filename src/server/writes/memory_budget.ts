@@ -6,7 +6,7 @@ import {
 } from "../../commands/memory_limit.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
-import type { SettingsTable } from "../../storage/beside_keys/settings.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import type { Writes } from "./writes.ts";
 

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { PiecesTable } from "../../storage/beside_keys/pieces.ts";
+import type { PiecesTable } from "../../storage/metadata/pieces.ts";
 import {
   argumentsBytes,
   type BatchCommand,

@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import type { SideTable } from "../beside_keys/side_table.ts";
+import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import { CacheRecord, PAGE } from "../cache/record.ts";
 import { type AppliedState } from "../redis_operations.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, writeBytes } from "../../base/bytes.ts";
-import { isAside, type TouchKind } from "../beside_keys/change_recorder.ts";
+import { isAside, type TouchKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
 import { ABSENT, type CacheRecord, DETAILS_BYTES, STORED, TREE } from "../cache/record.ts";
 import { KEY_BYTES } from "../data_bytes.ts";

@@ -1,8 +1,8 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import type { ChangeRecorder, TouchKind } from "../beside_keys/change_recorder.ts";
-import type { SideTable } from "../beside_keys/side_table.ts";
+import type { ChangeRecorder, TouchKind } from "../metadata/change_recorder.ts";
+import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import { isLive, StateFlusher } from "../flush/flusher.ts";

@@ -1,6 +1,6 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
-import type { ChangeRecorder } from "../beside_keys/change_recorder.ts";
-import type { SideTable } from "../beside_keys/side_table.ts";
+import type { ChangeRecorder } from "../metadata/change_recorder.ts";
+import type { SideTable } from "../metadata/side_table.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import type { Checkpointer } from "../flush/checkpointer.ts";
 

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { AsideKind } from "../beside_keys/change_recorder.ts";
+import type { AsideKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
 import type { CacheRecord } from "../cache/record.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";

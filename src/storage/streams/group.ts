@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import type { AsideKind } from "../beside_keys/change_recorder.ts";
+import type { AsideKind } from "../metadata/change_recorder.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { PagedValue } from "../pages/paged_value.ts";

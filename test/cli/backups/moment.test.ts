@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseMoment } from "../../../src/node/backups/given_moment.ts";
+import { parseMoment } from "../../../src/node/restores/given_moment.ts";
 
 const NOW = Date.UTC(2026, 4, 4, 12);
 

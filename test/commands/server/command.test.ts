@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Command } from "../../../src/commands/command.ts";
-import { jsonCommands } from "../../../src/commands/metadata/json.ts";
-import { loadMetadata, statusesOf } from "../../../src/commands/metadata/metadata.ts";
-import { changedCommands, newerCommands } from "../../../src/commands/metadata/newer.ts";
-import { ownCommands } from "../../../src/commands/metadata/own.ts";
+import { jsonCommands } from "../../../src/commands/command_docs/json.ts";
+import { loadMetadata, statusesOf } from "../../../src/commands/command_docs/metadata.ts";
+import { changedCommands, newerCommands } from "../../../src/commands/command_docs/newer.ts";
+import { ownCommands } from "../../../src/commands/command_docs/own.ts";
 import { commands } from "../../../src/commands/table.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import { decodeReply } from "../../compat/decode_reply.ts";

@@ -2,8 +2,8 @@
 import process from "node:process";
 import type { Buffer } from "node:buffer";
 import { fromUint8Array } from "../../../src/base/bytes.ts";
-import type { HttpRequest } from "../../../src/http/request_body.ts";
-import { type BodyStream, HttpResponse } from "../../../src/http/response.ts";
+import type { HttpRequest } from "../../../src/listeners/http/protocol/request_body.ts";
+import { type BodyStream, HttpResponse } from "../../../src/listeners/http/protocol/response.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
 import { RUNTIME_NAME } from "../../../src/runtime/runtime.ts";

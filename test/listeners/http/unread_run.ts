@@ -1,7 +1,7 @@
 // Runs an HttpServer on the runtime that starts this file, and prints its port. Clients that do not
 // read their response time out after twelve seconds: on a busy machine, the kernel can take several
 // seconds to report the progress of a slow reader.
-import { type BodyStream, HttpResponse } from "../../../src/http/response.ts";
+import { type BodyStream, HttpResponse } from "../../../src/listeners/http/protocol/response.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 
 const BIG = "x".repeat(16 << 20);

@@ -4,11 +4,11 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { Prng } from "../../../src/base/prng.ts";
 import { listBackups } from "../../../src/node/backups/overview.ts";
-import type { Selection } from "../../../src/node/backups/selection.ts";
+import type { Selection } from "../../../src/node/restores/selection.ts";
 import { verify } from "../../../src/node/backups/verify.ts";
 import { listChains } from "../../../src/node/backups/layout.ts";
-import { listedMoments, readBackup } from "../../simulator/claims/backups.ts";
-import { keyedObjects } from "../../simulator/nodes/backup_store.ts";
+import { listedMoments, readBackup } from "../../../src/simulator/claims/backups.ts";
+import { keyedObjects } from "../../../src/simulator/nodes/backup_store.ts";
 import { testSeed } from "../../seeds.ts";
 import {
   KEEP_MS,

@@ -6,8 +6,8 @@ import { BackupWriter } from "../../../src/node/backups/writer.ts";
 import type { Entry } from "../../../src/raft/types.ts";
 import { encodeBatch } from "../../../src/server/entries/batch.ts";
 import { NO_OFFSETS } from "../../../src/storage/wall_offsets.ts";
-import { keyedObjects, MemoryStore } from "../../simulator/nodes/backup_store.ts";
-import { Scheduler } from "../../simulator/scheduler.ts";
+import { keyedObjects, MemoryStore } from "../../../src/simulator/nodes/backup_store.ts";
+import { Scheduler } from "../../../src/simulator/scheduler.ts";
 
 export const KEEP_MS = 60_000;
 export const LOG_EVERY_MS = 1000;

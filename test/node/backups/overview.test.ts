@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { BackupOverview } from "../../../src/node/backups/overview.ts";
-import { keyedObjects } from "../../simulator/nodes/backup_store.ts";
+import { keyedObjects } from "../../../src/simulator/nodes/backup_store.ts";
 import { Site } from "./model_cluster.ts";
 
 const READING = { endpoint: "https://s3.example.com", urlStyle: "path" } as const;

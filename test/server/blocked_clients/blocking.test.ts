@@ -9,7 +9,7 @@ import { OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
 import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
-import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
+import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeClock, FakeSession, pendingOf } from "../fakes.ts";
 
 let session: FakeSession;

@@ -6,7 +6,7 @@ import { OK } from "../../../src/resp/reply.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
 import { Transactions, type TransactionsOptions } from "../../../src/server/transactions.ts";
 import { areUnchanged } from "../../../src/server/clients/watches.ts";
-import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
+import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeSession } from "../fakes.ts";
 
 test("a stale WATCH of a key whose time has come by the clock alone watches it", () => {

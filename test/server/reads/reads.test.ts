@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { DataContext } from "../../../src/commands/data_context.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
-import { makeBesideKeys } from "../../../src/server/beside_keys.ts";
+import { makeMetadata } from "../../../src/server/metadata.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../../../src/server/errors.ts";
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
@@ -57,8 +57,8 @@ beforeEach(() => {
     clock,
     time,
     prng: fakePrng(),
-    scripting: makeBesideKeys().scripting,
-    beside: makeBesideKeys(),
+    scripting: makeMetadata().scripting,
+    beside: makeMetadata(),
     link,
     incarnation: 0,
     unread,

@@ -8,7 +8,7 @@ import {
   encodeSegment,
   type Segment,
 } from "../../../src/server/entries/batch.ts";
-import { makeBesideKeys } from "../../../src/server/beside_keys.ts";
+import { makeMetadata } from "../../../src/server/metadata.ts";
 import { NOT_DONE } from "../../../src/server/errors.ts";
 import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
@@ -22,7 +22,7 @@ import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf, SILENT } from "
 /** A node that applies entries. Node 1 has clients that wait for replies. */
 class TestMachine {
   readonly ops = new ModelRedisOperations();
-  readonly beside = makeBesideKeys();
+  readonly beside = makeMetadata();
   readonly waiting = new Map<number, Pending>();
   readonly replies: Reply[] = [];
   /** The duration of each expiry pass, by a clock that moves on at each reading. */

@@ -8,7 +8,11 @@ import type { Segment } from "../../../src/server/entries/batch.ts";
 import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
 import type { WorkLimits } from "../../../src/storage/keys/options.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
-import { drawFocus, freeWords, WAITING_WORDS } from "../../simulator/workload/free_databases.ts";
+import {
+  drawFocus,
+  freeWords,
+  WAITING_WORDS,
+} from "../../../src/simulator/workload/free_databases.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 
 const LOWERED = 20_000;

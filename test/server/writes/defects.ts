@@ -1,7 +1,7 @@
-import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
-import { IdempotencyTable } from "../../../src/storage/beside_keys/idempotency.ts";
-import { RowsTable } from "../../../src/storage/beside_keys/rows_table.ts";
-import { UsersTable } from "../../../src/storage/beside_keys/users.ts";
+import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
+import { IdempotencyTable } from "../../../src/storage/metadata/idempotency.ts";
+import { RowsTable } from "../../../src/storage/metadata/rows_table.ts";
+import { UsersTable } from "../../../src/storage/metadata/users.ts";
 import { Keyspace } from "../../../src/storage/keys/keyspace.ts";
 import { Cache } from "../../../src/storage/cache/cache.ts";
 import { TreeCursor } from "../../../src/storage/pages/tree.ts";

@@ -9,7 +9,7 @@ import { LargeCommands } from "../../../src/server/writes/large_commands.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
 import { PIECE_NAME, Pieces } from "../../../src/server/writes/pieces.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
-import { PiecesTable } from "../../../src/storage/beside_keys/pieces.ts";
+import { PiecesTable } from "../../../src/storage/metadata/pieces.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { crashImage } from "../../storage/crash_image.ts";
 import { FakeSession, pendingOf } from "../fakes.ts";

@@ -4,9 +4,13 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Segment } from "../../../src/server/entries/batch.ts";
 import { FAILED } from "../../../src/server/writes/undo.ts";
-import { idempotentWords } from "../../simulator/workload/commands.ts";
-import { drawFocus, freeWords, WAITING_WORDS } from "../../simulator/workload/free_databases.ts";
-import { besideWords } from "../../simulator/workload/keys.ts";
+import { idempotentWords } from "../../../src/simulator/workload/commands.ts";
+import {
+  drawFocus,
+  freeWords,
+  WAITING_WORDS,
+} from "../../../src/simulator/workload/free_databases.ts";
+import { besideWords } from "../../../src/simulator/workload/keys.ts";
 import { ApplyingNode, removeAll } from "./applying_node.ts";
 import { Defects } from "./defects.ts";
 

@@ -52,7 +52,7 @@ const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */
 async function work(): Promise<void> {
-  const copy = new ScratchCopy(["cli", "test/checker", "test/simulator"]);
+  const copy = new ScratchCopy(["cli"]);
   try {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [name, patch] = next;

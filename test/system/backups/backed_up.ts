@@ -1,9 +1,9 @@
 // Helpers for tests of nodes with continuous backups.
 import { join } from "node:path";
 import { openBackups } from "../../../src/node/backups/open_store.ts";
-import { restoreMoment } from "../../../src/node/backups/restore.ts";
-import { savedKeys } from "../../../src/node/backups/saved_keys.ts";
-import type { Selection } from "../../../src/node/backups/selection.ts";
+import { restoreMoment } from "../../../src/node/restores/restore.ts";
+import { savedKeys } from "../../../src/node/restores/saved_keys.ts";
+import type { Selection } from "../../../src/node/restores/selection.ts";
 import { scratchDirectory, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 

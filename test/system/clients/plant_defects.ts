@@ -1,5 +1,5 @@
 // Preloaded into a server: commands on certain keys throw, to simulate a bug.
-import { ChangeRecorder } from "../../../src/storage/beside_keys/change_recorder.ts";
+import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 
 const { touch } = ChangeRecorder.prototype;

@@ -3,7 +3,7 @@ import { CheckClients } from "../../../cli/check/clients.ts";
 import { Endpoint } from "../../../cli/check/endpoint.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 import { cleanupAll, until } from "../harness.ts";
-import { explain } from "../../checker/check.ts";
+import { explain } from "../../../src/checker/check.ts";
 import { RespClient } from "../resp_client.ts";
 
 const LONG = 180_000;

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { CheckClients } from "../../../cli/check/clients.ts";
 import { Endpoint } from "../../../cli/check/endpoint.ts";
 import { CRASH_POINTS, type CrashPoint } from "../../../src/storage/crash_point.ts";
-import { explain } from "../../checker/check.ts";
+import { explain } from "../../../src/checker/check.ts";
 import { ClusterNode } from "../cluster/cluster.ts";
 import { cleanupAll, DEFAULT_RUNTIME, freePort, scratchDirectory, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";

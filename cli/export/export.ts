@@ -1,0 +1,186 @@
+import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { RdbFileWriter } from "../../src/commands/rdb/file_writer.ts";
+import { readValue } from "../../src/commands/rdb/read.ts";
+import { isAmbiguous } from "../../src/commands/rdb/stream_write.ts";
+import {
+  countKey,
+  DEFAULT_TARGET,
+  noCounts,
+  RDB_TYPE,
+  type RdbTarget,
+  type WrittenCounts,
+} from "../../src/commands/rdb/value.ts";
+import { REDIS_VERSION } from "../../src/constants.ts";
+import { awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
+import type { RespClient } from "../client/resp_client.ts";
+import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
+import { flagHelp } from "../flags.ts";
+import { databases, dumpDatabase, dumpFunctions } from "../data/dumper.ts";
+import { EXPORT_FLAGS } from "../data/flags.ts";
+import { limitsOf, loadedBy } from "./loaded_by.ts";
+import type { Progress } from "../data/progress.ts";
+import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
+import { keyCount } from "../data/tally.ts";
+import type { GrowingFile } from "../data/write_whole.ts";
+
+const PREPARING = "the node writes the file";
+const POLL_MS = 250;
+
+/** `balsa export FILE`. Returns the exit code. */
+export function exportData(args: readonly string[]): Promise<number> {
+  return saveToFile({
+    name: "export",
+    operand: "FILE.rdb",
+    help: exportHelp,
+    flags: EXPORT_FLAGS,
+    allDatabases: "export takes all databases",
+    write: writeData,
+    tell,
+  }, args);
+}
+
+function tell(
+  { counts, target, why, isOfEarlierRelease }: Summary,
+  path: string,
+  seconds: string,
+): void {
+  if (why !== undefined) {
+    console.error(`The file is not of one moment, if clients wrote meanwhile: ${why}`);
+  }
+  console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
+  console.log(loadedBy(counts, target));
+  for (const line of limitsOf(counts, target)) console.error(line);
+  if (isOfEarlierRelease) {
+    console.error("The node is of an earlier release, which does not report what streams need");
+  }
+}
+
+/** The text of `balsa export --help`. */
+function exportHelp(): string {
+  return [
+    "Usage: balsa export FILE [FLAGS]",
+    "",
+    "Writes the keys of all databases and the functions of a running node or cluster to an RDB file:",
+    "all that was written before, as of one moment. Says which versions of Redis and Valkey load it.",
+    "",
+    flagHelp(EXPORT_FLAGS),
+  ].join("\n");
+}
+
+interface Summary {
+  readonly counts: WrittenCounts;
+  readonly target: RdbTarget;
+  /** Why the file may not be of one moment. */
+  readonly why?: string;
+  readonly isOfEarlierRelease?: boolean;
+}
+
+/** Lets the server make the file, or makes it of single values if it cannot. */
+async function writeData(
+  client: RespClient,
+  file: GrowingFile,
+  progress: Progress,
+  settings: SaveSettings,
+): Promise<Summary> {
+  const target = settings.for ?? DEFAULT_TARGET;
+  progress.update(undefined, PREPARING);
+  const why = await awaitWrites(client);
+  const making = target === DEFAULT_TARGET
+    ? client.call("RAFT.BACKUP", "RDB")
+    : client.call("RAFT.BACKUP", "RDB", target);
+  const made = await withProgress(making, serverAddress(settings), progress);
+  progress.beginPhase();
+  if (!Array.isArray(made)) {
+    const refusal = copyRefusal(made);
+    // Single values come in the forms for the default target.
+    if (target !== DEFAULT_TARGET) throw refusal;
+    return { counts: await writeValues(client, file, progress), target, why: refusal.message };
+  }
+  const [id, bytes, , keys, newer, documents, streams86 = 0, streams88 = 0, ambiguous = 0] =
+    made as [Bytes, ...number[]];
+  let written = 0;
+  for await (const piece of copyPieces(client, id, bytes)) {
+    await file.write(toBuffer(piece));
+    written += piece.length;
+    progress.update(written / bytes, `${keyCount(Math.round(keys * written / bytes))} received`);
+  }
+  return {
+    counts: { keys, newer, documents, streams86, streams88, ambiguous },
+    target,
+    why: why && `the node has no leader that answers (${why})`,
+    isOfEarlierRelease: made.length === 6,
+  };
+}
+
+/** Shows how far the node is with its file until `making` ends. INFO on a second connection tells. */
+async function withProgress<T>(
+  making: Promise<T>,
+  address: ServerAddress,
+  progress: Progress,
+): Promise<T> {
+  let [done, total, isOver] = [0, 0, false];
+  let observer: RespClient | undefined;
+  const observe = async () => {
+    observer = await connectTo(address);
+    while (!isOver) {
+      const info = await observer.call("INFO", "persistence");
+      const field = (name: string) =>
+        Number(new RegExp(`${name}:(\\d+)`).exec(`${info}`)?.[1] ?? 0);
+      [done, total] = [field("current_save_keys_processed"), field("current_save_keys_total")];
+      await new Promise((wake) => setTimeout(wake, POLL_MS));
+    }
+  };
+  let observing: Promise<void> | undefined;
+  const timer = setInterval(() => {
+    // Without that connection, the elapsed time is all that is shown.
+    observing ??= observe().catch(() => {}).finally(() => observer?.close());
+    const text = total === 0 ? `${progress.seconds} s` : `${done} of ${keyCount(total)}`;
+    progress.update(total === 0 ? undefined : done / total, `${PREPARING}: ${text}`);
+  }, POLL_MS);
+  try {
+    return await making;
+  } finally {
+    isOver = true;
+    clearInterval(timer);
+    observer?.close();
+  }
+}
+
+async function writeValues(
+  client: RespClient,
+  file: GrowingFile,
+  progress: Progress,
+): Promise<WrittenCounts> {
+  const writer = new RdbFileWriter();
+  const put = (bytes: Bytes) => file.write(toBuffer(bytes));
+  const createdAt = Math.floor(Date.now() / 1000);
+  await put(writer.header({
+    "redis-ver": REDIS_VERSION,
+    "redis-bits": "64",
+    ctime: String(createdAt),
+  }));
+  await put(writer.functions(await dumpFunctions(client)));
+  const sizes = await databases(client);
+  const total = [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  const counts = noCounts();
+  for (const db of sizes.keys()) {
+    for await (const dumped of dumpDatabase(client, db)) {
+      const parts = dumped.map(({ key, payload, expireAtMs }) =>
+        toBuffer(writer.key(db, key, payload, expireAtMs))
+      );
+      await file.write(joinBuffers(parts));
+      for (const { payload } of dumped) countPayload(counts, payload);
+      const { keys } = counts;
+      progress.update(total === 0 ? undefined : keys / total, keyCount(keys));
+    }
+  }
+  await put(writer.end());
+  return counts;
+}
+
+function countPayload(counts: WrittenCounts, payload: Bytes): void {
+  const type = payload.charCodeAt(0);
+  countKey(counts, type);
+  const value = type === RDB_TYPE.streamListpacks5 ? readValue(payload) : undefined;
+  if (value?.type === "stream" && isAmbiguous(value.contents)) counts.ambiguous++;
+}

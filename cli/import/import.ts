@@ -1,0 +1,182 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
+import { withSqlite } from "../with_sqlite.ts";
+import type { ServerAddress } from "../client/server_address.ts";
+import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { UsageError } from "../usage_error.ts";
+import { IMPORT_FLAGS } from "../data/flags.ts";
+import { Progress } from "../data/progress.ts";
+import { ofFiles, openSource, type Source } from "./source.ts";
+import { refuseStaleLog } from "./stale_log.ts";
+import { keyCount, Tally } from "../data/tally.ts";
+import { Selection, transfer } from "./transfer.ts";
+
+type ImportSettings = Settings<typeof IMPORT_FLAGS>;
+type Driver = ImportSettings["sqlite-driver"];
+
+/** `balsa import FILE|DIR`. Returns the exit code: 1 when something was left out. */
+export async function importData(args: readonly string[]): Promise<number> {
+  const { settings, positionals, help } = parseCommandLine(IMPORT_FLAGS, {
+    args,
+    environment: process.env,
+    mixed: true,
+  });
+  if (help) {
+    console.log(importHelp());
+    return 0;
+  }
+  if (positionals.length !== 1) {
+    throw new UsageError("import takes one file or directory: balsa import FILE|DIR");
+  }
+  const address = await addressOf(settings);
+  if (address?.db !== undefined) {
+    throw new UsageError("--uri: keys go to the databases that the file names; --db N picks one");
+  }
+  const source = await openSource(positionals[0]);
+  const run = new Import(settings, address);
+  if (source.note !== undefined) console.log(`reading ${source.note}`);
+  if (!source.isAof && (settings.data === undefined || settings["dry-run"])) {
+    return await run.read(source, "auto");
+  }
+  const what = `cannot import ${positionals[0]}`;
+  return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), async (driver) => {
+    return source.isAof ? await run.convert(source, driver) : await run.read(source, driver);
+  }, what);
+}
+
+/** The server, unless none is asked for. Then the modules for it are not loaded. */
+async function addressOf(settings: ImportSettings): Promise<ServerAddress | undefined> {
+  if (settings.data !== undefined && settings.uri === undefined) return undefined;
+  return (await import("../client/server_address.ts")).serverAddress(settings);
+}
+
+/** The text of `balsa import --help`. */
+function importHelp(): string {
+  return [
+    "Usage: balsa import FILE|DIR [FLAGS]",
+    "",
+    "Brings the keys and functions of Redis or Valkey into a running node or cluster, or with --data",
+    "into a new data directory: from an RDB file, an append-only file, or the directory with the",
+    "data of a redis-server. - reads standard input. Exits with code 1 when something was left out.",
+    "",
+    flagHelp(IMPORT_FLAGS),
+  ].join("\n");
+}
+
+class Import {
+  readonly #settings: ImportSettings;
+  readonly #address: ServerAddress | undefined;
+  readonly #progress = new Progress();
+  readonly #tally = new Tally((line) => this.#tell(line));
+  /** Whether the end of an append-only file is missing. */
+  #isCut = false;
+
+  constructor(settings: ImportSettings, address: ServerAddress | undefined) {
+    this.#settings = settings;
+    this.#address = address;
+  }
+
+  /** Imports an RDB file. */
+  async read(source: Source, driver: Driver): Promise<number> {
+    const { data, "dry-run": isDry } = this.#settings;
+    if (data !== undefined && !isDry) return await this.#readIntoDirectory(source, data, driver);
+    const { importIntoServer } = await import("./into_server.ts");
+    try {
+      const failure = await importIntoServer({
+        source,
+        selection: new Selection(this.#settings, this.#tally),
+        tally: this.#tally,
+        progress: this.#progress,
+        address: isDry ? undefined : this.#address,
+        replaces: this.#settings.replace,
+      });
+      return this.#report(failure);
+    } catch (error) {
+      if ((error as Error).name !== "ConnectionError") throw error;
+      console.error(`balsa: ${(error as Error).message}`);
+      return 1;
+    }
+  }
+
+  async #readIntoDirectory(source: Source, data: string, driver: Driver): Promise<number> {
+    const { makeData } = await import("./new_data.ts");
+    const selection = new Selection(this.#settings, this.#tally);
+    const failure = await makeData(
+      data,
+      driver,
+      this.#tally,
+      (loading) => transfer(source, selection, loading, this.#progress),
+    );
+    if (failure !== undefined) {
+      this.#progress.clear();
+      console.error(`balsa: ${failure}; ${data} is not made`);
+      return 1;
+    }
+    const code = this.#report(undefined);
+    console.log(`start it:  balsa serve --data ${data}`);
+    return code;
+  }
+
+  /** Imports an append-only log: an RDB file is made of what its commands lead to. */
+  async convert(source: Source, driver: Driver): Promise<number> {
+    const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
+    const directory = mkdtempSync(join(tmpdir(), "balsa-import-"));
+    const remove = () => rmSync(directory, { recursive: true, force: true });
+    process.once("exit", remove);
+    try {
+      const selection = new Selection(this.#settings, this.#tally);
+      const path = await convertAof({
+        files: source.files,
+        directory,
+        driver,
+        progress: (readBytes, commands) => {
+          const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
+          this.#progress.update(share, `${commands} commands read`);
+        },
+        omitted: (item) => selection.takes(item),
+        refused: (what, reason) => this.#tally.omit("refused", what, reason),
+        cut: (line) => {
+          this.#isCut = true;
+          this.#tell(line);
+        },
+      });
+      if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
+      return await this.read(ofFiles([path], false), driver);
+    } catch (error) {
+      if (!(error instanceof RdbFileError)) throw error;
+      this.#progress.clear();
+      console.error(`balsa: ${error.message}; nothing is imported`);
+      return 1;
+    } finally {
+      process.off("exit", remove);
+      remove();
+    }
+  }
+
+  #tell(line: string): void {
+    this.#progress.clear();
+    console.error(line);
+  }
+
+  /** Writes the summary; returns the exit code. */
+  #report(failure: string | undefined): number {
+    this.#progress.clear();
+    const tally = this.#tally;
+    const verb = this.#settings["dry-run"] ? "can be imported" : "imported";
+    const done = `${keyCount(tally.keys)} ${verb}`;
+    console.log([`${done} (${this.#progress.seconds} s)`, ...tally.lines()].join("\n"));
+    if (failure !== undefined) {
+      console.error(`balsa: ${failure}; ${done} before that`);
+      return 1;
+    }
+    const isModuleError = !this.#settings["skip-modules"] && tally.omitted("module") > 0;
+    if (isModuleError) {
+      console.error("balsa: --skip-modules leaves them out without error");
+    }
+    const isLeftOut = tally.omitted("exists") + tally.omitted("refused") > 0;
+    return isModuleError || isLeftOut || this.#isCut ? 1 : 0;
+  }
+}

@@ -1,0 +1,44 @@
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { connectTo, type ServerAddress } from "../client/server_address.ts";
+import type { Progress } from "../data/progress.ts";
+import { Checker, Restorer } from "../data/restorer.ts";
+import type { Source } from "./source.ts";
+import type { Tally } from "../data/tally.ts";
+import { type Selection, transfer } from "./transfer.ts";
+
+export interface ServerImport {
+  readonly source: Source;
+  readonly selection: Selection;
+  readonly tally: Tally;
+  readonly progress: Progress;
+  /** Undefined for a dry run. */
+  readonly address: ServerAddress | undefined;
+  /** Whether keys that exist are overwritten. */
+  readonly replaces: boolean;
+}
+
+/**
+ * Imports an RDB file into a running server. Returns what has ended it too early. Throws
+ * ConnectionError if there is no server.
+ */
+export async function importIntoServer(task: ServerImport): Promise<string | undefined> {
+  const { source, selection, tally, progress, address, replaces } = task;
+  const client: RespClient | undefined = address && await connectTo(address);
+  try {
+    const destination = client === undefined
+      ? new Checker(tally)
+      : new Restorer(client, tally, replaces, await commandMemoryLimit(client));
+    return await transfer(source, selection, destination, progress);
+  } catch (error) {
+    if (!(error instanceof ConnectionError)) throw error;
+    return error.message;
+  } finally {
+    client?.close();
+  }
+}
+
+/** The server's limit for the memory of a command; Infinity if it reports none. */
+async function commandMemoryLimit(client: RespClient): Promise<number> {
+  const info = String(await client.call("INFO", "memory"));
+  return Number(/^command_memory_limit:(\d+)/m.exec(info)?.[1]) || Infinity;
+}

@@ -1,0 +1,82 @@
+import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
+import { DataLoader } from "../../src/node/imports/data_loader.ts";
+import { LoadedDirectory } from "../../src/node/imports/loaded_directory.ts";
+import type { ServeConfig } from "../../src/server/config.ts";
+import type { Destination, Restorable } from "../data/restorer.ts";
+import { keyName, LIBRARY, type Tally } from "../data/tally.ts";
+
+/** A larger collection is read from the file in parts. */
+const WHOLE_BYTES_MAX = 16 * 2 ** 20;
+
+/** Puts keys into a new data directory, without a server. */
+class Loading implements Destination {
+  readonly wholeBytesMax = WHOLE_BYTES_MAX;
+  readonly #made: LoadedDirectory;
+  readonly #loader: DataLoader;
+  readonly #tally: Tally;
+  readonly #libraries: Extract<Restorable, { kind: "function" }>[] = [];
+
+  constructor(made: LoadedDirectory, tally: Tally) {
+    this.#made = made;
+    this.#loader = new DataLoader(made);
+    this.#tally = tally;
+  }
+
+  put(item: Restorable): undefined {
+    if (item.kind === "function") {
+      this.#libraries.push(item);
+      return;
+    }
+    const problem = this.#loader.add(item);
+    if (item.part === "first" || item.part === "middle") return;
+    if (problem === undefined) this.#tally.add(item.type);
+    else this.#tally.omit("refused", keyName(item.key, item.db), problem);
+  }
+
+  async finish(): Promise<void> {
+    await this.#loader.finish();
+    if (this.#libraries.length === 0) return;
+    // It needs all commands, which take a while to load.
+    const { libraryCommand, Replay } = await import("../../src/node/imports/replay.ts");
+    const storage = await this.#made.open();
+    const replay = new Replay(storage);
+    for (const library of this.#libraries) {
+      const problem = replay.run(libraryCommand(library));
+      if (problem === undefined) this.#tally.add(LIBRARY);
+      else this.#tally.omit("refused", "a library of functions", problem);
+    }
+    replay.finish();
+    await storage.close();
+  }
+
+  abandon(): void {
+    this.#loader.abandon();
+  }
+}
+
+/**
+ * Makes a data directory of what `fill` puts into it. If `fill` resolves to what is wrong with the
+ * source, returns that, and there is no directory.
+ */
+export async function makeData(
+  path: string,
+  driver: ServeConfig["sqliteDriver"],
+  tally: Tally,
+  fill: (destination: Destination) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  try {
+    await LoadedDirectory.make(path, driver, async (made) => {
+      const loading = new Loading(made, tally);
+      try {
+        const failure = await fill(loading);
+        if (failure !== undefined) throw new RdbFileError(failure);
+      } finally {
+        loading.abandon();
+      }
+    });
+    return undefined;
+  } catch (error) {
+    if (error instanceof RdbFileError) return error.message;
+    throw error;
+  }
+}

@@ -1,0 +1,95 @@
+import { asBuffer, type Bytes } from "../../src/base/bytes.ts";
+import { globMatches } from "../../src/commands/glob.ts";
+import { RdbFileError, RdbFileReader, type RdbItem } from "../../src/commands/rdb/file_reader.ts";
+import { foreignType } from "../../src/commands/rdb/value.ts";
+import { rawValue } from "../client/raw_arguments.ts";
+import type { Settings } from "../flags.ts";
+import type { IMPORT_FLAGS } from "../data/flags.ts";
+import type { Progress } from "../data/progress.ts";
+import type { Destination, Restorable } from "../data/restorer.ts";
+import type { Source } from "./source.ts";
+import { keyCount, keyName, type Tally } from "../data/tally.ts";
+
+/** Picks what is asked for, and counts what cannot be imported. */
+export class Selection {
+  readonly #db: number | undefined;
+  readonly #pattern: Bytes | undefined;
+  readonly #tally: Tally;
+
+  constructor({ db, match }: Settings<typeof IMPORT_FLAGS>, tally: Tally) {
+    this.#db = db;
+    this.#pattern = match === undefined ? undefined : rawValue("match", match);
+    this.#tally = tally;
+  }
+
+  /** Whether it takes the keys of all databases. */
+  get isAll(): boolean {
+    return this.#db === undefined && this.#pattern === undefined;
+  }
+
+  /** Whether an item is to be restored. */
+  takes(item: RdbItem): item is Restorable {
+    switch (item.kind) {
+      case "aux":
+        return false;
+      case "function":
+        return this.isAll;
+      case "module": {
+        const { key, db, name } = item;
+        if (!this.#has(db, key)) return false;
+        const what = key === undefined ? "data beside the keys" : keyName(key, db);
+        this.#tally.omit("module", what, `of the ${foreignType(name)}`);
+        return false;
+      }
+      case "key":
+        if (!this.#has(item.db, item.key)) return false;
+        if (item.expireAtMs === undefined || item.expireAtMs > Date.now()) return true;
+        if ((item.part ?? "last") === "last") this.#tally.expired++;
+        return false;
+    }
+  }
+
+  #has(db: number, key: Bytes | undefined): boolean {
+    if (key === undefined) return this.isAll;
+    return (this.#db === undefined || db === this.#db) &&
+      (this.#pattern === undefined || globMatches(this.#pattern, key));
+  }
+}
+
+/** Reads an RDB file to its end. Returns what is wrong with it; all before that is restored. */
+export async function transfer(
+  source: Source,
+  selection: Selection,
+  destination: Destination,
+  progress: Progress,
+): Promise<string | undefined> {
+  const reader = new RdbFileReader({
+    wholeBytesMax: destination.wholeBytesMax,
+  });
+  let readBytes = 0;
+  let keys = 0;
+  const restore = async (items: Iterable<RdbItem>) => {
+    for (const item of items) {
+      if (!selection.takes(item)) continue;
+      const done = destination.put(item);
+      if (done !== undefined) await done;
+      if (item.kind !== "key" || (item.part ?? "last") === "last") keys++;
+    }
+  };
+  let failure: string | undefined;
+  try {
+    for await (const chunk of source.files[0].chunks) {
+      await restore(reader.pushBuffer(asBuffer(chunk)));
+      readBytes += chunk.length;
+      const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
+      progress.update(share, `${keyCount(keys)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
+    }
+    await restore(reader.end());
+  } catch (error) {
+    const isOfSource = error instanceof RdbFileError || (error instanceof Error && "code" in error);
+    if (!isOfSource) throw error;
+    failure = error.message;
+  }
+  await destination.finish();
+  return failure;
+}

@@ -1,0 +1,142 @@
+import { Buffer } from "node:buffer";
+import { sliceBytes, toBuffer } from "../../../base/bytes.ts";
+import { HTTP_HEAD_BYTES_MAX, HTTP_SKIPPED_BYTES_MAX } from "../../../constants.ts";
+import { HeldBody, type HttpRequest, IncomingBody, type RequestBody } from "./request_body.ts";
+import { HeadParser, type RequestHead } from "./request_head.ts";
+import { HttpSyntaxError } from "./syntax_error.ts";
+
+const NOTHING = Buffer.alloc(0);
+const NO_BODY = new HeldBody(NOTHING);
+const HEAD_END = toBuffer("\r\n\r\n");
+const CR = 13;
+const LF = 10;
+
+/** A request whose head has arrived. */
+export type IncomingRequest = RequestHead & HttpRequest;
+
+/**
+ * Reads the requests of a connection from its chunks. It buffers one incomplete head, and otherwise
+ * only the data that the connection lets in.
+ */
+export class RequestReader {
+  readonly #heads = new HeadParser();
+  readonly #onAsked: (isAwaited: boolean) => void;
+  /** Received bytes that have not been used yet. */
+  #input: Buffer = NOTHING;
+  /** The body of the last request, while it is incomplete. */
+  #body: IncomingBody | undefined;
+  /** Whether the client waits for `100 Continue` before it sends that body. */
+  #isAwaited = false;
+  #isEnded = false;
+  #failure: HttpSyntaxError | undefined;
+
+  /**
+   * `onAsked` is called when a handler reads a body. `isAwaited`: the client waits for `100
+   * Continue`.
+   */
+  constructor(onAsked: (isAwaited: boolean) => void) {
+    this.#onAsked = onAsked;
+  }
+
+  get heldBytes(): number {
+    return this.#input.length;
+  }
+
+  push(chunk: Buffer): void {
+    if (this.#failure !== undefined) return;
+    this.#input = this.#input.length === 0 ? chunk : Buffer.concat([this.#input, chunk]);
+    this.#feed();
+  }
+
+  /**
+   * Returns the next request; undefined while its head or the previous body is incomplete. Throws
+   * HttpSyntaxError, after which nothing more can be read.
+   */
+  next(): IncomingRequest | undefined {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#body !== undefined || this.#input.length === 0) return undefined;
+    let start = 0;
+    // Some clients send an empty line after a body.
+    while (this.#input[start] === CR || this.#input[start] === LF) start++;
+    const end = this.#input.indexOf(HEAD_END, start);
+    if (end < 0 || end - start > HTTP_HEAD_BYTES_MAX) {
+      checkUnfinished(this.#input.subarray(start));
+      return undefined;
+    }
+    const head = this.#heads.parse(sliceBytes(this.#input, start, end + 2));
+    const { method, target, headers, isOld, keepsAlive } = head;
+    const body = this.#bodyOf(head, end + HEAD_END.length);
+    return { method, target, headers, isOld, keepsAlive, body };
+  }
+
+  /**
+   * Skips the rest of the current body after the response, if it is short and the client sends it
+   * without being asked. Returns whether the next request can be read.
+   */
+  skipBody(): boolean {
+    const body = this.#body;
+    if (this.#failure !== undefined) return false;
+    if (body === undefined) return true;
+    if (this.#isAwaited || body.length === "chunked" || body.length > HTTP_SKIPPED_BYTES_MAX) {
+      return false;
+    }
+    body.receive({ take() {}, end() {} });
+    return true;
+  }
+
+  /** The client has ended its side of the connection. */
+  end(): void {
+    this.#isEnded = true;
+    this.#feed();
+  }
+
+  /** Returns the body, which begins at `start` of the input, and drops what comes before. */
+  #bodyOf({ headers, isOld }: RequestHead, start: number): RequestBody {
+    const length = headers.bodyLength;
+    const input = this.#input;
+    if (length !== "chunked" && start + length <= input.length) {
+      const end = start + length;
+      this.#input = end === input.length ? NOTHING : input.subarray(end);
+      return length === 0 ? NO_BODY : new HeldBody(input.subarray(start, end));
+    }
+    this.#input = input.subarray(start);
+    this.#isAwaited = headers.expectsContinue && !isOld && this.#input.length === 0;
+    this.#body = new IncomingBody(length, () => {
+      this.#onAsked(this.#isAwaited);
+      this.#isAwaited = false;
+      this.#feed();
+    });
+    return this.#body;
+  }
+
+  /** Passes received data to the current body. */
+  #feed(): void {
+    const body = this.#body;
+    if (body === undefined || !body.isAsked) return;
+    const input = this.#input;
+    this.#input = NOTHING;
+    try {
+      this.#input = input.subarray(body.push(input));
+    } catch (error) {
+      if (!(error instanceof HttpSyntaxError)) throw error;
+      this.#failure = error;
+    }
+    if (this.#failure === undefined && !body.isComplete && !this.#isEnded) return;
+    this.#body = undefined;
+    body.end();
+  }
+}
+
+/** Refuses a head that can't become valid any more, so that the client learns it at once. */
+function checkUnfinished(input: Buffer): void {
+  if (input.length > HTTP_HEAD_BYTES_MAX) {
+    throw new HttpSyntaxError(`a head of more than ${HTTP_HEAD_BYTES_MAX} bytes`, 431);
+  }
+  const lineEnd = input.indexOf(LF);
+  if (lineEnd >= 0 && input[lineEnd - 1] !== CR) {
+    throw new HttpSyntaxError("lines of a head must end in CR and LF");
+  }
+  if (input.length > 0 && !/[A-Za-z]/.test(String.fromCharCode(input[0]))) {
+    throw new HttpSyntaxError("this port speaks HTTP, without TLS");
+  }
+}

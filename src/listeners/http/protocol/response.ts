@@ -1,0 +1,84 @@
+import type { Bytes } from "../../../base/bytes.ts";
+
+/** A body that is sent in pieces, as fast as the client reads. */
+export interface BodyStream {
+  /**
+   * Returns the next piece; undefined at the end. Called when the client has read the previous
+   * piece.
+   */
+  next(): Bytes | undefined | Promise<Bytes | undefined>;
+  /**
+   * Whether the stream only ends when the client disconnects. The end of the client's side then
+   * counts as disconnecting.
+   */
+  readonly isEndless?: boolean;
+  /** The client has disconnected: `next` will not be called again. */
+  cancel(): void;
+}
+
+/** A response to a request. */
+export class HttpResponse {
+  readonly status: number;
+  /**
+   * The lines of the headers, each with CRLF, without Date, Connection and the framing headers,
+   * which are added on sending.
+   */
+  readonly lines: Bytes;
+  /** Undefined: no body and no Content-Length. */
+  readonly body: Bytes | BodyStream | undefined;
+
+  /** `headers`: by name, or their lines. */
+  constructor(
+    status: number,
+    headers: Readonly<Record<string, Bytes>> | Bytes,
+    body: Bytes | BodyStream | undefined,
+  ) {
+    this.status = status;
+    this.lines = typeof headers === "string" ? headers : headerLines(headers);
+    this.body = body;
+  }
+
+  /** The headers by name. */
+  get headers(): Readonly<Record<string, Bytes>> {
+    const lines = this.lines.split("\r\n").slice(0, -1);
+    return Object.fromEntries(lines.map((line) => line.split(/: (.*)/s, 2)));
+  }
+
+  /** Returns a copy with additional headers. */
+  with(headers: Readonly<Record<string, Bytes>>): HttpResponse {
+    return new HttpResponse(this.status, this.lines + headerLines(headers), this.body);
+  }
+}
+
+/** Returns the lines of headers, each with CRLF. */
+export function headerLines(headers: Readonly<Record<string, Bytes>>): Bytes {
+  let lines = "";
+  for (const name in headers) lines += `${name}: ${headers[name]}\r\n`;
+  return lines;
+}
+
+/** Encodes the head of a response. `framing`: additional header lines, each with CRLF. */
+export function encodeHead({ status, lines }: HttpResponse, framing: Bytes): Bytes {
+  if (status === 200) return `HTTP/1.1 200 OK\r\n${lines}${framing}\r\n`;
+  return `HTTP/1.1 ${status} ${REASONS[status] ?? "Unknown"}\r\n${lines}${framing}\r\n`;
+}
+
+const REASONS: Readonly<Record<number, string>> = {
+  200: "OK",
+  204: "No Content",
+  304: "Not Modified",
+  400: "Bad Request",
+  401: "Unauthorized",
+  403: "Forbidden",
+  404: "Not Found",
+  405: "Method Not Allowed",
+  408: "Request Timeout",
+  409: "Conflict",
+  410: "Gone",
+  413: "Content Too Large",
+  431: "Request Header Fields Too Large",
+  500: "Internal Server Error",
+  501: "Not Implemented",
+  503: "Service Unavailable",
+  505: "HTTP Version Not Supported",
+};

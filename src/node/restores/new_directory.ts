@@ -1,0 +1,143 @@
+import { Buffer } from "node:buffer";
+import { toBuffer } from "../../base/bytes.ts";
+import { DATABASE_COUNT, STATE_VERSION_NEWEST, STORED_DATABASE_COUNT } from "../../constants.ts";
+import { decodeConfiguration } from "../../raft/membership.ts";
+import type { SnapshotMeta } from "../../raft/types.ts";
+import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import { syncFile } from "../../storage/files.ts";
+import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
+import { SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
+import { loadSqlite } from "../../storage/sqlite/load.ts";
+import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
+import { foundCluster, makeDirectory } from "../new_cluster.ts";
+import { BackupError } from "../backups/copy_file.ts";
+
+const CACHE_BYTES = 64 * 1024 * 1024;
+const SYNC_BYTES = 64 * 1024 * 1024;
+
+/** How `NewDirectory.make` fills the directory. */
+export type Fill = (directory: NewDirectory) => Promise<void>;
+
+/** The data directory of a new cluster, which is made from a backup. */
+export class NewDirectory {
+  readonly storage: NodeStorage;
+  readonly driver: SqliteDriver;
+
+  private constructor(storage: NodeStorage, driver: SqliteDriver) {
+    this.storage = storage;
+    this.driver = driver;
+  }
+
+  /**
+   * Makes a data directory from what `fill` installs, as the only node of a new cluster, and
+   * returns that cluster's id. If it fails or is interrupted, the directory is as before. Throws
+   * StorageFormatError unless the directory is new or empty.
+   */
+  static async make(
+    path: string,
+    driverName: SqliteDriverName | "auto",
+    fill: Fill,
+    cacheBytes = CACHE_BYTES,
+  ): Promise<string> {
+    const open = async () => {
+      const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+      return new NewDirectory(openNodeStorage(driver, { path, cacheBytes }), driver);
+    };
+    return await makeDirectory(path, open, async (made) => {
+      await fill(made);
+      return made.#found();
+    });
+  }
+
+  /** Closes the storage. */
+  close(): Promise<void> {
+    return this.storage.close();
+  }
+
+  /** Takes a whole state.db at this path in the directory of the snapshots. */
+  async take(path: string, described: Omit<SnapshotInfo, "bytes">): Promise<void> {
+    const { disk, snapshots } = this.storage;
+    syncFile(disk, path);
+    const info = { ...described, bytes: disk.size(path) ?? 0 };
+    await put(this.storage, publish(snapshots.directory, path, info, disk));
+  }
+
+  /** Gives the directory its identity, and the cluster its only member. */
+  #found(): string {
+    const { log, ops, beside } = this.storage;
+    if (beside.source.isFollowing) {
+      // Its data would replace those that are restored.
+      beside.source.leave();
+      ops.setApplied(ops.applied);
+    }
+    this.#leaveSource();
+    return foundCluster(log, ops.applied);
+  }
+
+  /** The former cluster may have followed a Redis, whose data would replace the restored ones. */
+  #leaveSource(): void {
+    const { ops, beside: { source } } = this.storage;
+    if (!source.isFollowing) return;
+    const { run } = source.state;
+    source.update({ run: run + 1, host: "", port: 0, id: "", offset: -1, link: "connect" });
+    for (let db = DATABASE_COUNT; db < STORED_DATABASE_COUNT; db++) {
+      if (ops.size(db) > 0) ops.flush(db);
+    }
+    ops.setApplied(ops.applied);
+  }
+}
+
+/** Installs a state.db, which comes in pieces. Throws BackupError if it is damaged. */
+export async function installCopy(
+  storage: NodeStorage,
+  info: SnapshotInfo,
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const receiver = await SnapshotReceiver.open(storage.snapshots.directory, info, storage.disk);
+  let unsyncedBytes = 0;
+  try {
+    for await (const piece of pieces) {
+      if (!receiver.write(receiver.offset, piece)) throw new BackupError("it is too long");
+      unsyncedBytes += piece.length;
+      if (unsyncedBytes < SYNC_BYTES) continue;
+      await receiver.sync();
+      unsyncedBytes = 0;
+    }
+    const missing = info.bytes - receiver.offset;
+    if (missing > 0) throw new BackupError(`it is not complete: ${missing} bytes are missing`);
+    if (!await receiver.finish()) throw new BackupError("it is damaged: its hash is wrong");
+  } finally {
+    receiver.close();
+  }
+  await put(storage, info);
+  const { version } = storage.ops.applied;
+  if (version <= STATE_VERSION_NEWEST) return;
+  throw new BackupError(
+    `its data are at version ${version}, and this release knows ${STATE_VERSION_NEWEST}: ` +
+      "restore it with a newer one",
+  );
+}
+
+/** Puts a snapshot in place of the data. */
+async function put(storage: NodeStorage, info: SnapshotInfo): Promise<void> {
+  storage.snapshots.adopt(info);
+  storage.log.reset(metaOf(info));
+  await storage.installSnapshot();
+}
+
+/** Lets the log begin behind all that was applied, which must be in state.db. */
+export async function endLog(storage: NodeStorage): Promise<void> {
+  const { ops, log } = storage;
+  const { index, term, configuration } = ops.applied;
+  if (index === log.snapshot.index) return;
+  await storage.syncState();
+  const members = configuration === ""
+    ? log.snapshot.configuration
+    : decodeConfiguration(toBuffer(configuration));
+  log.reset({ index, term, configuration: members });
+}
+
+function metaOf({ index, term, configuration }: SnapshotInfo): SnapshotMeta {
+  const members = decodeConfiguration(new Uint8Array(Buffer.from(configuration, "hex")));
+  return { index, term, configuration: members };
+}

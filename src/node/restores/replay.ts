@@ -1,0 +1,140 @@
+import type { Logger } from "../../base/log.ts";
+import { loadCatalog } from "../../commands/acl/catalog.ts";
+import { commands } from "../../commands/table.ts";
+import { STATE_VERSION_NEWEST } from "../../constants.ts";
+import type { Entry } from "../../raft/types.ts";
+import { Waiters } from "../../server/blocked_clients/waiters.ts";
+import { Touches, type TouchListener } from "../../server/clients/touches.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { type LocalReplies, StateMachine } from "../../server/state_machine/state_machine.ts";
+import { BackupError } from "../backups/copy_file.ts";
+import type { Segment } from "../backups/objects.ts";
+import { entryTimeMs } from "../backups/source.ts";
+
+/** state.db is written after so many bytes of entries. */
+const FLUSH_BYTES = 32 * 1024 * 1024;
+
+/** Where the replay ends: with the last entry up to an index, or up to a time of day. */
+export type Moment = { readonly index: number } | { readonly timeMs: number } | "latest";
+
+/** Is told of each entry before it is applied, and of the keys that it changes. */
+export interface ReplayObserver extends TouchListener {
+  begins(entry: Entry, storage: NodeStorage): void;
+}
+
+/** Applies the log of a backup to restored data, by the state machine of the server. */
+export class Replay {
+  readonly #storage: NodeStorage;
+  readonly #machine: StateMachine;
+  readonly #touches: Touches;
+  #observer: ReplayObserver | undefined;
+  /** The entries that state.db may lack. */
+  #recent: Entry[] = [];
+  #recentBytes = 0;
+  readonly #flushBytes: number;
+
+  private constructor(storage: NodeStorage, logger: Logger, flushBytes: number) {
+    const { ops, beside } = storage;
+    this.#storage = storage;
+    this.#flushBytes = flushBytes;
+    const touches = this.#touches = new Touches(beside.changes.recorder);
+    const waiters = new Waiters(() => touches.update(), beside.waiters);
+    touches.add(waiters);
+    this.#machine = new StateMachine(ops, beside, waiters, NOBODY, {
+      log: { entries: (from, to) => this.#recent.filter((e) => e.index >= from && e.index < to) },
+      // The cluster has refused the same commands, and reported that at the time.
+      logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },
+    });
+  }
+
+  /** `cacheBytes`: the memory for values, if that is little. */
+  static async start(
+    storage: NodeStorage,
+    logger: Logger,
+    cacheBytes = FLUSH_BYTES,
+  ): Promise<Replay> {
+    // ACL rules are checked while entries are applied.
+    await loadCatalog(commands);
+    return new Replay(storage, logger, Math.min(FLUSH_BYTES, cacheBytes));
+  }
+
+  observe(observer: ReplayObserver): void {
+    this.#observer = observer;
+    this.#touches.add(observer);
+  }
+
+  /**
+   * Applies the entries of a segment up to a moment. Returns false if that is reached. Throws
+   * BackupError if the data differ from those of the cluster.
+   */
+  apply(segment: Segment, until: Moment): boolean {
+    const { ops } = this.#storage;
+    if (segment.version > STATE_VERSION_NEWEST) {
+      throw new BackupError(
+        `its log is at version ${segment.version}, and this release knows ` +
+          `${STATE_VERSION_NEWEST}: restore it with a newer one`,
+      );
+    }
+    for (const entry of segment.entries) {
+      if (entry.index <= ops.applied.index) continue;
+      if (isAfter(entry, until)) return false;
+      this.#observer?.begins(entry, this.#storage);
+      this.#recent.push(entry);
+      this.#recentBytes += entry.data.length;
+      this.#machine.apply(entry);
+      if (this.#recentBytes >= this.#flushBytes) this.flush();
+    }
+    const { digest } = segment;
+    if (digest === undefined || digest === ops.applied.digest) return true;
+    throw new BackupError(
+      `the log up to entry ${segment.last} gives other data here than it gave in the cluster`,
+    );
+  }
+
+  /** Writes all to state.db. */
+  flush(): void {
+    this.#storage.ops.flushAll();
+    this.#storage.ops.reload();
+    this.#recent = [];
+    this.#recentBytes = 0;
+  }
+}
+
+function isAfter(entry: Entry, until: Moment): boolean {
+  if (until === "latest") return false;
+  return "index" in until ? entry.index > until.index : (entryTimeMs(entry) ?? 0) > until.timeMs;
+}
+
+/** No client waits for a reply. */
+const NOBODY: LocalReplies = {
+  node: 0,
+  incarnation: 0,
+  blocking: {
+    node: 0,
+    incarnation: 0,
+    hasReadyReads: false,
+    waits() {},
+    answered() {},
+    read: () => undefined,
+    serveReads() {},
+    served() {},
+    cancelled() {},
+    retried() {},
+    dropped() {},
+    rewaited() {},
+  },
+  notifications: {
+    current: undefined,
+    isHolding: false,
+    hasMessages: false,
+    isSilent: false,
+    flushed() {},
+    release() {},
+    retract() {},
+  },
+  monotonicMs: () => 0,
+  settle: () => undefined,
+  reply() {},
+  expired() {},
+  applied() {},
+};

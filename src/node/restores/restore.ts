@@ -1,0 +1,131 @@
+import type { Logger } from "../../base/log.ts";
+import { collectGarbage } from "../../runtime/memory.ts";
+import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
+import type { Snapshot } from "../backups/archive.ts";
+import { BackupError } from "../backups/copy_file.ts";
+import { wholeMs } from "../backups/layout.ts";
+import { endLog, installCopy, NewDirectory } from "./new_directory.ts";
+import { type BackupObjects, DamagedObject } from "../backups/objects.ts";
+import { Replay, type ReplayObserver } from "./replay.ts";
+import { type Plan, plans, type Selection } from "./selection.ts";
+
+/** Memory for values when only some keys are wanted: it is needed beside a running node. */
+export const KEYS_CACHE_BYTES = 8 * 1024 * 1024;
+/** Garbage is collected after so many bytes of entries. */
+const COLLECT_BYTES = 4 * 1024 * 1024;
+
+export interface RestoreOptions extends Selection {
+  readonly objects: BackupObjects;
+  /** The data directory to make. */
+  readonly path: string;
+  readonly driver: SqliteDriverName | "auto";
+  readonly logger: Logger;
+  /** Memory for values; has a default. */
+  readonly cacheBytes?: number;
+  /** Told how large the data are before they are copied. It may throw. */
+  readonly needs?: (bytes: number) => void;
+  /** Told how much of the snapshot is copied. */
+  readonly copied?: (bytes: number, total: number) => void;
+  /** Told of the index that is reached, and of the last one in the backup. */
+  readonly progress?: (index: number, last: number) => void;
+  readonly observer?: ReplayObserver;
+  /** Looks at the data before the directory is closed. */
+  readonly look?: (made: NewDirectory) => Promise<void>;
+}
+
+/** What was restored. */
+export interface RestoredMoment {
+  /** The cluster that was backed up, and the new one. */
+  readonly from: string;
+  readonly clusterId: string;
+  /** The last entry in the data, and its time of day in Unix milliseconds. */
+  readonly index: number;
+  readonly timeMs: number;
+}
+
+/** A snapshot cannot be installed. An older one may do. */
+class SnapshotError extends BackupError {
+  override name = "SnapshotError";
+}
+
+/**
+ * Makes a data directory with the data of a moment: the newest intact snapshot before it, and the
+ * log from there. Throws BackupError, StorageFormatError, or an error of the store or the system.
+ */
+export async function restoreMoment(options: RestoreOptions): Promise<RestoredMoment> {
+  let failure: SnapshotError | undefined;
+  for await (const plan of plans(options.objects, options)) {
+    const problem = failure?.message ?? plan.problem;
+    if (problem !== undefined) {
+      options.logger.warn(`${problem}: the snapshot at index ${plan.snapshot.index} is used`, {});
+    }
+    try {
+      return await restorePlan(plan, options);
+    } catch (error) {
+      if (!(error instanceof SnapshotError)) throw error;
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+async function restorePlan(plan: Plan, options: RestoreOptions): Promise<RestoredMoment> {
+  const { path, driver, look, cacheBytes } = options;
+  const { archive, snapshot } = plan;
+  let reached: Pick<RestoredMoment, "index" | "timeMs"> | undefined;
+  const clusterId = await NewDirectory.make(path, driver, async (made) => {
+    const { storage } = made;
+    const { copy } = snapshot.stored;
+    options.needs?.(copy.bytes);
+    await installCopy(storage, copy, counted(archive.parts(snapshot), snapshot, options))
+      .catch((error) => {
+        throw error instanceof BackupError ? new SnapshotError(error.message) : error;
+      });
+    await replayLog(made, plan, options);
+    await endLog(storage);
+    const { index, logTimeMs, wall } = storage.ops.applied;
+    reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs) };
+    await look?.(made);
+  }, cacheBytes);
+  return { ...reached!, from: archive.chain.cluster, clusterId };
+}
+
+async function replayLog(
+  { storage }: NewDirectory,
+  { archive, log, span }: Plan,
+  { until, logger, cacheBytes, progress, observer }: RestoreOptions,
+): Promise<void> {
+  const { ops } = storage;
+  const replay = await Replay.start(storage, logger, cacheBytes);
+  if (observer !== undefined) replay.observe(observer);
+  let uncollectedBytes = 0;
+  try {
+    for await (const segment of archive.segments(log, span)) {
+      if (!replay.apply(segment, until)) break;
+      for (const { data } of segment.entries) uncollectedBytes += data.length;
+      if (uncollectedBytes >= COLLECT_BYTES) {
+        collectGarbage();
+        uncollectedBytes = 0;
+      }
+      progress?.(ops.applied.index, span.last);
+    }
+  } catch (error) {
+    if (!(error instanceof DamagedObject)) throw error;
+    throw new BackupError(`${error.message}: --at ${ops.applied.index} restores what is before it`);
+  }
+  replay.flush();
+}
+
+/** Reports the parts of a snapshot as they pass. */
+async function* counted(
+  parts: AsyncIterable<Uint8Array>,
+  { stored }: Snapshot,
+  { copied }: RestoreOptions,
+): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const part of parts) {
+    yield part;
+    bytes += part.length;
+    copied?.(bytes, stored.copy.bytes);
+  }
+}

@@ -1,0 +1,55 @@
+import { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
+import { IDEMPOTENCY_BYTES_MAX, SCRIPT_TEXTS_BYTES_MAX } from "../constants.ts";
+import { ChangesTable } from "../storage/metadata/changes.ts";
+import { IdempotencyTable } from "../storage/metadata/idempotency.ts";
+import { RowsTable } from "../storage/metadata/rows_table.ts";
+import { ScriptsTable } from "../storage/metadata/scripts.ts";
+import { PiecesTable } from "../storage/metadata/pieces.ts";
+import { SettingsTable } from "../storage/metadata/settings.ts";
+import { SourceTable } from "../storage/metadata/source.ts";
+import { StreamTable } from "../storage/metadata/stream_position.ts";
+import { UsersTable } from "../storage/metadata/users.ts";
+import { WaitersTable } from "../storage/metadata/waiters.ts";
+
+/** An idle node forgets a remembered reply this long after its time: nobody waits for that. */
+const FORGET_DELAY_MS = 10_000;
+
+/** The parts of the state that are not keys. */
+export interface Metadata {
+  readonly idempotency: IdempotencyTable;
+  readonly changes: ChangesTable;
+  readonly waiters: WaitersTable;
+  readonly scripts: ScriptsTable;
+  readonly libraries: RowsTable;
+  readonly scripting: ScriptSurroundings;
+  readonly pieces: PiecesTable;
+  readonly users: UsersTable;
+  readonly settings: SettingsTable;
+  readonly source: SourceTable;
+  readonly stream: StreamTable;
+}
+
+/** Makes them empty, until a state.db is loaded. `changesBytes`: size of the changes to keep. */
+export function makeMetadata(changesBytes = Infinity): Metadata {
+  const scripts = new ScriptsTable(SCRIPT_TEXTS_BYTES_MAX);
+  const libraries = new RowsTable("library");
+  const settings = new SettingsTable();
+  return {
+    idempotency: new IdempotencyTable(IDEMPOTENCY_BYTES_MAX),
+    changes: new ChangesTable(changesBytes),
+    waiters: new WaitersTable(),
+    scripts,
+    libraries,
+    scripting: new ScriptSurroundings(scripts, libraries),
+    pieces: new PiecesTable(),
+    users: new UsersTable(),
+    settings,
+    source: new SourceTable(settings),
+    stream: new StreamTable(settings),
+  };
+}
+
+/** When an idle cluster should forget the next of its remembered replies; Infinity: never. */
+export function nextForgettingMs({ idempotency }: Metadata): number {
+  return idempotency.nextExpiryMs() + FORGET_DELAY_MS;
+}

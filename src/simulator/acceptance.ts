@@ -1,0 +1,469 @@
+import type { Prng } from "../../src/base/prng.ts";
+import type { ClusterAnswer, ClusterRequest } from "../../src/commands/server/cluster_view.ts";
+import { isReplica } from "../../src/raft/membership.ts";
+import { Elections } from "./elections.ts";
+import { fillDisks } from "./full_disks.ts";
+import { SimClient } from "./clients/client.ts";
+import type { SimNode } from "./nodes/node.ts";
+import type { Workload } from "./clients/workload.ts";
+import type { World } from "./world.ts";
+
+export interface AcceptanceOptions {
+  readonly world: World;
+  readonly workload: Workload;
+  readonly random: Prng;
+  readonly requestTimeoutMs: number;
+  readonly addNode: () => SimNode;
+  /** Lets time pass until a condition holds. Returns false if it does not hold within `ms`. */
+  readonly within: (ms: number, isReached: () => boolean) => Promise<boolean>;
+  readonly isConverged: () => boolean;
+  readonly stuck: (invariant: string, detail: string) => void;
+}
+
+const LIMIT_MS = 60_000;
+/** A change may meet another one, or a leader that was just elected. */
+const ATTEMPTS_MAX = 4;
+const READS = 8;
+const READS_MS = 40;
+/** While a node joins: lost messages are sent again until they arrive. */
+const LOSE_SHARE_MAX = 0.1;
+const FULL_MS_MAX = 1000;
+/**
+ * Blocked commands begin within the first time and end within the second. The third is the longest
+ * delay of messages about them.
+ */
+const WAITS_MS = 60;
+const WAITS_OVER_MS = 4000;
+const SLOW_MS_MAX = 400;
+/** After this many election timeouts, messages over slow links have arrived. */
+const SLOW_TIMEOUTS = 5;
+/** How long a leader does not notice a lost machine: less than its silence would tell. */
+const UNSEEN_MS = 4000;
+/** After this many election timeouts, an election is over. */
+const ELECTION_TIMEOUTS = 8;
+
+/** What a cluster without faults must do when somebody asks for it. */
+export class Acceptance {
+  readonly #options: AcceptanceOptions;
+
+  constructor(options: AcceptanceOptions) {
+    this.#options = options;
+  }
+
+  /** Takes the steps, until one fails. */
+  async run(): Promise<void> {
+    const { world, random, within, isConverged, stuck } = this.#options;
+    // Messages that slow links still hold back come first.
+    const quietMs = world.scheduler.nowMs + SLOW_TIMEOUTS * world.electionTimeoutMs;
+    await within(LIMIT_MS, () => world.scheduler.nowMs >= quietMs);
+    if (!await this.#allVote()) return;
+    // No node is lost, so each may be removed.
+    world.mayRemove = () => true;
+    if (!await this.#handOver()) return;
+    if (!await this.#handOverAmidWrites()) return;
+    if (random.next() < 0.5 && !await this.#waitOn()) return;
+    if (random.next() < 0.5 && !await this.#loseLeader()) return;
+    if (random.next() < 0.25 && !await this.#replace()) return;
+    if (random.next() < 0.25 && !await this.#fillDisks()) return;
+    if (random.next() < 0.5 && !await this.#join()) return;
+    if (random.next() < 0.5 && !await this.#removeWithoutMajority()) return;
+    if (random.next() < 0.5 && !await this.#remove()) return;
+    if (random.next() < 0.3 && !await this.#elect()) return;
+    if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+  }
+
+  /** It comes last, as the nodes remember slow disks and processors for a while. */
+  async #elect(): Promise<boolean> {
+    const { random, within, isConverged } = this.#options;
+    if (!await this.#allVote()) return false;
+    await within(LIMIT_MS, isConverged);
+    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    if (voters.length < 3) return true;
+    const elections = new Elections(this.#options, voters);
+    const steps = ["failOverFast", "electOnSlowDisks", "keepLeaderWhileStarved"] as const;
+    return await elections[steps[random.below(steps.length)]]();
+  }
+
+  /** Just after a minority has failed, the removal of a voter that is still needed is refused. */
+  async #removeWithoutMajority(): Promise<boolean> {
+    const { world, random, within, isConverged, stuck } = this.#options;
+    await within(LIMIT_MS, isConverged);
+    const [voters, leader] = [this.#voters, this.#leader];
+    // An even number of voters has one to spare.
+    if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
+    // So has a cluster in which a learner becomes a voter meanwhile.
+    const { learners, replicas = [] } = world.truth.configuration!;
+    if (learners.some((id) => !replicas.includes(id))) return true;
+    const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
+    const live = voters.filter((id) => !down.includes(id));
+    const id = live[random.below(live.length)];
+    const asked = this.#nodeOf(live[random.below(live.length)]);
+    // Their connections stay open, so the leader has not noticed anything.
+    for (const lost of down.flatMap((each) => this.#nodeOf(each) ?? [])) {
+      for (const { name } of world.nodes) {
+        world.network.cut(lost.name, name);
+        world.network.cut(name, lost.name);
+      }
+    }
+    const { answer } = await this.#ask({ kind: "remove", id }, asked);
+    const { configuration } = leader.server?.driver.raft.status() ?? {};
+    if (answer.ok || configuration?.voters.includes(id) === false) {
+      stuck("a change of voters keeps a reachable majority", `node ${id} without nodes ${down}`);
+      return false;
+    }
+    if (down.every((each) => answer.error.includes(`node ${each} (`))) {
+      world.count("removal refused");
+    }
+    world.network.heal();
+    return await this.#allVote();
+  }
+
+  /** The voters; none while they are about to change. */
+  get #voters(): readonly number[] {
+    const { configuration } = this.#options.world.truth;
+    return configuration?.votersOutgoing.length === 0 ? configuration.voters : [];
+  }
+
+  #nodeOf(id: number): SimNode | undefined {
+    return this.#options.world.nodes.find((node) => node.id === id && node.server !== undefined);
+  }
+
+  #any(): SimNode | undefined {
+    const there = this.#voters.filter((id) => this.#nodeOf(id) !== undefined);
+    return this.#nodeOf(there[this.#options.random.below(Math.max(1, there.length))]);
+  }
+
+  /** Waits until the voters are settled, and returns one of them. */
+  async #someone(): Promise<SimNode | undefined> {
+    const areThere = () => this.#voters.some((id) => this.#nodeOf(id) !== undefined);
+    await this.#options.within(LIMIT_MS, areThere);
+    return this.#any();
+  }
+
+  /** New nodes become voters, removed nodes do not vote any more, and all reach one another. */
+  async #allVote(): Promise<boolean> {
+    const { world, within, stuck } = this.#options;
+    const doVote = () =>
+      this.#voters.length > 0 && world.truth.configuration!.learners.every(this.#isToStay) &&
+      this.#voters.every((id) => this.#nodeOf(id) !== undefined);
+    // A request may have less time than the pause before the next attempt to connect.
+    const isSo = () => doVote() && this.#voters.every((id) => this.#reachesAll(id));
+    if (await within(LIMIT_MS, isSo)) return true;
+    const { voters = [], learners = [] } = world.truth.configuration ?? {};
+    const invariant = doVote() ? "all nodes reach one another" : "who is there votes, nobody else";
+    stuck(invariant, `voters ${voters}, learners ${learners}`);
+    return false;
+  }
+
+  readonly #isToStay = (learner: number): boolean =>
+    isReplica(this.#options.world.truth.configuration!, learner) || this.#isNobody(learner);
+
+  /** Whether an id is nobody's: its node asked again, and was removed under its new id. */
+  readonly #isNobody = (id: number): boolean => {
+    const { nodes, truth } = this.#options.world;
+    const addresses = truth.configuration!.addresses;
+    const node = nodes.find(({ address }) => address === addresses[id]);
+    return node !== undefined && node.id !== 0 && addresses[node.id] === undefined;
+  };
+
+  #reachesAll(id: number): boolean {
+    const { server, core } = this.#nodeOf(id) ?? {};
+    if (server === undefined || core === undefined) return false;
+    const { members } = core.cluster.view(server).status();
+    return members.every(({ id, isConnected }) => isConnected || this.#isNobody(id));
+  }
+
+  /** A voter that is asked to lead becomes the leader, while reads continue. */
+  async #handOver(): Promise<boolean> {
+    const { random, within, stuck } = this.#options;
+    const id = this.#voters[random.below(this.#voters.length)];
+    const reads = this.#readFrom(this.#voters);
+    const { answer, attempts } = await this.#ask({ kind: "transfer", id });
+    if (!answer.ok) {
+      stuck("leadership is handed over", `to node ${id}: ${answer.error}`);
+      return false;
+    }
+    const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
+    if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
+    const what = isAnswered ? reads.refused : `${reads.open} wait`;
+    stuck("reads go on as leadership is handed over", what);
+    return false;
+  }
+
+  /** A voter that lacks the latest writes becomes the leader once it has them. */
+  async #handOverAmidWrites(): Promise<boolean> {
+    const { within } = this.#options;
+    // No other node hands over, or stands for election.
+    const isCalm = () =>
+      this.#leader?.server?.driver.raft.status().peers.every(({ state }) =>
+        state === "replicate"
+      ) === true;
+    await within(LIMIT_MS, isCalm);
+    const leader = this.#leader;
+    const others = this.#voters.filter((id) => id !== leader?.id);
+    if (leader === undefined || others.length === 0) return true;
+    return await this.#handOverBehindWrites(leader, others, "amid writes");
+  }
+
+  async #handOverBehindWrites(
+    leader: SimNode,
+    others: readonly number[],
+    when: string,
+  ): Promise<boolean> {
+    const { world, workload, random, stuck } = this.#options;
+    for (let left = 1 + random.below(4); left > 0; left--) {
+      SimClient.once(world, workload, leader, workload.hunted("write", "linearizable"));
+    }
+    const id = others[random.below(others.length)];
+    const { answer } = await this.#ask({ kind: "transfer", id }, leader);
+    if (answer.ok) return true;
+    stuck(`leadership is handed over ${when}`, `to node ${id}: ${answer.error}`);
+    return false;
+  }
+
+  /** A leader that has just begun to change the voters hands over. Its successor ends that. */
+  async #handOverAmidChange(): Promise<boolean> {
+    const { world, within } = this.#options;
+    const outgoing = () =>
+      this.#leader?.server?.driver.raft.status().configuration.votersOutgoing ?? [];
+    if (!await within(LIMIT_MS, () => outgoing().length > 0)) return true;
+    const leader = this.#leader!;
+    // A message to a node that is about to reconnect comes late.
+    const { peers } = leader.server!.driver.raft.status();
+    const others = outgoing().filter((id) =>
+      peers.some((peer) => peer.id === id && peer.state === "replicate")
+    );
+    world.network.rules.loseShare = 0;
+    if (others.length === 0) return true;
+    return await this.#handOverBehindWrites(leader, others, "amid a change of voters");
+  }
+
+  get #leader(): SimNode | undefined {
+    const term = ({ server }: SimNode) => server!.leadership.term;
+    // A former leader may not know yet that it no longer leads.
+    return this.#options.world.nodes.filter(({ server }) => server?.leadership.isLeader)
+      .sort((a, b) => term(b) - term(a))[0];
+  }
+
+  /** Reads on other nodes wait until there is another leader. */
+  async #loseLeader(): Promise<boolean> {
+    const { world, random, within, requestTimeoutMs, stuck } = this.#options;
+    const leader = this.#leader;
+    const others = this.#voters.filter((id) => id !== leader?.id);
+    // Between regions, an election timeout is at least three round trips.
+    const electionMs = Math.max(world.patienceMs, 6 * world.time.distanceMs);
+    const isSoonOver = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
+    if (leader === undefined || others.length < 2 || !isSoonOver) return true;
+    const reads = this.#readFrom(others);
+    world.scheduler.after(random.next() * READS_MS, () => leader.crash(false, "to be replaced"));
+    const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
+    if (isAnswered && reads.refused === "") return true;
+    stuck("reads go on behind an election", isAnswered ? reads.refused : `${reads.open} wait`);
+    return false;
+  }
+
+  /** Sends some reads to each of these nodes, and counts how they end. */
+  #readFrom(ids: readonly number[]): { open: number; refused: string } {
+    const { world, random } = this.#options;
+    const reads = { open: 0, refused: "" };
+    for (const id of ids) {
+      for (let left = READS; left > 0; left--) {
+        reads.open++;
+        world.scheduler.after(random.next() * READS_MS, () => {
+          const node = this.#nodeOf(id)!;
+          this.#read(node, (text) => {
+            reads.open--;
+            // An earlier request may have removed the node in the meantime.
+            const isMember = world.truth.configuration!.addresses[id] !== undefined;
+            if (isMember && text.startsWith("-")) reads.refused = `${node.name}: ${text}`;
+          });
+        });
+      }
+    }
+    return reads;
+  }
+
+  #read(node: SimNode, done: (text: string) => void): void {
+    const { world, workload } = this.#options;
+    SimClient.once(world, workload, node, workload.hunted("read", "linearizable"), done);
+  }
+
+  /**
+   * A client that is blocked while its node loses its connections stays blocked, in its place and
+   * for the time that it asked for.
+   */
+  async #waitOn(): Promise<boolean> {
+    const { world, workload, random, within, stuck } = this.#options;
+    const { scheduler, network, truth } = world;
+    const node = this.#any();
+    if (node === undefined) return true;
+    for (let left = 2 + random.below(6); left > 0; left--) {
+      const wait = () => SimClient.once(world, workload, node, workload.waited("wait", 0));
+      scheduler.after(random.next() * WAITS_MS, wait);
+    }
+    for (let atMs = WAITS_MS; atMs < WAITS_OVER_MS; atMs += random.next() * WAITS_OVER_MS) {
+      scheduler.after(atMs, () => {
+        // Some time out while their requests are in progress.
+        for (const { name } of world.nodes) {
+          if (name !== node.name) network.slow(node.name, name, random.next() * SLOW_MS_MAX);
+        }
+        for (const socket of node.process?.sockets ?? []) socket.reset();
+      });
+    }
+    const overMs = scheduler.nowMs + WAITS_OVER_MS;
+    await within(WAITS_OVER_MS, () => scheduler.nowMs >= overMs);
+    network.heal();
+    // Messages in progress, and all messages behind them, come late.
+    await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
+    if (await within(LIMIT_MS, () => truth.reference.waiting.length === 0)) return true;
+    stuck("nobody waits for longer than it said", JSON.stringify(truth.reference.waiting));
+    return false;
+  }
+
+  /** A machine that lost its data joins again and leads. Its former id is no member any more. */
+  async #replace(): Promise<boolean> {
+    const { world, random, within, isConverged, stuck } = this.#options;
+    const voters = this.#voters;
+    const node = this.#any();
+    if (voters.length < 3 || node === undefined || node === this.#leader) return true;
+    if (world.nodes.some(({ isDamaged }) => isDamaged)) return true;
+    await within(LIMIT_MS, isConverged);
+    const leader = this.#leader;
+    let isCut = false;
+    if (leader !== undefined && leader !== node && random.next() < 0.6) {
+      isCut = true;
+      // The leader believes that the lost node is still there.
+      world.network.cut(leader.name, node.name);
+      world.network.cut(node.name, leader.name);
+      world.scheduler.after(UNSEEN_MS, () => {
+        isCut = false;
+        world.network.heal();
+      });
+    }
+    node.isRetired = true;
+    node.crash(true, "to be wiped");
+    // The node must also have caught up, as a transfer does not wait for long.
+    const doesVote = () => {
+      const status = this.#leader?.server?.driver.raft.status();
+      return node.id !== 0 && !voters.includes(node.id) && status !== undefined &&
+        status.configuration.voters.includes(node.id) &&
+        status.peers.some(({ id, match }) => id === node.id && match === status.lastIndex);
+    };
+    // The timer must not heal the cuts of a later step.
+    if (!await within(LIMIT_MS, () => !isCut && doesVote())) {
+      stuck("who has lost its data comes to vote again", `${node.name} as node ${node.id}`);
+      return false;
+    }
+    if (random.next() < 0.7) {
+      const { answer } = await this.#ask({ kind: "transfer", id: node.id }, this.#leader);
+      if (!answer.ok) {
+        stuck("leadership is handed to who joined", `node ${node.id}: ${answer.error}`);
+        return false;
+      }
+    }
+    return await this.#allVote();
+  }
+
+  async #fillDisks(): Promise<boolean> {
+    const voters = this.#voters.map((id) => this.#nodeOf(id));
+    return voters.includes(undefined) || await fillDisks(this.#options, voters as SimNode[]);
+  }
+
+  /** A new node becomes a voter, even if the log does not begin where it could follow. */
+  async #join(): Promise<boolean> {
+    const { world, random, addNode, within, stuck } = this.#options;
+    if (random.next() < 0.7) {
+      for (const { server, core, process } of world.nodes) {
+        if (server === undefined) continue;
+        process!.enter(() => core!.cluster.view(server).snapshot().catch(() => {}));
+      }
+    }
+    const { rules } = world.network;
+    if (random.next() < 0.5) rules.loseShare = random.next() * LOSE_SHARE_MAX;
+    const node = addNode();
+    node.start();
+    await within(LIMIT_MS, () => node.id !== 0);
+    if (random.next() < 0.4) {
+      // The node refuses what it is sent first.
+      node.machine.rules.fullShare = 1;
+      world.scheduler.after(random.next() * FULL_MS_MAX, () => node.machine.rules.fullShare = 0);
+    }
+    if (random.next() < 0.5 && !await this.#handOverAmidChange()) return false;
+    const isIn = await within(LIMIT_MS, () => this.#voters.includes(node.id));
+    rules.loseShare = 0;
+    if (isIn) return true;
+    stuck("who joins comes to vote", `${node.name} as node ${node.id}`);
+    return false;
+  }
+
+  /** A removed node is no member any more, whichever it is, and the others continue. */
+  async #remove(): Promise<boolean> {
+    const { world, random, within, stuck } = this.#options;
+    const voters = this.#voters;
+    if (voters.length < 2) return true;
+    const id = voters[random.below(voters.length)];
+    if (random.next() < 0.5) await this.#waitAt(id);
+    const { answer } = await this.#ask({ kind: "remove", id });
+    // If the answer to an attempt was lost, the next attempt finds the node removed.
+    if (!answer.ok && world.truth.configuration!.addresses[id] !== undefined) {
+      stuck("who is removed leaves", `node ${id}: ${answer.error}`);
+      return false;
+    }
+    const node = await this.#someone();
+    if (node === undefined) {
+      stuck("who is removed leaves", "the members are not settled");
+      return false;
+    }
+    const { reference } = world.truth;
+    if (!await within(LIMIT_MS, () => reference.waiting.every((each) => each.node !== id))) {
+      stuck("nobody waits who is gone", JSON.stringify(reference.waiting));
+      return false;
+    }
+    let isServed = false;
+    const read = () => {
+      this.#read(node, (text) => isServed ||= !text.startsWith("-"));
+      if (!isServed) world.scheduler.after(200, read);
+    };
+    read();
+    if (await within(LIMIT_MS, () => isServed)) return true;
+    stuck("the others go on without who was removed", node.name);
+    return false;
+  }
+
+  /** Blocks some clients of that node. */
+  async #waitAt(id: number): Promise<void> {
+    const { world, workload, within } = this.#options;
+    const node = this.#nodeOf(id);
+    if (node === undefined) return;
+    for (let left = 3; left > 0; left--) {
+      SimClient.once(world, workload, node, workload.waited("wait", 1));
+    }
+    await within(LIMIT_MS, () => world.truth.reference.waiting.length === 3);
+  }
+
+  /** Repeats a request that another change prevented, unless it is for a certain node. */
+  async #ask(
+    request: ClusterRequest,
+    node?: SimNode,
+  ): Promise<{ answer: ClusterAnswer; attempts: number }> {
+    const { world, within } = this.#options;
+    let answer: ClusterAnswer = { ok: false, error: "no answer" };
+    for (let attempts = 1;; attempts++) {
+      let isAnswered = false;
+      const asked = node ?? await this.#someone();
+      if (asked === undefined) return { answer, attempts };
+      const { server, core, process, name } = asked;
+      world.note(`${name} is asked: ${JSON.stringify(request)}`);
+      process!.enter(() => {
+        core!.cluster.view(server!).request(request).then((given) => {
+          world.note(`${name} answers ${JSON.stringify(given)}`);
+          if (given.ok) world.carriedOut(request, given.id);
+          answer = given;
+          isAnswered = true;
+        }, () => isAnswered = true);
+      });
+      await within(LIMIT_MS, () => isAnswered);
+      if (answer.ok || attempts === ATTEMPTS_MAX || node !== undefined) return { answer, attempts };
+    }
+  }
+}

@@ -1,0 +1,222 @@
+import { Prng } from "../../src/base/prng.ts";
+import { installCopy } from "../node/restores/new_directory.ts";
+import type { BackupObjects } from "../../src/node/backups/objects.ts";
+import { Replay } from "../node/restores/replay.ts";
+import { type Plan, plans } from "../node/restores/selection.ts";
+import type { BackupConfig } from "../../src/server/config.ts";
+import { openNodeStorage } from "../../src/server/node_storage.ts";
+import type { SqliteDriver } from "../../src/storage/sqlite/types.ts";
+import { latestIndex, unrestorable } from "./claims/backups.ts";
+import { keyedObjects, MemoryStore } from "./nodes/backup_store.ts";
+import { MemoryMachine, RealMachine } from "./nodes/machine.ts";
+import { Process } from "./process.ts";
+import { wrongKey } from "./truth/keys.ts";
+import type { World } from "./world.ts";
+
+/** The share of seeds whose clusters are backed up. */
+const SHARE = 0.3;
+const ANSWER_MS_MAX = 300;
+const LATE_MS_MAX = 4000;
+/** A failed attempt may have put the next one off by half a minute. */
+const VERIFY_MS = 90_000;
+const CHECK_MS = 700;
+/** A leader lists the location after 15 intervals. Clocks drift, and requests take time. */
+const AUDIT_INTERVALS = 25;
+const AUDIT_REQUESTS_MS = 10 * ANSWER_MS_MAX;
+const KEYS = [1, 2, 3];
+
+/**
+ * Where a simulated cluster is backed up to. Requests fail or arrive late, the location has outages
+ * and loses objects, and nodes start with other keys.
+ */
+export class SimBackups {
+  readonly config: BackupConfig;
+  /** How often a request fails, and how often there is another fault; 0 when all is healed. */
+  #failShare: number;
+  #faultShare: number;
+  #outageEndMs = 0;
+  #key = KEYS[0];
+  /** The location has changed behind the back of the leaders up to this term. */
+  #disturbedTerm = 0;
+  readonly #store = new MemoryStore();
+  readonly #world: World;
+  readonly #random: Prng;
+  /** Whether the machines have real files. SQLite in memory cannot open such a copy. */
+  readonly #isOnFiles: boolean;
+
+  private constructor(world: World, random: Prng, isOnFiles: boolean) {
+    this.#world = world;
+    this.#isOnFiles = isOnFiles;
+    this.#random = random;
+    this.#failShare = random.next() < 0.5 ? 0 : random.next() * 0.4;
+    this.#faultShare = random.next() < 0.4 ? 0 : random.next() * 0.3;
+    this.config = {
+      url: "",
+      keep: [{ count: 1 + random.below(20), periodMs: 1000 }, { count: 2, periodMs: 4000 }],
+      snapshotEveryMs: 500 + random.below(6000),
+      logEveryMs: 100 + random.below(500),
+    };
+    world.scheduler.after(CHECK_MS, () => this.#step());
+  }
+
+  /** Undefined for most seeds. */
+  static draw(world: World, seed: number, isOnFiles: boolean): SimBackups | undefined {
+    const random = new Prng(seed ^ 0x3c6ef372);
+    return random.next() < SHARE ? new SimBackups(world, random, isOnFiles) : undefined;
+  }
+
+  /** The objects as a process reaches them: what it has sent arrives even if it dies. */
+  of(process: Process): BackupObjects {
+    const store = this.#store.through((run) => this.#ask(process, () => this.#watch(process, run)));
+    return keyedObjects(store, [this.#key]);
+  }
+
+  /** Checks the claims about the location as it is now, and then may cause a fault. */
+  #step(): void {
+    const { scheduler, truth } = this.#world;
+    const random = this.#random;
+    this.#checkClaims().catch((error) => truth.violate("a backup can be read", String(error)));
+    scheduler.after(CHECK_MS, () => this.#step());
+    if (random.next() >= this.#faultShare) return;
+    const { objects } = this.#store;
+    const fault = random.below(8);
+    if (fault < 2) this.#outageEndMs = scheduler.nowMs + random.below(5000);
+    else if (fault < 4) this.#key = KEYS[random.below(KEYS.length)];
+    else {
+      if (fault === 4) objects.clear();
+      else objects.delete([...objects.keys()][random.below(objects.size + 1)]);
+      this.#disturb();
+    }
+  }
+
+  #disturb(): void {
+    for (const { server } of this.#world.nodes) {
+      this.#disturbedTerm = Math.max(this.#disturbedTerm, server?.leadership.term ?? 0);
+    }
+  }
+
+  /** A leader learns only at its next listing of a chain that an earlier one has begun. */
+  async #watch<T>(process: Process, run: () => Promise<T>): Promise<T> {
+    const before = this.#store.topLevel("");
+    const result = run();
+    const isNewChain = this.#store.topLevel("").some((name) => !before.includes(name));
+    if (isNewChain && this.#leader()?.process !== process) this.#disturb();
+    return await result;
+  }
+
+  /** The leader of the latest term. */
+  #leader(): World["nodes"][number] | undefined {
+    const { nodes } = this.#world;
+    const latest = nodes.reduce(
+      (term, { server }) => Math.max(term, server?.leadership.term ?? 0),
+      0,
+    );
+    return nodes.find(({ server }) =>
+      server?.leadership.isLeader && server.leadership.term === latest
+    );
+  }
+
+  async #checkClaims(): Promise<void> {
+    const { truth } = this.#world;
+    const leader = this.#leader();
+    const isInformed = (leader?.server?.leadership.term ?? 0) > this.#disturbedTerm;
+    const status = isInformed ? leader?.core?.backup?.status : undefined;
+    const objects = keyedObjects(this.#store.copy(), KEYS);
+    const problem = await unrestorable(objects);
+    if (problem !== undefined) truth.violate("a listed backup can be restored", problem);
+    if (status?.failures !== 0) return;
+    const latest = await latestIndex(objects);
+    if (typeof latest === "number" && latest >= status.index!) return;
+    truth.violate("a backup that is ok has the latest data", `ok at ${status.index}: ${latest}`);
+  }
+
+  #ask<T>(process: Process, run: () => Promise<T>): Promise<T> {
+    const { scheduler } = this.#world;
+    const random = this.#random;
+    const hasFailed = random.next() < this.#failShare || scheduler.nowMs < this.#outageEndMs;
+    const isLate = random.next() < 0.5;
+    const answerMs = random.next() * ANSWER_MS_MAX;
+    return new Promise((resolve, reject) => {
+      if (!hasFailed) {
+        scheduler.after(answerMs, () => {
+          void run().then((result) => process.enter(() => resolve(result)));
+        });
+        return;
+      }
+      // A request that seems to have failed may be carried out much later.
+      if (isLate) scheduler.after(random.next() * LATE_MS_MAX, () => void run());
+      scheduler.after(answerMs, () => process.enter(() => reject(new Error("no answer"))));
+    });
+  }
+
+  /** When all is healed, the backup must get everything, and give the data of any index. */
+  async verify(
+    driver: SqliteDriver,
+    runUntil: (isReached: () => boolean, ms: number) => Promise<boolean>,
+  ): Promise<void> {
+    const { truth } = this.#world;
+    this.#failShare = this.#faultShare = this.#outageEndMs = 0;
+    const auditMs = AUDIT_INTERVALS * this.config.logEveryMs + AUDIT_REQUESTS_MS;
+    if (this.#disturbedTerm > 0) await runUntil(() => false, LATE_MS_MAX + auditMs);
+    let applied = 0;
+    const isBackedUp = () => {
+      const { server, core } = this.#leader() ?? {};
+      applied = server?.ops.applied.index ?? 0;
+      const { failures, index = 0 } = core?.backup?.status ?? {};
+      return failures === 0 && index >= applied;
+    };
+    if (!await runUntil(isBackedUp, VERIFY_MS)) {
+      return truth.violate("liveness: the backup has all writes", "it lacks some");
+    }
+    let wrong: string | null | undefined = null;
+    this.#check(driver, applied).then((found) => wrong = found, (error) => wrong = String(error));
+    await runUntil(() => wrong !== null, VERIFY_MS);
+    if (wrong !== undefined) truth.violate("a backup gives the data", wrong ?? "no end");
+    else this.#world.count("backup restored");
+  }
+
+  /**
+   * Restores the backup to a random index, on a machine of its own, and compares the data with what
+   * the log says. Returns what is wrong.
+   */
+  async #check(driver: SqliteDriver, applied: number): Promise<string | undefined> {
+    const { scheduler, truth, nodes } = this.#world;
+    const random = this.#random;
+    const entropy = { bytes: (count: number) => new Uint8Array(count).fill(random.below(256)) };
+    const options = { host: "restored", real: driver, random, entropy, die: () => {} };
+    const machine = this.#isOnFiles ? new RealMachine(options) : new MemoryMachine(options);
+    const process = new Process({
+      host: "restored",
+      scheduler,
+      clockRules: { rate: 1, wallOffsetMs: 0 },
+      random: () => random.next(),
+      entered: () => {},
+      threw: (_, error) => truth.violate("a backup can be restored", String(error)),
+      mix: () => {},
+    });
+    const storage = openNodeStorage(machine.driver, {
+      ...machine.storageOptions(process),
+      cacheBytes: 1024 * 1024,
+      // A command that does too much is undone everywhere.
+      workLimits: { commandUnitsMax: nodes[0].rules.workLimits.commandUnitsMax },
+    });
+    const objects = keyedObjects(this.#store.copy(), KEYS);
+    const { value: latest } = await plans(objects, { until: "latest" }).next();
+    const { archive, snapshot, log, span } = latest as Plan;
+    if (span.last < applied) return `it ends at ${span.last}, not at ${applied}`;
+    const until = { index: snapshot.index + random.below(span.last - snapshot.index + 1) };
+    await installCopy(storage, snapshot.stored.copy, archive.parts(snapshot));
+    const silent = { debug() {}, info() {}, warn() {}, error() {} };
+    const replay = await Replay.start(storage, silent);
+    for await (const segment of archive.segments(log, span)) {
+      if (!replay.apply(segment, until)) break;
+    }
+    const { index, digest } = storage.ops.applied;
+    truth.applied(0, index, digest);
+    const key = wrongKey(truth.reference, storage);
+    await storage.close();
+    machine.wipe();
+    if (index !== until.index) return `it ends at ${index}, not at ${until.index}`;
+    return key && `${key} differs at index ${index}`;
+  }
+}

@@ -1,0 +1,462 @@
+import type { Bytes } from "../../../src/base/bytes.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { ageMaxMs } from "../../../src/commands/read_level.ts";
+import type { NodeId } from "../../../src/raft/types.ts";
+import type { Session } from "../../../src/server/clients/session.ts";
+import type { WatchedKey } from "../../../src/server/clients/watches.ts";
+import {
+  endOf,
+  justBefore,
+  type Position,
+  tokenOf,
+  type Version,
+  versionAt,
+} from "../truth/reference.ts";
+import { FREE_DBS } from "../truth/free_databases.ts";
+import { readAll } from "../truth/reference_collections.ts";
+import { noopKeys, noopReply, NOTHING_DONE } from "../truth/reference_noops.ts";
+import { waitName } from "../truth/reference_waiters.ts";
+import { DRIFT_MAX } from "../process.ts";
+import type { Truth } from "../truth/truth.ts";
+import {
+  briefWords,
+  chanceSequence,
+  idempotentWords,
+  readWords,
+  replicaWords,
+  settingWords,
+  transactionReads,
+  transactionWords,
+  WAITED_KEY,
+  waitedKey,
+  waitWords,
+  watchWords,
+  writeWords,
+} from "../workload/commands.ts";
+import { drawFocus, freeTransaction, freeWords } from "../workload/free_databases.ts";
+
+/** One request of a client. */
+export interface Operation {
+  readonly argv: readonly Bytes[];
+  readonly db: number;
+  readonly token: string;
+  readonly consistency: Session["consistency"];
+  /** When the request was sent, somebody knew of everything up to this place. */
+  floor: Position;
+  /** The index that its node had applied when it took the request. */
+  takenAt: number;
+  /** The index that the data must have at least, by the age that the read allows. */
+  indexMin?: number;
+  /** Whether it is a part of a transaction, whose EXEC tells the outcome. */
+  readonly isPart?: boolean;
+  /** The keys that a transaction reads before it writes, if it does. */
+  readonly reads?: readonly Bytes[];
+}
+
+/** `fill` writes to the database that `empty` empties. */
+export type HuntedKind = "read" | "write" | "replicas" | "fill" | "empty";
+
+/** An age by the clock of a node may be this many times as long. */
+const SLOWEST = 1 / (1 - DRIFT_MAX);
+const NOT_DONE =
+  /^-(MISCONF|BUSY|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed by a d)/;
+const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
+const UNKNOWN = /^-UNKNOWN/;
+
+/** Makes the clients' requests, and checks whether the replies can be true. */
+export class Workload {
+  readonly counts = {
+    operations: 0,
+    acknowledged: 0,
+    /** Writes that were answered as if there was nothing to do. */
+    noops: 0,
+    unknown: 0,
+    refused: 0,
+    reads: 0,
+    stale: 0,
+  };
+  readonly #truth: Truth;
+  readonly #random: Prng;
+  readonly #valueBytesMax: number;
+  readonly #focus: string;
+  #next = 1;
+  /** Requests with idempotency keys, to be repeated. */
+  readonly #sentOnce: (Operation | undefined)[] = [];
+  /** The last place whose effect somebody has been told. */
+  #known: Position = 0;
+  /** How far the cluster and its clients were when requests were sent, oldest first. */
+  readonly #before: { readonly atMs: number; readonly known: Position; readonly commit: number }[] =
+    [];
+
+  constructor(truth: Truth, random: Prng, valueBytesMax: number) {
+    this.#truth = truth;
+    this.#random = random;
+    this.#valueBytesMax = valueBytesMax;
+    this.#focus = drawFocus(random);
+  }
+
+  /** One request, or all requests of a transaction. */
+  next(db: number, consistency: Session["consistency"]): Operation[] {
+    const random = this.#random;
+    if (FREE_DBS.includes(db)) {
+      const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
+      if (random.next() < 0.06) {
+        return freeTransaction(random, db, this.#focus).map(of)
+          .map((each) => ({ ...each, isPart: each.argv[0] !== "EXEC" }));
+      }
+      return [of(freeWords(random, db, this.#focus))];
+    }
+    const chance = random.next();
+    if (chance < 0.44) return [this.#operation(readWords(random), db, "", consistency)];
+    if (chance < 0.45) {
+      const words = random.next() < 0.4 ? settingWords(random) : replicaWords(random);
+      return [this.#operation(words, db, "", consistency)];
+    }
+    const token = `t${this.#next++}`;
+    if (chance < 0.465 && db === 0) {
+      return chanceSequence(token).map((argv) => this.#operation(argv, db, token, consistency));
+    }
+    if (chance < 0.5 && db === 0) return this.#transaction(token, consistency);
+    if (chance < 0.57 && db === 0) return [this.#once(token, consistency)];
+    if (chance < 0.53) return [this.#operation(briefWords(random, token), db, token, consistency)];
+    const argv = writeWords(random, token, db, this.#valueBytesMax);
+    return [this.#operation(argv, db, token, consistency)];
+  }
+
+  #operation(
+    argv: readonly Bytes[],
+    db: number,
+    token: string,
+    consistency: Session["consistency"],
+  ): Operation {
+    return { argv, db, token, consistency, floor: 0, takenAt: 0 };
+  }
+
+  #transaction(token: string, consistency: Session["consistency"]): Operation[] {
+    const watch: Bytes[][] = [];
+    while (watch.length < 3 && this.#random.next() < 0.4) watch.push(watchWords(this.#random));
+    const isUnwatched = watch.length > 0 && this.#random.next() < 0.1;
+    if (isUnwatched) watch.push(["UNWATCH"]);
+    const reads = transactionReads(this.#random);
+    const writes = reads.length > 1 ? [] : transactionWords(this.#random, token);
+    const words = [...watch, ["MULTI"], ...reads.map((key) => ["GET", key]), ...writes];
+    const parts = words.map((argv) => ({
+      ...this.#operation(argv, 0, token, consistency),
+      isPart: true,
+    }));
+    if (this.#random.next() < 0.1) {
+      return [...parts, this.#operation(["DISCARD"], 0, token, consistency)];
+    }
+    return [...parts, { ...this.#operation(["EXEC"], 0, token, consistency), reads }];
+  }
+
+  /** A request with an idempotency key, new or repeated. */
+  #once(token: string, consistency: Session["consistency"]): Operation {
+    const random = this.#random;
+    const again = this.#sentOnce[random.below(8)];
+    if (again !== undefined && random.next() < 0.6) return { ...again, consistency };
+    const operation = this.#operation(idempotentWords(random, token), 0, token, consistency);
+    if (!operation.argv[1].startsWith("brief")) this.#sentOnce[random.below(8)] = operation;
+    return operation;
+  }
+
+  /** A write that always succeeds. With `lifeMs`, its key expires. */
+  probe(lifeMs?: number): Operation {
+    const token = `t${this.#next++}`;
+    const words = lifeMs === undefined ? ["r0", token] : ["v0", token, "PX", String(lifeMs)];
+    return this.#operation(["SET", ...words], 0, token, "linearizable");
+  }
+
+  /**
+   * Requests on few keys, so that a read of old data is noticed. With `mayPoll`, some take elements
+   * from a queue, and must not miss any, or add them.
+   */
+  hunted(kind: HuntedKind, consistency: Session["consistency"], mayPoll = false): Operation {
+    const token = `t${this.#next++}`;
+    const key = `r${this.#random.below(2)}`;
+    const isPoll = mayPoll && this.#random.next() < 0.3;
+    const words = {
+      read: isPoll ? ["LPOP", "polled"] : ["GET", key],
+      write: isPoll ? ["RPUSH", "polled", token] : ["SET", key, token],
+      replicas: ["WAIT", "9", "100"],
+      fill: ["SET", key, token],
+      empty: ["FLUSHDB"],
+    };
+    const db = kind === "fill" || kind === "empty" ? 1 : 0;
+    return this.#operation(words[kind], db, token, consistency);
+  }
+
+  /** A WATCH, changes that undo each other, and a transaction. */
+  comeAndGone(): { watch: Operation; changes: Operation[]; transaction: Operation[] } {
+    const [first, second] = [`t${this.#next++}`, `t${this.#next++}`];
+    const key = `w${first.slice(1)}`;
+    const of = (argv: readonly Bytes[], token: string) =>
+      this.#operation(argv, 0, token, "linearizable");
+    const part = (argv: readonly Bytes[]) => ({ ...of(argv, second), isPart: true });
+    return {
+      watch: part(["WATCH", key]),
+      changes: [of(["SET", key, first], first), of(["DEL", key], "")],
+      transaction: [part(["MULTI"]), part(["SET", "r0", second]), of(["EXEC"], second)],
+    };
+  }
+
+  /** A request that is carried out again after this time. */
+  repeated(lifeMs: number): Operation {
+    const name = `brief-n${this.#next++}`;
+    const argv = ["IDEMPOTENT", name, String(lifeMs), "APPEND", "l1", "b,"];
+    return this.#operation(argv, 0, "", "linearizable");
+  }
+
+  /** A blocking pop on a list with many blocked clients, or a push for one of them. */
+  waited(kind: "wait" | "push", longShare = 0.4): Operation {
+    const token = `t${this.#next++}`;
+    const argv = kind === "push"
+      ? ["RPUSH", waitedKey(this.#random), token]
+      : waitWords(this.#random, token, WAITED_KEY, longShare);
+    return { argv, db: 0, token, consistency: "linearizable", floor: 0, takenAt: 0 };
+  }
+
+  invoked(operation: Operation, nowMs: number): void {
+    operation.floor = this.#known;
+    const ageMs = ageMaxMs(operation.consistency);
+    if (ageMs !== undefined) {
+      const before = this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
+      operation.floor = before?.known ?? 0;
+      operation.indexMin = before?.commit;
+    }
+    this.#before.push({ atMs: nowMs, known: this.#known, commit: this.#truth.commit });
+    this.counts.operations++;
+  }
+
+  /** A node that has applied `index` answers a read. */
+  reads({ argv, consistency, indexMin = 0 }: Operation, index: number): void {
+    if (!READS.test(argv[0]) || index >= indexMin) return;
+    const what = `${argv.join(" ")} (${consistency}) is answered at ${index}, not ${indexMin}`;
+    this.#truth.violate("stale reads are within their age", what);
+  }
+
+  /** A client watches a key as it was at a place, which must not be in the client's past. */
+  watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
+    const { reference } = this.#truth;
+    reference.watches(db, key, version, at);
+    if (consistency === "stale") return;
+    const missed = reference.versions(db, key).find((each) => each.at > at && each.at <= floor);
+    if (missed === undefined) return;
+    const what = `${key} is watched as of ${at}; it changed at ${missed.at}, before ${floor}`;
+    this.#truth.violate(`linearizable (${consistency})`, what);
+  }
+
+  /** An EXEC did nothing: one of the watched keys must have changed. */
+  mustHaveChanged({ db, token }: Operation, held: ReadonlyMap<Bytes, Position>): void {
+    const { reference } = this.#truth;
+    for (const [key, since] of held) {
+      if (reference.versions(db, key).some(({ at }) => at > since)) return;
+    }
+    const what = `that of ${token} did nothing, and nothing has changed of ${[...held.keys()]}`;
+    this.#truth.violate("EXEC does what it can", what);
+  }
+
+  /** An EXEC was carried out: its node saw no change of a watched key, not even an undone one. */
+  mustBeUnchanged({ db, token, takenAt }: Operation, held: ReadonlyMap<Bytes, Position>): void {
+    for (const [key, since] of held) {
+      const changes = this.#truth.reference.versions(db, key);
+      // A key that had expired when it was watched did not exist, and its deletion is no change.
+      const mayBeDue = (i: number) =>
+        changes[i].value === undefined && Number.isFinite(changes[i - 1]?.expireAtMs);
+      const seen = changes.find(({ at }, i) => at > since && at <= endOf(takenAt) && !mayBeDue(i));
+      if (seen === undefined) continue;
+      const what = `that of ${token} is carried out, and ${key} had changed at ${seen.at}`;
+      this.#truth.violate("EXEC does nothing behind a change", what);
+    }
+  }
+
+  /** A node says how many others hold what it has applied, as WAIT does. */
+  holds(node: NodeId, index: number, reply: string): void {
+    const count = Number(reply.slice(1));
+    const holders = this.#truth.holders(index, node);
+    if (index === 0 || count <= holders) return;
+    const what = `node ${node} says ${count} others hold ${index}, which ${holders} do`;
+    this.#truth.violate("WAIT counts those that hold it", what);
+  }
+
+  /** Checks a reply. Returns the first place that it may come from. */
+  answered(operation: Operation, reply: string, staleFloor: number): number {
+    const { counts } = this;
+    if (operation.isPart || FREE_DBS.includes(operation.db)) return 0;
+    const isRead = READS.test(operation.argv[0]);
+    const isOnce = operation.argv[0] === "IDEMPOTENT";
+    if (operation.argv[0] === "WAIT" || operation.argv[0] === "CONFIG") return 0;
+    if (operation.argv[0] === "DISCARD") {
+      this.#truth.reference.neverDone(operation.token);
+      return 0;
+    }
+    if (UNKNOWN.test(reply)) {
+      counts.unknown++;
+      return 0;
+    }
+    const isWait = operation.argv[0] === "BLPOP";
+    if (NOT_DONE.test(reply) || isWait && reply === "nil") {
+      counts.refused++;
+      const name = isWait ? waitName(operation.argv) : operation.token;
+      if (!isRead && !isOnce) this.#truth.reference.neverDone(name);
+      return 0;
+    }
+    if (operation.argv[0] === "SRANDMEMBER") return 0;
+    if (isRead) return this.#checkRead(operation, reply, staleFloor);
+    if (operation.argv[0] === "EXEC" && reply === "nil") {
+      // A watched key has changed.
+      this.#truth.reference.neverDone(operation.token);
+      return 0;
+    }
+    const { reads = [] } = operation;
+    if (reads.length > 1) {
+      return this.#checkRead({ ...operation, argv: ["MGET", ...reads] }, reply, staleFloor);
+    }
+    counts.acknowledged++;
+    if (isOnce) return this.#checkOnce(operation, reply);
+    if (reads.length === 0) return this.#checkWrite(operation, reply);
+    const [read, ...written] = reply.slice(1, -1).split(",");
+    const at = this.#checkWrite(operation, `[${written.join()}]`);
+    const before = valueText(
+      this.#truth.reference.versions(operation.db, reads[0]),
+      justBefore(at),
+    );
+    if (at > 0 && read !== before) {
+      const what = `${operation.token} reads ${read} of ${reads[0]} at ${at}, where ${before} was`;
+      this.#truth.violate("EXEC is one step", what);
+    }
+    return at;
+  }
+
+  /** Whenever it was carried out, its reply counts as of now, after everything known before. */
+  #checkOnce({ argv, floor }: Operation, reply: string): number {
+    const answers = this.#truth.reference.once.get(argv[1]) ?? [];
+    const found = answers.find((each) => each.at > floor && each.reply === reply);
+    if (found === undefined || found.at > endOf(this.#truth.commit)) {
+      const what = `${argv.join(" ")} was answered ${reply}, and by the log ` +
+        `${answers.map(({ at, reply }) => `${reply} at ${at}`)}, sent after ${floor}`;
+      this.#truth.violate("the reply is that of the log", what);
+      return 0;
+    }
+    this.#known = Math.max(this.#known, found.at);
+    return found.at;
+  }
+
+  #checkWrite(operation: Operation, reply: string): number {
+    const { argv, floor, token } = operation;
+    const name = argv[0] === "BLPOP" ? waitName(argv) : tokenOf(argv, reply);
+    // A command that counts or takes an element is identified by its reply, any other by its token.
+    const named = argv[0] === "EXEC" || name === token ? token : name;
+    const outcome = named === undefined ? undefined : this.#truth.reference.outcomes.get(named);
+    if (outcome === undefined && NOTHING_DONE.test(reply)) {
+      const keys = noopKeys(argv);
+      if (keys !== undefined) return this.#checkNoop(operation, keys, reply);
+    }
+    // RENAME, FLUSHDB and others have no name: instead, the state that they leave is compared.
+    if (named === undefined) return 0;
+    const what = `${argv.join(" ").slice(0, 80)} was answered ${reply.slice(0, 60)}`;
+    if (outcome === undefined || outcome.at > endOf(this.#truth.commit)) {
+      this.#truth.violate("no acknowledged write is lost", `${what}, and is not in the log`);
+      return 0;
+    }
+    if (outcome.reply !== reply) {
+      this.#truth.violate(
+        "the reply is that of the log",
+        `${what}: it is ${outcome.reply} at ${outcome.at}`,
+      );
+    }
+    if (outcome.at <= floor) {
+      this.#truth.violate("linearizable", `${what} at ${outcome.at}, sent after ${floor}`);
+    }
+    this.#known = Math.max(this.#known, outcome.at);
+    return outcome.at;
+  }
+
+  /** A write that did nothing needs no entry, but there must have been nothing to do. */
+  #checkNoop({ argv, db, floor }: Operation, keys: readonly Bytes[], reply: string): number {
+    this.counts.noops++;
+    const histories = keys.map((key) => this.#truth.reference.versions(db, key));
+    const found = this.#firstMatch(
+      histories,
+      reply,
+      floor,
+      false,
+      (at) => noopReply(argv, histories.map((versions) => versionAt(versions, at))) ?? "",
+    );
+    if (found === undefined) {
+      const what = `${argv.join(" ").slice(0, 80)} was answered ${reply}, ` +
+        `which was true at no place from ${floor} to ${this.#truth.commit}`;
+      this.#truth.violate("a write does nothing where there is nothing to do", what);
+      return 0;
+    }
+    this.#known = Math.max(this.#known, found);
+    return found;
+  }
+
+  #checkRead(operation: Operation, reply: string, staleFloor: number): number {
+    const { argv, db, consistency, floor } = operation;
+    const isStale = consistency.startsWith("stale");
+    this.counts[isStale ? "stale" : "reads"]++;
+    const from = consistency === "stale" ? staleFloor : Math.max(floor, staleFloor);
+    const isMany = argv[0] === "MGET";
+    const keys = isMany ? argv.slice(1) : [argv[1]];
+    const text = argv[0] === "GET" || isMany ? valueText : collectionReply;
+    const histories = keys.map((key) => this.#truth.reference.versions(db, key));
+    const found = this.#firstMatch(histories, reply, from, isStale, (at) => {
+      const texts = histories.map((versions) => text(versions, at));
+      return isMany ? `[${texts.join()}]` : texts[0];
+    });
+    if (found === undefined) {
+      const invariant = consistency === "stale"
+        ? "stale reads go forward"
+        : isStale
+        ? "stale reads are within their age"
+        : `linearizable (${consistency})`;
+      const detail = `${argv.join(" ")} was answered ${reply.slice(0, 80)}, ` +
+        `which was true at no place from ${from} to ${this.#truth.commit}`;
+      this.#truth.violate(invariant, detail);
+      return 0;
+    }
+    if (!isStale) this.#known = Math.max(this.#known, found);
+    return found;
+  }
+
+  /** The first place from `from` on at which the keys have exactly these values. */
+  #firstMatch(
+    histories: readonly (readonly Version[])[],
+    reply: string,
+    from: Position,
+    isStale: boolean,
+    textAt: (at: Position) => string,
+  ): Position | undefined {
+    const starts = new Set([from]);
+    for (const versions of histories) {
+      for (let i = versions.length - 1; i >= 0 && versions[i].at > from; i--) {
+        starts.add(versions[i].at);
+      }
+    }
+    for (const at of [...starts].sort((a, b) => a - b)) {
+      if (at > endOf(this.#truth.commit)) break;
+      if (textAt(at) === reply) return at;
+      // A key may expire by the node's clock before it does in the log.
+      if (isStale && /nil|^\[\]$/.test(reply) && this.#mayHaveExpired(histories, at)) return at;
+    }
+    return undefined;
+  }
+
+  #mayHaveExpired(histories: readonly (readonly Version[])[], at: Position): boolean {
+    return histories.some((versions) => {
+      const version = versionAt(versions, at);
+      return version !== undefined && version.expireAtMs !== Infinity;
+    });
+  }
+}
+
+function valueText(versions: readonly Version[], at: Position): string {
+  const value = versionAt(versions, at)?.value;
+  return value === undefined ? "nil" : `$${value}`;
+}
+
+function collectionReply(versions: readonly Version[], at: Position): string {
+  return readAll(versionAt(versions, at)?.value);
+}

@@ -1,0 +1,77 @@
+import type { AcceptanceOptions } from "./acceptance.ts";
+import { SimClient } from "./clients/client.ts";
+import type { SimNode } from "./nodes/node.ts";
+
+/** Limit until there is another leader, or all nodes accept writes again. */
+const LIMIT_MS = 10_000;
+/** How long leadership is watched, and how many terms may begin then: an election or two. */
+const REST_MS = 8000;
+const TERMS_MAX = 2;
+const PROBE_MS = 250;
+/** Limit for the answer to a read at a node whose disk is full. */
+const READ_MS = 1500;
+
+/**
+ * The disk of the leader fills, then the disks of all voters. A voter with room must take over, and
+ * if none has room, the leader must stay. All nodes must accept writes soon after there is room.
+ * Returns false if this fails.
+ */
+export async function fillDisks(
+  { world, workload, within, stuck }: AcceptanceOptions,
+  voters: readonly SimNode[],
+): Promise<boolean> {
+  const { scheduler } = world;
+  const leader = () => voters.find(({ server }) => server?.leadership.isLeader);
+  const term = () => Math.max(...voters.map(({ server }) => server?.leadership.term ?? 0));
+  const full = leader();
+  if (full === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)) {
+    return true;
+  }
+  const rests = async (when: string): Promise<boolean> => {
+    const before = term();
+    const endMs = scheduler.nowMs + REST_MS;
+    await within(REST_MS, () => scheduler.nowMs >= endMs);
+    if (term() - before <= TERMS_MAX) return true;
+    stuck("leadership rests while disks are full", `${when}: ${term() - before} terms`);
+    return false;
+  };
+  const answersRead = async (node: SimNode): Promise<boolean> => {
+    let isWritten = false;
+    let isAnswered = false;
+    SimClient.probe(world, workload, leader() ?? node, () => isWritten = true);
+    // Without a majority that writes, the node is not behind.
+    if (!await within(LIMIT_MS, () => isWritten)) return true;
+    const read = workload.hunted("read", "linearizable");
+    SimClient.once(world, workload, node, read, () => isAnswered = true);
+    if (await within(READ_MS, () => isAnswered)) return true;
+    stuck("a node with a full disk answers or refuses reads at once", node.name);
+    return false;
+  };
+
+  world.note(`${full.name} leads, and its disk fills`);
+  world.count("disks full one by one");
+  full.machine.rules.fullShare = 1;
+  const hasMoved = () => leader() !== undefined && !full.server?.leadership.isLeader;
+  if (!await within(LIMIT_MS, hasMoved)) {
+    stuck("a leader with a full disk hands over", full.name);
+    return false;
+  }
+  if (!await rests("one is full")) return false;
+  if (!await answersRead(full)) return false;
+  world.note("all disks fill");
+  for (const { machine } of voters) machine.rules.fullShare = 1;
+  if (!await rests("all are full")) return false;
+
+  world.note("all disks have room");
+  for (const { machine } of voters) machine.rules.fullShare = 0;
+  const waiting = new Set(voters);
+  const probe = (node: SimNode): void => {
+    if (!waiting.has(node)) return;
+    SimClient.probe(world, workload, node, () => waiting.delete(node));
+    scheduler.after(PROBE_MS, () => probe(node));
+  };
+  for (const node of voters) probe(node);
+  if (await within(LIMIT_MS, () => waiting.size === 0)) return true;
+  stuck("all take writes when disks have room", [...waiting].map(({ name }) => name).join());
+  return false;
+}

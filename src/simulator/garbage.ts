@@ -1,0 +1,73 @@
+import {
+  CONSUMER_PENDING,
+  CONSUMERS,
+  DELIVERIES,
+  GROUPS,
+  PENDING,
+} from "../../src/storage/streams/layout.ts";
+import { type StoredEntry, storedTrees } from "../../test/storage/pages/stored_trees.ts";
+import {
+  type SqlDatabase,
+  SqliteError,
+  type SqlStatement,
+} from "../../src/storage/sqlite/types.ts";
+
+/** Errors that a state.db may have, and a query for each that finds its rows. */
+const WRONG: readonly (readonly [what: string, query: string])[] = [
+  [
+    "no database has the keys of slot",
+    "SELECT slot AS found FROM keys WHERE slot NOT IN " +
+    "(SELECT slot FROM database UNION SELECT slot FROM purge)",
+  ],
+  [
+    "it is to be deleted and has a database: slot",
+    "SELECT slot AS found FROM purge WHERE slot IN (SELECT slot FROM database)",
+  ],
+  [
+    "another number of keys is there in database",
+    "SELECT db AS found FROM database AS d WHERE (keys, expiring, due) <> (SELECT " +
+    "count(*), count(expire_at_ms), count(due_at_ms) FROM keys AS k WHERE k.slot = d.slot)",
+  ],
+  [
+    "changes are kept that count as gone: that of",
+    "SELECT log_index AS found FROM changes WHERE log_index <= " +
+    "(SELECT log_index FROM changes_trimmed)",
+  ],
+];
+const prepared = new WeakMap<SqlDatabase, Map<string, SqlStatement>>();
+
+function statementOf(state: SqlDatabase, text: string): SqlStatement {
+  const statements = prepared.get(state) ?? new Map<string, SqlStatement>();
+  prepared.set(state, statements);
+  if (!statements.has(text)) statements.set(text, state.prepare(text));
+  return statements.get(text)!;
+}
+
+/** The first error in a state.db, a misplaced row or a wrong count; undefined: none. */
+export function disorder(state: SqlDatabase): string | undefined {
+  for (const [what, query] of WRONG) {
+    const row = statementOf(state, `${query} LIMIT 1`).get();
+    if (row !== undefined) return `${what} ${row.found}`;
+  }
+  try {
+    const trees = storedTrees((text) => statementOf(state, text).all());
+    const [owner] = [...trees].find(([, entries]) => hasOrphans(entries)) ?? [];
+    return owner === undefined
+      ? undefined
+      : `a group or consumer that is gone has entries in ${owner}`;
+  } catch (error) {
+    if (error instanceof SqliteError) throw error;
+    return (error as Error).message;
+  }
+}
+
+/** Whether a stream has entries of a group or consumer that it does not have. */
+function hasOrphans(entries: readonly StoredEntry[]): boolean {
+  // Only streams have the section of pending entries, or one after it.
+  if (!entries.some(({ section }) => section >= PENDING)) return false;
+  const numbers = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS).map((
+    { tag },
+  ) => tag);
+  const owned = [CONSUMERS, PENDING, CONSUMER_PENDING, DELIVERIES];
+  return entries.some(({ section, key }) => owned.includes(section) && !numbers.includes(key));
+}

@@ -1,0 +1,504 @@
+import type { Prng } from "../../src/base/prng.ts";
+import type { ClusterRequest } from "../../src/commands/server/cluster_view.ts";
+import { Hunts } from "./hunts.ts";
+import { RealMachine } from "./nodes/machine.ts";
+import { SETTLES, type SimNode } from "./nodes/node.ts";
+import { isPlaced, move, othersOf } from "./places.ts";
+import { simulateReplicas } from "./replica_stream.ts";
+import { Spares } from "./spares.ts";
+import type { Workload } from "./clients/workload.ts";
+import type { World } from "./world.ts";
+
+const NODES_MAX = 7;
+const YEAR_MS = 365 * 86_400_000;
+/** The average time between two faults of one kind is in this range. */
+const INTERVAL_MS_MIN = 150;
+const INTERVAL_MS_MAX = 4000;
+const HUNTING_SHARE = 0.3;
+/** Share of the member changes whose leader is lost before they end. */
+const AMID_CHANGE_SHARE = 0.3;
+/** Share of the joining nodes with which another node lags until they vote. */
+const LAGGING_SHARE = 0.4;
+/** Share of the joining nodes that do not hear at once that they have joined. */
+const UNHEARD_SHARE = 0.25;
+/** Share of the seeds in which members may leave until one is left. */
+const SHRINKING_SHARE = 0.2;
+/** Share of the seeds with few kinds of faults. */
+const CALM_SHARE = 0.25;
+
+const AIMED: ReadonlySet<string> = new Set([
+  "snapshot received",
+  "snapshot sent",
+  "snapshot made",
+  "snapshot installed",
+  "log purged",
+  SETTLES,
+]);
+
+/** How often a received snapshot fills the disk. */
+const FILLING_SHARE = 0.4;
+/** How often the power fails soon after a start. */
+const AGAIN_SHARE = 0.1;
+const AGAIN_AIMED_SHARE = 0.6;
+const AGAIN_MS_MAX = 200;
+
+export interface NemesisOptions {
+  readonly world: World;
+  readonly random: Prng;
+  readonly addNode: (replica: boolean) => SimNode;
+  readonly workload: Workload;
+  readonly electionTimeoutMs: number;
+  readonly areClocksFair: boolean;
+}
+
+/** Makes the faults of a run. Each seed has its own selection. */
+export class Nemesis {
+  readonly #world: World;
+  readonly #random: Prng;
+  readonly #options: NemesisOptions;
+  readonly #hunts: Hunts;
+  /** How often an event of `AIMED` is followed by a crash. */
+  readonly #aimedShare: number;
+  readonly #spares: Spares;
+  readonly #aimed = new Set<SimNode>();
+  #isOver = false;
+
+  constructor(options: NemesisOptions) {
+    this.#options = options;
+    this.#hunts = new Hunts({
+      ...options,
+      later: (delayMs, run) => {
+        options.world.scheduler.after(delayMs, () => {
+          if (!this.#isOver) run();
+        });
+      },
+      crash: (node, isPowerLost) => this.#crash(node, isPowerLost),
+      snapshot: (node) => this.#snapshot(node),
+    });
+    this.#world = options.world;
+    this.#random = options.random;
+    options.world.onCrash = (node) => this.#crashed(node);
+    options.world.mayRemove = (id) => {
+      const node = this.#world.nodes.find(({ ids }) => ids[ids.length - 1] === id);
+      return node === undefined || node.isRetired || node.isDamaged || this.#spares.mayLeave(node);
+    };
+    simulateReplicas(this.#world, () => this.#isOver);
+    options.world.onEvent = (node, event) => this.#aim(node, event);
+    this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
+    this.#spares = new Spares(this.#world, this.#random.next() < SHRINKING_SHARE ? 1 : 3);
+    if (options.world.nodes.length < 3) this.#plan("join", 200 + this.#random.next() * 1000);
+    const kinds = Object.keys(this.#faults);
+    // A few kinds of faults need time for their effects, while little else goes wrong.
+    const share = this.#random.next() < CALM_SHARE ? 0.1 : 0.2 + this.#random.next() * 0.6;
+    const random = this.#random;
+    // Some seeds do little else than watch leaders that lose their followers.
+    if (random.next() < HUNTING_SHARE) {
+      this.#plan("hunt at an old leader", options.electionTimeoutMs * (5 + random.next() * 8));
+    }
+    for (const kind of kinds) {
+      if (this.#random.next() >= share) continue;
+      const span = INTERVAL_MS_MAX - INTERVAL_MS_MIN;
+      this.#plan(kind, INTERVAL_MS_MIN + this.#random.next() ** 2 * span);
+    }
+  }
+
+  /** Ends and undoes all faults. */
+  heal(): void {
+    this.#isOver = true;
+    const { world } = this.#options;
+    const { rules } = world.network;
+    Object.assign(rules, {
+      latencyMsMax: 2,
+      spikeShare: 0,
+      loseShare: 0,
+      duplicateShare: 0,
+      reorderShare: 0,
+      breakShare: 0,
+    });
+    world.network.heal();
+    world.note("all heals");
+    for (const node of world.nodes) {
+      Object.assign(node.machine.rules, {
+        fullShare: 0,
+        slowMsMax: 0,
+        stallMs: 0,
+        failIn: Infinity,
+        crashIn: Infinity,
+      });
+      node.process?.unblock();
+      if (!node.isUp) this.#revive(node);
+    }
+  }
+
+  #plan(kind: string, intervalMs: number): void {
+    this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
+      if (this.#isOver) return;
+      if (this.#faults[kind]()) this.#world.count(kind);
+      this.#plan(kind, intervalMs);
+    });
+  }
+
+  #after(maxMs: number, run: () => void): void {
+    this.#world.scheduler.after(this.#random.next() ** 2 * maxMs, () => {
+      if (!this.#isOver) run();
+    });
+  }
+
+  #any(): SimNode {
+    const { nodes } = this.#world;
+    return nodes[this.#random.below(nodes.length)];
+  }
+
+  #leader(): SimNode | undefined {
+    return this.#world.nodes.find((node) => node.server?.leadership.isLeader);
+  }
+
+  /** The leader in half of the cases, as faults do most harm there. */
+  #victim(): SimNode {
+    return (this.#random.next() < 0.5 ? this.#leader() : undefined) ?? this.#any();
+  }
+
+  /** The faults. Each returns whether it has done something. */
+  readonly #faults: Readonly<Record<string, () => boolean>> = {
+    "kill": () => this.#crash(this.#victim(), false),
+    "stop": () => this.#stop(this.#victim()),
+    "reload": () => this.#reload(this.#any()),
+    "power loss": () => this.#crash(this.#victim(), true),
+    "power loss of all": () => {
+      const isPowerLost = this.#random.next() < 0.7;
+      for (const node of [...this.#world.nodes]) this.#crash(node, isPowerLost);
+      return true;
+    },
+    "crash amid a write": () => this.#armCrash(this.#victim()),
+    "I/O error": () => {
+      this.#victim().machine.rules.failIn = 1 + this.#random.below(20);
+      return true;
+    },
+    "disk full": () => this.#fillDisk(this.#victim()),
+    "slow disk": () => this.#slowDisk(this.#victim()),
+    "pause": () => this.#pause(this.#victim()),
+    "suspension": () =>
+      this.#suspend(this.#random.next() < 0.3 ? this.#world.nodes : [this.#victim()]),
+    "partition": () => this.#partition(),
+    "one-way partition": () => this.#oneWay(this.#victim()),
+    "isolation": () => this.#isolate(this.#victim()),
+    "reset connections": () => this.#reset(this.#victim()),
+    "slow link": () => this.#slowLink(this.#victim()),
+    "clock jump": () => this.#jump(this.#victim()),
+    "transfer": () => this.#request({ kind: "transfer", id: this.#any().id }),
+    "snapshot": () => this.#snapshot(this.#any()),
+    "join": () => this.#join(),
+    "removal": () => this.#remove(this.#victim()),
+    "wipe": () => this.#wipe(this.#any()),
+    "wipe unseen": () => this.#wipeUnseen(),
+    "hunt at an old leader": () => this.#hunts.oldLeader(),
+    "short reigns": () => this.#hunts.shortReigns(),
+    "emptied": () => this.#hunts.emptied(),
+    "cut off": () => this.#hunts.cutOff(),
+    "left behind": () => this.#hunts.leftBehind(),
+    "come and gone": () => this.#hunts.comeAndGone(),
+    "repeated": () => this.#hunts.repeated(),
+    "waiters": () => this.#hunts.waiters(),
+    "new leader": () => this.#hunts.newLeader(),
+    "tracked": () => this.#hunts.tracked(),
+    "lagging": () => this.#hunts.lagging(this.#leader() ?? this.#any()),
+    "bit flip": () => this.#flip(this.#any()),
+    "move": () => {
+      const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#any()];
+      return move(this.#world, movers, (node) => this.#crash(node, false));
+    },
+  };
+
+  #crash(node: SimNode, isPowerLost: boolean): boolean {
+    if (!node.isUp) return false;
+    node.crash(isPowerLost && !node.machine.isReal, "by fate");
+    return true;
+  }
+
+  #stop(node: SimNode): boolean {
+    if (node.server === undefined) return false;
+    node.process!.enter(() => node.stop());
+    return true;
+  }
+
+  /** As DEBUG RELOAD: writes everything, and reads it again when it is needed. */
+  #reload({ server, storage, process }: SimNode): boolean {
+    if (server === undefined || storage === undefined) return false;
+    process!.enter(() => storage.ops.reload());
+    return true;
+  }
+
+  #crashed(node: SimNode): void {
+    if (this.#isOver) {
+      this.#world.scheduler.after(100, () => this.#revive(node));
+      return;
+    }
+    const delayMs = this.#random.next() < 0.7 ? 100 : 3000;
+    this.#after(delayMs, () => this.#revive(node));
+  }
+
+  #revive(node: SimNode): void {
+    if (node.isUp) return;
+    if (node.isRetired) {
+      node.isRetired = false;
+      this.#rejoin(node);
+    } else {
+      if (node.hasIdentity) node.join = othersOf(this.#world, node);
+      node.start();
+    }
+    // Data that the last process did not sync may still be lost.
+    const share = this.#aimed.delete(node) ? AGAIN_AIMED_SHARE : AGAIN_SHARE;
+    if (this.#random.next() < share) this.#after(AGAIN_MS_MAX, () => this.#crash(node, true));
+  }
+
+  /** Sometimes kills a machine right after an event that is soon over. */
+  #aim(node: SimNode, event: string): void {
+    const isPromotion = event === "learner has caught up and becomes a voter";
+    if (isPromotion && !this.#isOver && this.#random.next() < AMID_CHANGE_SHARE) {
+      this.#hunts.amidChange(node);
+    }
+    if (event === "joined as a learner" && !this.#isOver && this.#random.next() < LAGGING_SHARE) {
+      this.#after(300, () => this.#hunts.lagging(this.#leader() ?? this.#any(), node));
+    }
+    if (this.#isOver || !AIMED.has(event) || node.machine.isReal) return;
+    if (event === "snapshot received" && this.#random.next() < FILLING_SHARE) {
+      this.#fillDisk(node);
+      this.#world.count("disk full by a snapshot");
+    }
+    // A received snapshot is installed next, in few and rare steps.
+    const isRare = event === "snapshot received" || event === SETTLES;
+    const share = isRare ? 0.15 + this.#aimedShare : this.#aimedShare;
+    if (this.#random.next() >= share) return;
+    this.#aimed.add(node);
+    node.machine.rules.crashLosesPower = this.#random.next() < 0.5;
+    node.machine.rules.crashIn = 1 + this.#random.below(8);
+    this.#world.count("crash aimed at an event");
+  }
+
+  #armCrash(node: SimNode): boolean {
+    const { rules } = node.machine;
+    rules.crashLosesPower = this.#random.next() < 0.5;
+    rules.crashIn = 1 + this.#random.below(this.#random.next() < 0.5 ? 5 : 60);
+    return !node.machine.isReal;
+  }
+
+  #fillDisk(node: SimNode): boolean {
+    // Sometimes a file is deleted, and a write finds room.
+    node.machine.rules.fullShare = this.#random.next() < 0.5 ? 1 : 0.6;
+    this.#world.note(`${node.name}: disk full`);
+    this.#after(3000, () => {
+      node.machine.rules.fullShare = 0;
+      this.#world.note(`${node.name}: disk has room`);
+    });
+    return !node.machine.isReal;
+  }
+
+  #slowDisk(node: SimNode): boolean {
+    const { rules } = node.machine;
+    if (this.#random.next() < 0.5) rules.slowMsMax = this.#random.next() * 60;
+    else rules.stallMs = this.#random.next() * 1000;
+    this.#after(2000, () => rules.slowMsMax = rules.stallMs = 0);
+    return !node.machine.isReal;
+  }
+
+  #pause(node: SimNode): boolean {
+    if (!node.isUp) return false;
+    const forMs = this.#random.next() ** 2 * 3000;
+    this.#world.note(`${node.name} is stopped for ${forMs.toFixed(0)} ms`);
+    node.process!.block(this.#world.scheduler.nowMs + forMs);
+    return true;
+  }
+
+  #suspend(nodes: readonly SimNode[]): boolean {
+    const forMs = 50 + this.#random.next() * 3000;
+    this.#world.note(`${nodes.map(({ name }) => name)}: suspended for ${forMs.toFixed(0)} ms`);
+    for (const { process } of nodes) process?.suspend(forMs);
+    return nodes.some(({ isUp }) => isUp);
+  }
+
+  #partition(): boolean {
+    const { nodes, network } = this.#world;
+    const sides = nodes.map(() => this.#random.next() < 0.5);
+    for (const [i, a] of nodes.entries()) {
+      for (const [j, b] of nodes.entries()) {
+        if (sides[i] !== sides[j]) network.cut(a.name, b.name);
+      }
+    }
+    this.#world.note(`partition: ${nodes.filter((_, i) => sides[i]).map((n) => n.name)}`);
+    this.#healLater();
+    return sides.includes(true) && sides.includes(false);
+  }
+
+  #oneWay(node: SimNode): boolean {
+    const isDeaf = this.#random.next() < 0.5;
+    for (const other of this.#world.nodes) {
+      if (other === node || this.#random.next() < 0.3) continue;
+      if (isDeaf) this.#world.network.cut(other.name, node.name);
+      else this.#world.network.cut(node.name, other.name);
+    }
+    this.#world.note(`${node.name} is ${isDeaf ? "deaf" : "mute"}`);
+    this.#healLater();
+    return true;
+  }
+
+  #isolate(node: SimNode): boolean {
+    for (const other of this.#world.nodes) {
+      if (other === node) continue;
+      this.#world.network.cut(other.name, node.name);
+      this.#world.network.cut(node.name, other.name);
+    }
+    this.#world.note(`${node.name} is alone`);
+    this.#healLater();
+    return true;
+  }
+
+  #reset({ process }: SimNode): boolean {
+    for (const socket of process?.sockets ?? []) if (this.#random.next() < 0.7) socket.reset();
+    return process !== undefined;
+  }
+
+  #healLater(): void {
+    this.#after(4000, () => this.#healNetwork());
+  }
+
+  /** Cuts made after the faults have ended belong to the acceptance steps, and stay. */
+  #healNetwork(): void {
+    if (this.#isOver) return;
+    if (this.#world.network.hasCuts) this.#world.note("the network heals");
+    this.#world.network.heal();
+  }
+
+  #slowLink(node: SimNode): boolean {
+    const other = this.#any();
+    const addedMs = this.#random.next() * 150;
+    this.#world.network.slow(node.name, other.name, addedMs);
+    if (this.#random.next() < 0.5) this.#world.network.slow(other.name, node.name, addedMs);
+    return node !== other;
+  }
+
+  #jump(node: SimNode): boolean {
+    const span = this.#random.next() < 0.4 ? 1000 : 600_000;
+    // In version 1, log time follows the wall clocks. No cluster is off for so many years.
+    const isSecond = this.#leader()?.server?.ops.applied.version === 2;
+    const years = isSecond ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
+    node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
+    this.#world.note(`${node.name}: the clock jumps`);
+    return true;
+  }
+
+  /** Makes a node pass a request on to its cluster. */
+  #request(request: ClusterRequest, node = this.#any()): boolean {
+    const { server, core, process } = node;
+    if (server === undefined || core === undefined) return false;
+    this.#world.note(`${node.name} is asked: ${JSON.stringify(request)}`);
+    process!.enter(() => {
+      core.cluster.view(server).request(request).then((answer) => {
+        this.#world.note(`${node.name} answers ${JSON.stringify(answer)}`);
+        if (answer.ok) this.#world.carriedOut(request, answer.id);
+      }, () => {});
+    });
+    return true;
+  }
+
+  #snapshot(node: SimNode): boolean {
+    const { server, core, process } = node;
+    if (server === undefined || core === undefined) return false;
+    process!.enter(() => {
+      core.cluster.view(server).snapshot().then(({ ok }) => {
+        if (ok) this.#world.count("snapshot taken");
+      }, () => {});
+    });
+    return true;
+  }
+
+  #join(): boolean {
+    if (this.#world.nodes.length >= NODES_MAX) return false;
+    // This draws no random number, so that all else in a seed is as it would be without replicas.
+    const isReplica = (this.#options.electionTimeoutMs + this.#world.nodes.length) % 3 === 0;
+    this.#startNew(this.#options.addNode(isReplica));
+    return true;
+  }
+
+  /** Starts a new node. Some crash at their first writes, which come only once in a node's life. */
+  #startNew(node: SimNode): void {
+    if (this.#random.next() < UNHEARD_SHARE) {
+      this.#hunts.unheardJoiner(node, (id) => {
+        this.#request({ kind: "remove", id });
+        this.#renew(node, id);
+      });
+    }
+    if (this.#random.next() < 0.2) this.#armCrash(node);
+    node.start();
+  }
+
+  #remove(node: SimNode): boolean {
+    const id = node.id;
+    if (id === 0 || !this.#spares.voters()?.includes(id) || !this.#spares.mayLeave(node)) {
+      return false;
+    }
+    const leader = this.#leader() ?? this.#any();
+    const chance = this.#random.next();
+    // The leader is lost before any node hears of the change, or when some have.
+    if (chance < AMID_CHANGE_SHARE) this.#hunts.unheard(leader);
+    else if (chance < 2 * AMID_CHANGE_SHARE) this.#hunts.amidChange(leader);
+    const isAsked = this.#request({ kind: "remove", id }, leader);
+    if (!isAsked) return false;
+    this.#after(6000, () => {
+      // The node may have come back under another id in the meantime.
+      if (node.id !== id || this.#world.truth.configuration?.addresses[id] !== undefined) return;
+      node.crash(false, "removed");
+      node.isRetired = true;
+    });
+    return true;
+  }
+
+  #wipe(node: SimNode): boolean {
+    if (!this.#spares.isSpare(node) || !isPlaced(this.#world, node)) return false;
+    node.crash(true, "to be wiped");
+    node.isRetired = true;
+    return true;
+  }
+
+  /** Wipes a node unseen: its leader takes it for the old one when it is back. */
+  #wipeUnseen(): boolean {
+    const leader = this.#leader();
+    const spare = this.#world.nodes.filter((each) =>
+      each !== leader && each.id !== 0 && this.#spares.isSpare(each)
+    );
+    if (leader === undefined || spare.length === 0) return false;
+    const node = spare[this.#random.below(spare.length)];
+    this.#world.network.cut(leader.name, node.name);
+    this.#world.network.cut(node.name, leader.name);
+    const { scheduler } = this.#world;
+    scheduler.after(20 + this.#random.next() * 100, () => this.#revive(node));
+    scheduler.after(2000 + this.#random.next() * 3000, () => this.#healNetwork());
+    return this.#wipe(node);
+  }
+
+  /** A node that hears of its admission only after its removal must join again. */
+  #renew(node: SimNode, id: number, looks = 400): void {
+    this.#world.scheduler.after(50, () => {
+      const isMember = this.#world.truth.configuration?.addresses[id] !== undefined;
+      if (looks > 0 && (isMember || node.id === 0)) return this.#renew(node, id, looks - 1);
+      if (node.id !== id || isMember) return;
+      node.crash(false, "removed");
+      node.isRetired = true;
+    });
+  }
+
+  #rejoin(node: SimNode): void {
+    node.wipe();
+    node.join = othersOf(this.#world, node);
+    if (this.#isOver) node.start();
+    else this.#startNew(node);
+  }
+
+  /** Turns a bit on the disk of a node that is down: its log must see it, or be spared. */
+  #flip(node: SimNode): boolean {
+    const isDamageable = !(node.machine instanceof RealMachine) && !node.isDamaged;
+    if (!isDamageable || !this.#spares.isSpare(node) || !isPlaced(this.#world, node)) return false;
+    node.crash(true, "its disk is damaged");
+    node.isDamaged = node.machine.flipBit();
+    return node.isDamaged;
+  }
+}

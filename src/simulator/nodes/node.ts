@@ -1,0 +1,405 @@
+import type { Logger } from "../../../src/base/log.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { STATE_VERSION_NEWEST, TICK_MS } from "../../../src/constants.ts";
+import { NodeCore } from "../../../src/node/core.ts";
+import { JOINED_ID_BASE } from "../../../src/server/cluster/membership_requests.ts";
+import type { ServeConfig } from "../../../src/server/config.ts";
+import { type NodeStorage, openNodeStorage } from "../../../src/server/node_storage.ts";
+import type { Server } from "../../../src/server/server.ts";
+import type { Uptime } from "../../../src/base/uptime.ts";
+import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
+import { LogCorruptError } from "../../../src/storage/errors.ts";
+import { isDiskFull } from "../../../src/storage/files.ts";
+import { MemoryMachine, RealMachine } from "./machine.ts";
+import type { NodeRules } from "../claims/node_rules.ts";
+import { type ClockRules, Process, ProcessDied } from "../process.ts";
+import { ShadowLog } from "../claims/shadow_log.ts";
+import { watch } from "../watch.ts";
+import { DEFECT_KEY } from "../workload/commands.ts";
+import type { World } from "../world.ts";
+
+export interface SimNodeOptions {
+  readonly number: number;
+  readonly seed: number;
+  readonly world: World;
+  readonly real: SqliteDriver;
+  readonly isOnFiles: boolean;
+  readonly rules: NodeRules;
+  readonly join: readonly string[];
+  readonly bootstrapExpect: number;
+  readonly replica: boolean;
+}
+
+export const PEER_PORT = 1;
+/** The event when a node first writes its identity. */
+export const SETTLES = "settles";
+/** After less silence, a connection must stay: it gets three pings, one every two seconds. */
+const SILENCE_MS_MIN = 2000;
+/** Time for work in progress when a process is told to end. */
+const STOP_MS_MAX = 50;
+
+/** One machine with the production code of a node on it. */
+export class SimNode {
+  readonly name: string;
+  /** It changes when the machine moves, from its next start on. */
+  peerPort = PEER_PORT;
+  readonly machine: MemoryMachine | RealMachine;
+  readonly clockRules: ClockRules = { rate: 1, wallOffsetMs: 0 };
+  process: Process | undefined;
+  core: NodeCore | undefined;
+  storage: NodeStorage | undefined;
+  /** Identities that this machine has had, the present one last; 0: none since it was wiped. */
+  readonly ids: number[] = [];
+  /** Its data were damaged on purpose: it may refuse to start. */
+  isDamaged = false;
+  /** Processes that start before this time are of the first release. */
+  upgradedAtMs = 0;
+  /** What the release before the upgrade knows. */
+  knewBefore = 1;
+  /** The newest version of the state machine that its process knows. */
+  knows = STATE_VERSION_NEWEST;
+  /** The node is not restarted by itself. */
+  isRetired = false;
+  /** When each node was last heard from. */
+  readonly heardMs = new Map<number, number>();
+  /** How often a snapshot has replaced its state. */
+  snapshotsInstalled = 0;
+  join: readonly string[];
+  readonly #options: SimNodeOptions;
+  readonly #random: Prng;
+  readonly #entropy: Prng;
+  /** The number of boots of the machine, and the time of the last one. */
+  #boots = 0;
+  #bootedMs = 0;
+  #isStopping = false;
+  #isClosing = false;
+
+  constructor(options: SimNodeOptions) {
+    const { number, seed, world, real, isOnFiles } = options;
+    this.#options = options;
+    this.name = `n${number}`;
+    this.join = options.join;
+    this.#random = new Prng(seed ^ 0x5bd1e995);
+    this.#entropy = new Prng(seed);
+    const machineOptions = {
+      host: this.name,
+      real,
+      random: this.#random,
+      entropy: { bytes: (count: number) => this.#bytes(count) },
+      die: (isPowerLost: boolean) => this.crash(isPowerLost, "amid a write"),
+    };
+    this.machine = isOnFiles ? new RealMachine(machineOptions) : new MemoryMachine(machineOptions);
+    world.nodes.push(this);
+  }
+
+  /** Whether its disk has an identity, even if its process does not run. */
+  get hasIdentity(): boolean {
+    return (this.ids[this.ids.length - 1] ?? 0) !== 0;
+  }
+
+  get address(): string {
+    return `${this.name}:${this.peerPort}`;
+  }
+
+  get rules(): NodeRules {
+    return this.#options.rules;
+  }
+
+  get isUp(): boolean {
+    return this.process?.isAlive === true;
+  }
+
+  /** The server, while it runs. */
+  get server(): Server | undefined {
+    return this.isUp && !this.#isClosing ? this.core?.server : undefined;
+  }
+
+  get id(): number {
+    return this.storage?.log.identity?.nodeId ?? 0;
+  }
+
+  /** Starts a process. */
+  start(): void {
+    if (this.isUp) return;
+    const { world } = this.#options;
+    const process = new Process({
+      host: this.name,
+      scheduler: world.scheduler,
+      clockRules: this.clockRules,
+      random: () => this.#random.next(),
+      entered: () => world.touch(this),
+      threw: (from, error) => this.#threw(from, error),
+      mix: (value) => world.trace.mix(value),
+    });
+    this.process = process;
+    this.core = undefined;
+    this.storage = undefined;
+    this.#isStopping = this.#isClosing = false;
+    this.knows = world.scheduler.nowMs < this.upgradedAtMs ? this.knewBefore : STATE_VERSION_NEWEST;
+    world.note(`${this.name} starts`);
+    process.enter(() => this.#boot(process));
+  }
+
+  /** Ends the process at once. */
+  crash(isPowerLost: boolean, why: string): void {
+    const process = this.process;
+    if (process === undefined || !process.isAlive) return;
+    const { world } = this.#options;
+    world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}: ${why}`);
+    process.die(isPowerLost && this.#random.next() < 0.5);
+    this.machine.crashed(isPowerLost);
+    if (isPowerLost) {
+      this.#boots++;
+      this.#bootedMs = world.scheduler.nowMs;
+    }
+    Object.assign(this.machine.rules, { crashIn: Infinity, failIn: Infinity });
+    this.core = undefined;
+    this.storage = undefined;
+    world.crashed(this);
+  }
+
+  /** Ends the process as its operator would: it writes and closes everything. */
+  stop(): void {
+    const { process, core, storage, server } = this;
+    if (process === undefined || core === undefined || storage === undefined) return;
+    if (server === undefined || this.#isStopping) return;
+    this.#isStopping = true;
+    server.beginStop();
+    process.clock.after(this.#random.next() * STOP_MS_MAX, () => {
+      this.#isClosing = true;
+      core.stop();
+      storage.close()
+        .then(() => this.process === process && this.crash(false, "stopped"))
+        .catch((error) => this.#threw(process, error));
+    });
+  }
+
+  /** Puts in a new, empty disk: the node's former identity is gone. */
+  wipe(): void {
+    const { world } = this.#options;
+    world.note(`${this.name} is wiped`);
+    this.machine.wipe();
+    this.isDamaged = false;
+    // Its acknowledgements still count, as nothing that it has said is taken back.
+    this.ids.push(0);
+  }
+
+  #boot(process: Process): void {
+    const { world, rules } = this.#options;
+    const storage = openNodeStorage(this.machine.driver, {
+      ...this.machine.storageOptions(process),
+      cacheBytes: rules.cacheBytes,
+      workLimits: rules.workLimits,
+      changesBytes: rules.changesBytes,
+      logCacheBytes: rules.logCacheBytes,
+      logBytesMax: rules.logBytesMax,
+      logWriter: rules.logWriter,
+    });
+    this.storage = storage;
+    plantDefect(storage);
+    const core = new NodeCore({
+      config: this.#config(),
+      logger: this.#logger(),
+      storage,
+      outside: {
+        clock: process.clock,
+        entropy: { bytes: (count) => this.#bytes(count) },
+        net: world.network.of(process),
+        names: world.names,
+        schedule: (turn) => {
+          process.clock.after(0, turn);
+        },
+        uptime: () => this.#uptime(process),
+      },
+      fatal: (error) => this.#threw(process, error),
+      // Earlier releases never shorten their lease.
+      raft: this.knows < 5 ? { ...rules.raft, shortLeaseTimeoutMs: undefined } : rules.raft,
+      logBytesMax: rules.logBytesMax,
+      snapshotIdleMs: rules.snapshotIdleMs,
+      pieceBytes: rules.pieceBytes,
+      stateVersion: this.knows,
+      backups: world.backups?.of(process),
+    });
+    this.core = core;
+    world.settle(this, storage);
+    if (storage.log.identity === undefined) this.#watchSettling(storage);
+    const run = () => this.#run(process, core, storage);
+    core.cluster.listen()
+      .then(() => storage.log.identity === undefined ? core.cluster.findIdentity() : undefined)
+      .then(run)
+      .catch((error) => this.#threw(process, error));
+  }
+
+  /** Reports the first write of a node's identity, so that the node can die in it. */
+  #watchSettling({ log }: NodeStorage): void {
+    const { world } = this.#options;
+    const reset = log.reset.bind(log);
+    log.reset = (snapshot) => {
+      if (log.lastIndex === 0) world.onEvent(this, SETTLES);
+      reset(snapshot);
+    };
+    const setIdentity = log.setIdentity.bind(log);
+    log.setIdentity = (identity) => {
+      if (log.identity === undefined) world.onEvent(this, SETTLES);
+      setIdentity(identity);
+    };
+  }
+
+  #run(process: Process, core: NodeCore, storage: NodeStorage): void {
+    if (!process.isAlive || storage.log.identity === undefined) return;
+    const { world } = this.#options;
+    const { nodeId } = storage.log.identity;
+    if (!this.ids.includes(nodeId)) this.ids.push(nodeId);
+    if (nodeId > JOINED_ID_BASE) world.truth.joined(nodeId);
+    world.knows.set(nodeId, this.knows);
+    world.truth.opened(nodeId, shadowOf(storage));
+    const { index } = storage.ops.applied;
+    world.truth.restarted(nodeId, index, 0);
+    world.checkState(this, "found at a start");
+    core.run((server) => watch(nodeId, server, core, storage, world.truth, world));
+    const tick = () => {
+      if (this.#isClosing) return;
+      process.clock.after(TICK_MS, tick);
+      core.tick();
+    };
+    tick();
+    world.note(`${this.name} runs as node ${nodeId}, applied ${index}`);
+  }
+
+  #threw(process: Process, error: unknown): void {
+    if (!process.isAlive || error instanceof ProcessDied) return;
+    const { world } = this.#options;
+    const isExpected = isDiskFull(error) || isIoError(error) ||
+      (this.isDamaged && error instanceof LogCorruptError);
+    if (!isExpected) {
+      const detail = error instanceof Error ? error.stack ?? error.message : String(error);
+      world.truth.violate("no unexpected error", `${this.name}: ${detail}`);
+    }
+    const message = error instanceof Error ? error.message : String(error);
+    if (error instanceof LogCorruptError) this.isRetired = true;
+    this.crash(false, message);
+  }
+
+  /** Some systems do not report an uptime. Like all clocks, it runs on while the process works. */
+  #uptime({ sendMs }: Process): Uptime | undefined {
+    if (this.#options.seed % 5 === 0) return undefined;
+    const ms = (sendMs - this.#bootedMs) * this.clockRules.rate;
+    return { boot: String(this.#boots), ms };
+  }
+
+  #bytes(count: number): Uint8Array {
+    const bytes = new Uint8Array(count);
+    for (let i = 0; i < count; i++) bytes[i] = this.#entropy.nextUint32() >>> 24;
+    return bytes;
+  }
+
+  #config(): ServeConfig {
+    const { rules, bootstrapExpect, replica, world } = this.#options;
+    return {
+      dataDirectory: "",
+      host: this.name,
+      port: 0,
+      httpPort: "off",
+      peerPort: this.peerPort,
+      password: "",
+      token: "",
+      readonlyToken: "",
+      corsOrigin: "",
+      httpHostNames: [],
+      hasConsole: false,
+      sentinelName: "",
+      changesBytes: rules.changesBytes,
+      cacheBytes: rules.cacheBytes,
+      repliesBytes: Infinity,
+      clientsMax: 1000,
+      clientIdleTimeoutMs: 0,
+      logLevel: "info",
+      logFormat: "text",
+      sqliteDriver: "auto",
+      logWriter: rules.logWriter,
+      isPeerPortFixed: true,
+      peerHost: this.name,
+      advertise: this.address,
+      join: this.join,
+      bootstrapExpect,
+      replica,
+      feedFrom: replica ? `n${1 + this.#options.number % 4}:${PEER_PORT}` : "",
+      clusterSecrets: ["simulated"],
+      requestTimeoutMs: rules.requestTimeoutMs,
+      backup: world.backups?.config,
+      // Machines differ, so the limit changes with the members. Only scripts reach it.
+      commandMemoryBytes: (8 + this.#options.number % 3) * 1024 * 1024,
+    };
+  }
+
+  /** A connection ends by silence only if no messages come on it. */
+  #judgeEnd(other: unknown, reason: unknown): void {
+    const { world } = this.#options;
+    const silentMs = world.scheduler.nowMs - (this.heardMs.get(other as number) ?? 0);
+    if (reason !== "nothing is heard of it" || silentMs > SILENCE_MS_MIN) return;
+    const what = `${this.name} of node ${other}, heard ${silentMs.toFixed(0)} ms before`;
+    world.truth.violate("who is heard is not cut off", what);
+  }
+
+  /** An id that the leader removes as lost must not be the one under which the machine runs. */
+  #judgeReplaced(lost: unknown): void {
+    const { world } = this.#options;
+    const node = world.nodes.find(({ id }) => id !== 0 && id === lost);
+    if (node === undefined) return;
+    const what = `${this.name} removes node ${lost}, as which ${node.name} runs`;
+    world.truth.violate("who is replaced is gone", what);
+  }
+
+  #logger(): Logger {
+    const { world } = this.#options;
+    const note: Logger["info"] = (message, fields) => {
+      world.counted(this, message);
+      if (typeof fields?.thrown === "string" && !fields.thrown.includes(PLANTED)) {
+        world.truth.violate("no command throws", `${this.name}: ${fields.thrown}`);
+      }
+      if (message === "disconnected") this.#judgeEnd(fields?.node, fields?.reason);
+      if (message === "replaced by a new node at its address") this.#judgeReplaced(fields?.node);
+      if (world.trace.isFull) {
+        // Engines build stacks differently from run to run.
+        const shown = JSON.stringify(
+          fields ?? {},
+          (key, value) => key === "thrown" ? String(value).split("\n", 1)[0] : value,
+        );
+        world.note(`${this.name} log: ${message} ${shown}`);
+      }
+    };
+    return { debug: note, info: note, warn: note, error: note };
+  }
+}
+
+const PLANTED = "a planted defect";
+
+/** Makes commands that write a certain key throw, after a part of their work. */
+function plantDefect({ beside }: NodeStorage): void {
+  const { recorder } = beside.changes;
+  const touch = recorder.touch.bind(recorder);
+  recorder.touch = (kind, db, key) => {
+    if (key === DEFECT_KEY) throw new TypeError(PLANTED);
+    touch(kind, db, key);
+  };
+}
+
+/** The content of a log store, read from it. */
+function shadowOf({ log }: NodeStorage): ShadowLog {
+  const shadow = new ShadowLog();
+  const { term, votedFor } = log.hardState;
+  shadow.reset(log.snapshot);
+  shadow.append(log.entries(log.firstIndex, log.lastIndex + 1, Infinity) ?? [], {
+    term,
+    votedFor,
+    commit: 0,
+  });
+  return shadow;
+}
+
+function isIoError(error: unknown): boolean {
+  const code = (error as { code?: unknown } | null)?.code;
+  const cause = (error as { cause?: unknown } | null)?.cause;
+  if (cause !== undefined && cause !== error && isIoError(cause)) return true;
+  return code === "EIO" || code === "SQLITE_IOERR" || isDiskFull(error);
+}

@@ -1,0 +1,487 @@
+import { Prng } from "../../src/base/prng.ts";
+import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
+import { nextForgettingMs } from "../server/metadata.ts";
+import { Acceptance } from "./acceptance.ts";
+import { SimBackups } from "./backups.ts";
+import { type Drain, drainLater, loadDrain } from "./drain.ts";
+import { FREE_DBS } from "./truth/free_databases.ts";
+import { Nemesis } from "./nemesis.ts";
+import { type NodeRules, nodeRules } from "./claims/node_rules.ts";
+import type { Waiter } from "./truth/reference_waiters.ts";
+import { DRIFT_MAX } from "./process.ts";
+import { purgedRows, unfinished } from "./rest.ts";
+import type { SimulationOptions, SimulationResult } from "./options.ts";
+import { Scheduler } from "./scheduler.ts";
+import { type ClientRules, SimClient } from "./clients/client.ts";
+import { drawNetRules, SimNetwork } from "./nodes/net.ts";
+import { listOrName } from "./nodes/names.ts";
+import { PEER_PORT, SimNode } from "./nodes/node.ts";
+import { Trace } from "./trace.ts";
+import { Truth } from "./truth/truth.ts";
+import { Workload } from "./clients/workload.ts";
+import { World } from "./world.ts";
+
+export type { SimulationOptions, SimulationResult };
+
+/** The number of founders: most often three. Other nodes join a single founder. */
+const FOUNDERS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
+/** Shares of the seeds that run on files, and whose cluster founds itself. */
+const ON_FILES_EVERY = 25;
+const FOUNDING_SHARE = 0.2;
+const MIXED_SHARE = 0.4;
+/** Time for a node to end when it is told to. */
+const UPGRADE_MS = 200;
+/** Share of the seeds with clients of the databases in which anything goes. */
+const FREE_SHARE = 0.6;
+const FREE_DEPTH = 24;
+/** After all faults have healed, a leader, equal data and answers must come within these limits. */
+const LEADER_TIMEOUTS = 20;
+const CONVERGE_MS = 60_000;
+/**
+ * How long requests may wait as their process stood still, for up to 3 s: they get as much time
+ * again. And the size of a command that takes long.
+ */
+const STALLED_MS = 6500;
+const LARGE_BYTES = 300;
+/** Beside others, a large command is committed piece by piece. A slow network takes so long. */
+const PIECE_MS = 250;
+/** The TTL of a key that must expire, and the time for a node's background work. */
+const LIFE_MS = 50;
+const REST_MS = 20_000;
+
+/** Runs one seed to its end. */
+export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
+  const simulation = new Simulation(options);
+  try {
+    return await simulation.run();
+  } finally {
+    simulation.close();
+  }
+}
+
+class Simulation {
+  readonly #options: SimulationOptions;
+  readonly #random: Prng;
+  readonly #scheduler = new Scheduler();
+  readonly #truth = new Truth();
+  readonly #world: World;
+  readonly #workload: Workload;
+  readonly #rules: NodeRules;
+  readonly #electionTimeoutMs: number;
+  readonly #clients: SimClient[] = [];
+  readonly #isOnFiles: boolean;
+  readonly #areClocksFair: boolean;
+  /** Whether some nodes begin with the first release, and are upgraded one by one. */
+  readonly #isMixed: boolean;
+  readonly #upgrades: Prng;
+  #nemesis: Nemesis | undefined;
+  #drain: Drain | undefined;
+
+  constructor(options: SimulationOptions) {
+    const { seed } = options;
+    this.#options = options;
+    const random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x85ebca6b);
+    this.#random = random;
+    this.#isOnFiles = seed % ON_FILES_EVERY === 0;
+    this.#areClocksFair = random.next() < 0.8;
+    this.#upgrades = new Prng(seed ^ 0x2f6e2b1);
+    this.#isMixed = this.#upgrades.next() < MIXED_SHARE;
+    this.#electionTimeoutMs = 100 + random.below(300);
+    this.#rules = nodeRules(this.#random, this.#electionTimeoutMs);
+    const trace = new Trace(options.isTraced === true);
+    const network = new SimNetwork(
+      this.#scheduler,
+      new Prng(random.nextUint32()),
+      drawNetRules(random, this.#rules.regionMs),
+    );
+    this.#world = new World(this.#scheduler, network, this.#truth, trace);
+    const checks = new Prng(random.nextUint32());
+    this.#world.areClocksFair = this.#areClocksFair;
+    this.#world.time.distanceMs = this.#rules.regionMs;
+    this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
+    this.#world.electionTimeoutMs = this.#electionTimeoutMs;
+    this.#world.isLookedInto = (isFlushing) => checks.next() < (isFlushing ? 0.02 : 0.0005);
+    this.#world.isStateChecked = () => checks.next() < 0.6;
+    this.#world.backups = SimBackups.draw(this.#world, seed, this.#isOnFiles);
+    this.#truth.free.isLookedAt = () => checks.next() < 0.25;
+    this.#workload = new Workload(
+      this.#truth,
+      new Prng(random.nextUint32()),
+      40 + random.below(3000),
+    );
+  }
+
+  async run(): Promise<SimulationResult> {
+    const { ticks } = this.#options;
+    this.#drain = await loadDrain();
+    this.#found();
+    await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
+    this.#findOverdue();
+    if (this.#truth.violation === undefined) await this.#recover();
+    return this.#result();
+  }
+
+  close(): void {
+    for (const node of this.#world.nodes) {
+      node.process?.die(true);
+      node.machine.wipe();
+    }
+  }
+
+  #found(): void {
+    const random = this.#random;
+    const count = this.#options.nodes ?? FOUNDERS[random.below(FOUNDERS.length)];
+    const isFounding = random.next() < FOUNDING_SHARE;
+    const all = Array.from({ length: count }, (_, i) => `n${i + 1}:${PEER_PORT}`);
+    // A single founder with these settings would found another cluster when its disk is lost.
+    const join = listOrName(all, this.#options, this.#world);
+    const [addresses, expected] = count === 1 ? [[], 0] : [join, count];
+    for (let i = 0; i < count; i++) this.#addNode(isFounding ? addresses : [], expected);
+    if (!isFounding) this.#world.founders = this.#world.nodes.slice();
+    for (const node of this.#world.nodes) {
+      // A node's first writes come only once, at the beginning.
+      if (isFounding && random.next() < 0.4) node.machine.rules.crashIn = 1 + random.below(60);
+      node.start();
+    }
+    this.#nemesis = new Nemesis({
+      world: this.#world,
+      random: new Prng(random.nextUint32()),
+      workload: this.#workload,
+      electionTimeoutMs: this.#electionTimeoutMs,
+      areClocksFair: this.#areClocksFair,
+      addNode: (replica) => this.#addJoiner(replica),
+    });
+    const clients = 2 + random.below(5);
+    for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
+    if (random.next() >= FREE_SHARE) return;
+    // While one client is blocked, the others go on.
+    for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
+  }
+
+  #addJoiner(replica = false): SimNode {
+    return this.#addNode(this.#world.nodes.map(({ address }) => address), 0, replica);
+  }
+
+  #addNode(join: readonly string[], bootstrapExpect: number, replica = false): SimNode {
+    const random = this.#random;
+    const node = new SimNode({
+      number: this.#world.nodes.length + 1,
+      seed: random.nextUint32(),
+      world: this.#world,
+      real: this.#options.real,
+      isOnFiles: this.#isOnFiles,
+      rules: this.#rules,
+      join,
+      bootstrapExpect,
+      replica,
+    });
+    // Leases hold while the rates of clocks differ by less than a tenth.
+    const drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
+    node.clockRules.rate = 1 + (random.next() * 2 - 1) * drift;
+    node.clockRules.wallOffsetMs = (random.next() * 2 - 1) * 500;
+    if (this.#isMixed) this.#upgradeLater(node);
+    return node;
+  }
+
+  /** The machine begins with the first release, and is upgraded some time later. */
+  #upgradeLater(node: SimNode): void {
+    const scheduler = this.#scheduler;
+    node.upgradedAtMs = this.#upgrades.next() * this.#options.ticks * 0.8;
+    node.knewBefore = 1 + this.#options.seed % (STATE_VERSION_NEWEST - 1);
+    const upgrade = (isFirst: boolean) => {
+      if (node.knows === STATE_VERSION_NEWEST) return;
+      if (isFirst && node.server !== undefined) node.process!.enter(() => node.stop());
+      else node.crash(false, "to be upgraded");
+      scheduler.after(UPGRADE_MS, () => upgrade(false));
+    };
+    scheduler.after(node.upgradedAtMs - scheduler.nowMs, () => upgrade(true));
+  }
+
+  /** `dbs`: each of the client's connections uses one of these. */
+  #addClient(dbs: readonly number[], depthMin = 1): void {
+    const random = new Prng(this.#random.nextUint32());
+    const consistencies: ClientRules["consistencies"] = this.#areClocksFair
+      ? ["linearizable", "lease", "lease", "stale"]
+      : ["linearizable", "linearizable", "stale"];
+    this.#clients.push(
+      new SimClient(this.#world, this.#workload, random, {
+        thinkMsMax: 20 + random.below(150),
+        depthMax: random.next() < 0.6 ? depthMin : depthMin + random.below(6),
+        consistencies,
+        dbs,
+      }),
+    );
+  }
+
+  /** Lets time pass until a condition or a violation; false if `limitMs` comes first. */
+  async #runUntil(isReached: () => boolean, limitMs: number): Promise<boolean> {
+    const scheduler = this.#scheduler;
+    const drainNow = this.#drain;
+    while (this.#truth.violation === undefined) {
+      if (scheduler.nextMs > limitMs) {
+        scheduler.nowMs = Math.max(scheduler.nowMs, limitMs);
+        return isReached();
+      }
+      scheduler.take()!();
+      if (drainNow !== undefined) drainNow();
+      else await drainLater();
+      this.#world.look();
+      if (isReached()) return true;
+    }
+    return false;
+  }
+
+  /** Even during faults, each request must be answered when its time is up, if only by an error. */
+  #findOverdue(): void {
+    const limitMs = this.#scheduler.nowMs - 2 * this.#rules.requestTimeoutMs - STALLED_MS;
+    for (const { isLive, oldest, node } of this.#world.unanswered) {
+      if (!isLive || oldest === undefined || oldest.sinceMs > limitMs) continue;
+      const { text, sinceMs } = oldest;
+      // Some commands are blocked until they are served. A large one has its time for each piece.
+      if (/^BLPOP .* 9\d+$/.test(text) || text.length > LARGE_BYTES) continue;
+      const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};
+      if (isBlocked || sinceMs > limitMs - Math.max(0, longestStopMs - STALLED_MS / 2)) continue;
+      this.#stuck("every request is answered in its time", `${text}, sent at ${sinceMs}`);
+    }
+  }
+
+  /** Heals all faults: then there must be progress. */
+  async #recover(): Promise<void> {
+    const { nowMs } = this.#scheduler;
+    this.#nemesis!.heal();
+    for (const client of this.#clients) client.stop();
+    // A cluster that is not founded yet needs time for its requests, which may wait for long.
+    const foundedMs = nowMs + (this.#truth.commit === 0 ? CONVERGE_MS : 0);
+    const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.patienceMs;
+    const hasLeader = await this.#runUntil(() => this.#leader() !== undefined, leaderByMs);
+    if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
+    const convergedByMs = this.#scheduler.nowMs + CONVERGE_MS;
+    if (!await this.#runUntil(() => this.#isConverged(), convergedByMs)) {
+      return this.#stuck("all nodes converge", this.#standing());
+    }
+    await this.#serveAll();
+    if (this.#truth.violation === undefined) await this.#accept();
+    if (this.#truth.violation === undefined && await this.#expire()) await this.#rest();
+  }
+
+  /** Expired keys must be deleted, even if nobody reads or writes; false if they are not. */
+  async #expire(): Promise<boolean> {
+    for (let left = 2; left > 0; left--) {
+      const scheduler = this.#scheduler;
+      const limitMs = scheduler.nowMs + CONVERGE_MS;
+      let dueMs = Infinity;
+      const set = () => dueMs = scheduler.nowMs + 2 * LIFE_MS;
+      const leader = this.#leader();
+      if (leader !== undefined) SimClient.probe(this.#world, this.#workload, leader, set, LIFE_MS);
+      if (!await this.#runUntil(() => dueMs < Infinity, limitMs)) break;
+      if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isForgotten, limitMs)) {
+        continue;
+      }
+      this.#stuck("what has expired is deleted", this.#standing());
+    }
+    return this.#truth.violation === undefined;
+  }
+
+  /** All nodes must finish their work, and their data must be what the log says. */
+  async #rest(): Promise<void> {
+    const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
+    const isAtRest = () => members().every((node) => unfinished(node) === undefined);
+    const isReached = await this.#runUntil(isAtRest, this.#scheduler.nowMs + REST_MS);
+    this.#purge(members());
+    this.#world.isStateChecked = () => true;
+    for (const node of members()) {
+      const problem = unfinished(node);
+      if (!isReached && problem !== undefined) {
+        this.#stuck("nodes come to rest", `${node.name}: ${problem}`);
+      }
+      this.#world.checkState(node, "at the end");
+      node.process?.enter(() => this.#forget(node));
+    }
+    const runUntil = (isReached: () => boolean, ms: number) =>
+      this.#runUntil(isReached, this.#scheduler.nowMs + ms);
+    await this.#world.backups?.verify(this.#options.real, runUntil);
+  }
+
+  /** A node that needs the space must be able to delete all that was purged. */
+  #purge(members: readonly SimNode[]): void {
+    for (const node of members) {
+      const rows = purgedRows(node);
+      if (rows === 0) continue;
+      return this.#stuck("what is purged is deleted", `${node.name} has ${rows} rows of it`);
+    }
+  }
+
+  /** Clears a node's memory: everything must be on its disk, and is read from there. */
+  #forget(node: SimNode): void {
+    const { ops } = node.storage!;
+    // The first reload leaves large collections to SQL. After the second, they are not in memory.
+    ops.reload();
+    ops.reload();
+    const { heldBytes } = ops.memory;
+    if (heldBytes !== 0) {
+      this.#truth.violate("memory is counted", `${node.name} holds ${heldBytes} bytes of nothing`);
+    }
+    this.#world.checkState(node, "read again at the end");
+  }
+
+  /** The cluster must carry out the operator's commands. */
+  #accept(): Promise<void> {
+    const acceptance = new Acceptance({
+      world: this.#world,
+      workload: this.#workload,
+      random: new Prng(this.#random.nextUint32()),
+      requestTimeoutMs: this.#rules.requestTimeoutMs,
+      addNode: () => this.#addJoiner(),
+      within: (ms, isReached) => this.#runUntil(isReached, this.#scheduler.nowMs + ms),
+      isConverged: () => this.#isConverged(),
+      stuck: (invariant, detail) => this.#stuck(invariant, detail),
+    });
+    return acceptance.run();
+  }
+
+  /** Each member must accept a write, and answer it. */
+  async #serveAll(): Promise<void> {
+    const { requestTimeoutMs } = this.#rules;
+    const byClockMs = requestTimeoutMs / (1 - DRIFT_MAX);
+    if (!await this.#serveWaiters()) return;
+    await this.#runUntil(() => false, this.#scheduler.nowMs + 1);
+    for (const client of this.#clients) {
+      if (this.#isOutOfReach(client)) continue;
+      // Reads, writes and pops of one connection take turns, and each may take its full time.
+      const limitMs = this.#scheduler.nowMs + (byClockMs + STALLED_MS) * (2 + client.waiting) +
+        Math.ceil(client.waitingBytes / this.#rules.pieceBytes) * PIECE_MS;
+      // Its node may be removed in the meantime.
+      const isOver = () => client.waiting === 0 || this.#isOutOfReach(client);
+      if (!await this.#runUntil(isOver, limitMs)) {
+        return this.#stuck("every request is answered", client.standing);
+      }
+    }
+    const isOpen = () => this.#openCount > 0;
+    // A blocked command may be the last of many on its connection.
+    const answeredByMs = this.#scheduler.nowMs + 2 * requestTimeoutMs + STALLED_MS;
+    if (isOpen() && !await this.#runUntil(() => !isOpen(), answeredByMs)) {
+      return this.#stuck("every request is answered", `${this.#openCount} connections wait`);
+    }
+    const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
+    const open = new Set(this.#world.nodes.filter((node) => this.#isMember(node)));
+    for (const node of open) {
+      const probe = () => {
+        // The node may be removed at the last moment.
+        if (!this.#isMember(node)) open.delete(node);
+        if (!open.has(node)) return;
+        SimClient.probe(this.#world, this.#workload, node, () => open.delete(node));
+        this.#scheduler.after(200 + 6 * this.#rules.regionMs, probe);
+      };
+      probe();
+    }
+    if (!await this.#runUntil(() => open.size === 0, limitMs)) {
+      this.#stuck("writes are served", [...open].map(({ name }) => name).join());
+    }
+    if (await this.#runUntil(() => this.#isConverged(), limitMs)) return;
+    this.#stuck("all nodes converge", this.#standing());
+  }
+
+  /** No client that is gone may stay blocked, and all others must be served; else false. */
+  async #serveWaiters(): Promise<boolean> {
+    const { reference } = this.#truth;
+    const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
+    const isThere = ({ node, incarnation, name }: Waiter) =>
+      this.#world.nodes.some((each) =>
+        each.id === node && this.#isMember(each) &&
+        each.storage?.log.identity?.incarnation === incarnation
+      ) && [...this.#world.unanswered].some((each) => each.isLive && each.waitsAs === name);
+    if (!await this.#runUntil(() => reference.waiting.every(isThere), limitMs)) {
+      this.#stuck("nobody waits who is gone", JSON.stringify(reference.waiting));
+      return false;
+    }
+    const mayBeServed = (client: SimClient) =>
+      client.blockedAt !== undefined && !this.#isOutOfReach(client);
+    const isServed = () => reference.waiting.length === 0 && !this.#clients.some(mayBeServed);
+    const push = () => {
+      // More blocked commands may follow on the same connection.
+      const isOpen = (client: SimClient) => client.waiting > 0 && !this.#isOutOfReach(client);
+      if (isServed() && !this.#clients.some(isOpen) && this.#openCount === 0) return;
+      const leader = this.#leader();
+      if (leader !== undefined) {
+        SimClient.once(this.#world, this.#workload, leader, this.#workload.waited("push"));
+      }
+      this.#scheduler.after(100 + 6 * this.#rules.regionMs, push);
+    };
+    push();
+    if (await this.#runUntil(isServed, limitMs)) return true;
+    this.#stuck("who waits is served", JSON.stringify(reference.waiting));
+    return false;
+  }
+
+  /** The number of connections that wait for an answer that may still come. */
+  get #openCount(): number {
+    return [...this.#world.unanswered].filter(({ isLive, node, blocked }) =>
+      isLive && (blocked === undefined || this.#isMember(node))
+    ).length;
+  }
+
+  /** Whether the client is blocked on a node that is no member any more: no data comes there. */
+  #isOutOfReach({ blockedAt }: SimClient): boolean {
+    return blockedAt !== undefined && !this.#isMember(blockedAt);
+  }
+
+  #stuck(invariant: string, detail: string): void {
+    this.#truth.violate(`liveness: ${invariant}`, detail);
+  }
+
+  #leader(): SimNode | undefined {
+    return this.#world.nodes.find(({ server }) => server?.leadership.isLeader);
+  }
+
+  /** Whether no expired key is left, and no remembered reply whose time is over. */
+  get #isForgotten(): boolean {
+    const { storage, server } = this.#leader() ?? {};
+    if (storage === undefined || server === undefined) return false;
+    const nowMs = server.time.nowMs();
+    return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.beside) > nowMs;
+  }
+
+  #isMember(node: SimNode): boolean {
+    return this.#truth.configuration?.addresses[node.id] !== undefined && node.id !== 0;
+  }
+
+  #isConverged(): boolean {
+    const { commit, configuration } = this.#truth;
+    if (configuration === undefined || configuration.votersOutgoing.length > 0) return false;
+    return this.#world.nodes.filter((each) => this.#isMember(each)).every(({ server, process }) =>
+      server?.driver.raft.status().applied === commit && process?.isBehind === false &&
+      server.ops.applied.version === STATE_VERSION_NEWEST
+    );
+  }
+
+  #standing(): string {
+    const nodes = this.#world.nodes.map((node) => {
+      const status = node.server?.driver.raft.status();
+      const where = status === undefined
+        ? "does not run"
+        : `${status.role} ${status.term}, ${status.applied} of ${status.commit}`;
+      return `${node.name}/${node.id}: ${where}`;
+    });
+    const { voters = [], learners = [] } = this.#truth.configuration ?? {};
+    return `commit ${this.#truth.commit}, voters ${voters}, learners ${learners}; ` +
+      nodes.join("; ");
+  }
+
+  #result(): SimulationResult {
+    const { trace, coverage } = this.#world;
+    return {
+      seed: this.#options.seed,
+      violation: this.#truth.violation,
+      ticks: Math.floor(this.#scheduler.nowMs),
+      hash: trace.hash,
+      trace,
+      counts: {
+        ...this.#workload.counts,
+        ...this.#truth.counts,
+        commits: this.#truth.commit,
+        frames: this.#world.network.frames,
+      },
+      coverage,
+    };
+  }
+}

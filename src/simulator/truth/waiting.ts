@@ -1,0 +1,124 @@
+import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
+import type { Pending } from "../../../src/server/clients/session.ts";
+import { decodeArguments } from "../../../src/server/entries/batch.ts";
+import { splitUser } from "../../../src/server/entries/run_as.ts";
+import type { NodeStorage } from "../../../src/server/node_storage.ts";
+import type { Change } from "../../storage/metadata/changes.ts";
+import { compareIds, type StreamId } from "../../../src/storage/streams/id.ts";
+import type { OpenSession } from "../world.ts";
+
+/** The type of data that a command waits for, by the command's name. */
+const TYPES: Readonly<Record<string, string>> = {
+  BLPOP: "list",
+  BRPOP: "list",
+  BLMPOP: "list",
+  BLMOVE: "list",
+  BRPOPLPUSH: "list",
+  BZPOPMIN: "zset",
+  BZPOPMAX: "zset",
+  BZMPOP: "zset",
+};
+/** Commands that wake the readers of a group. XGROUP SETID does not, although they read again. */
+const WAKING: ReadonlySet<string> = new Set([
+  "xadd",
+  "copy",
+  "rename",
+  "move",
+  "xgroup|destroy",
+  "xnack",
+]);
+
+interface Waiting {
+  readonly db: number;
+  readonly keys: readonly Bytes[];
+  readonly argv: readonly Bytes[];
+}
+
+/** A command that is blocked after an entry although its data is there; undefined: none. */
+export function unserved({ ops, beside }: NodeStorage): string | undefined {
+  const { rows } = beside.waiters;
+  if (rows.length === 0) return undefined;
+  const { index, logTimeMs } = ops.applied;
+  const [entry] = beside.changes.read(index - 1);
+  const changes = entry?.index === index ? entry.changes : [];
+  for (const [position, data] of rows) {
+    if (position === 0) continue;
+    const { db, keys, argv } = waitingOf(data);
+    const type = TYPES[argv[0].toUpperCase()];
+    for (const key of keys) {
+      const record = ops.findWithoutUse(db, key);
+      // An expired key does not count, even if it is not deleted yet.
+      const isThere = record !== undefined && record.expireAtMs > logTimeMs;
+      const isServed = type === undefined
+        ? isWoken(changes, db, key) && hasNews(ops, db, key, argv, isThere)
+        : isThere && record.type === type;
+      if (isServed) return `${argv.join(" ")} in ${db} waits for ${key}, which is there`;
+    }
+  }
+  return undefined;
+}
+
+function waitingOf(data: Bytes): Waiting {
+  const words = decodeArguments(toBuffer(data));
+  const [db, count] = words.slice(3, 5).map(Number);
+  return { db, keys: words.slice(5, 5 + count), argv: splitUser(words.slice(5 + count)).argv };
+}
+
+/** Whether commands that wait for a stream are tried again after its last change. */
+function isWoken(changes: readonly Change[], db: number, key: Bytes): boolean {
+  const last = changes.findLast((each) =>
+    each.kind === "swap"
+      ? each.db === db || Number(each.key) === db
+      : each.db === db && (each.kind === "flush" || each.key === key)
+  );
+  return last !== undefined && (last.kind !== "set" || WAKING.has(last.command));
+}
+
+/** For XREADGROUP: whether there are entries that its group has not got, or the group is gone. */
+function hasNews(
+  ops: NodeStorage["ops"],
+  db: number,
+  key: Bytes,
+  argv: readonly Bytes[],
+  isThere: boolean,
+): boolean {
+  const stream = isThere ? ops.collection(db, key, "stream") : undefined;
+  const group = stream?.group(argv[2]);
+  if (stream === undefined || group === undefined) return true;
+  return stream.last !== undefined && compareIds(stream.last, group.lastId) > 0;
+}
+
+/** By blocked read: the last id of its stream when the read was blocked. */
+const seen = new WeakMap<object, StreamId>();
+const NO_ENTRY: StreamId = { ms: 0, seq: 0 };
+
+/** Notes what `$` stands for in an XREAD that has just been blocked. */
+export function noteBlocked({ ops }: NodeStorage, { session, db, argv }: Pending): void {
+  if (session.blocked === undefined || argv[0] !== "XREAD") return;
+  const key = argv[argv.length - 2];
+  const isThere = ops.findWithoutUse(db, key) !== undefined;
+  const stream = isThere ? ops.collection(db, key, "stream") : undefined;
+  seen.set(session.blocked, stream?.lastId ?? NO_ENTRY);
+}
+
+/** An XREAD that is blocked on this node although an entry has come since; undefined: none. */
+export function unread(
+  { ops }: NodeStorage,
+  sessions: Iterable<OpenSession>,
+): string | undefined {
+  const { logTimeMs } = ops.applied;
+  for (const { isLive, blocked, oldest, db } of sessions) {
+    if (!isLive || blocked === undefined) continue;
+    const words = oldest?.text.split(" ") ?? [];
+    if (words[0] !== "XREAD") continue;
+    const key = words[words.length - 2] as Bytes;
+    const record = ops.findWithoutUse(db, key);
+    const isThere = record !== undefined && record.expireAtMs > logTimeMs;
+    const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
+    const before = seen.get(blocked);
+    if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {
+      return `${oldest?.text} in ${db}, since ${before.ms}-${before.seq}`;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,239 @@
+import type { Names } from "../../src/transport/names.ts";
+import { NO_NAMES } from "./nodes/names.ts";
+import type { ClusterRequest } from "../../src/commands/server/cluster_view.ts";
+import type { Configuration, Message } from "../../src/raft/types.ts";
+import type { NodeStorage } from "../../src/server/node_storage.ts";
+import type { Change } from "../storage/metadata/changes.ts";
+import type { SimBackups } from "./backups.ts";
+import { disorder } from "./garbage.ts";
+import { wrongKey } from "./truth/keys.ts";
+import { MemoryMachine } from "./nodes/machine.ts";
+import type { Scheduler } from "./scheduler.ts";
+import type { SimNetwork } from "./nodes/net.ts";
+import type { SimNode } from "./nodes/node.ts";
+import type { Trace } from "./trace.ts";
+import type { Truth } from "./truth/truth.ts";
+import { TimeClaims } from "./claims/time.ts";
+
+const CLUSTER_ID = "5".repeat(32);
+
+/** A client's connection, as far as it matters at the end. */
+export interface OpenSession {
+  readonly isLive: boolean;
+  readonly node: SimNode;
+  readonly db: number;
+  readonly blocked: object | undefined;
+  /** The request to answer next, and since when it is. */
+  readonly oldest: { readonly text: string; readonly sinceMs: number } | undefined;
+  /** The name of the blocked command, if there is one. */
+  readonly waitsAs: string | undefined;
+}
+
+/** The connection of a client that is told of changes. */
+interface Tracker {
+  readonly isLive: boolean;
+  readonly node: SimNode;
+  changed(index: number, changes: readonly Change[]): void;
+}
+
+/** One whole simulated cluster: what its parts know of each other. */
+export class World {
+  readonly nodes: SimNode[] = [];
+  readonly scheduler: Scheduler;
+  readonly network: SimNetwork;
+  readonly truth: Truth;
+  readonly trace: Trace;
+  /** How often each kind of fault and event has happened. */
+  readonly coverage = new Map<string, number>();
+  /** The founders that are given their identity; empty: they found the cluster themselves. */
+  founders: readonly SimNode[] = [];
+  /** What DNS says. */
+  names: Names = NO_NAMES;
+  /** Clients send nothing before this time, so that every candidate has all entries. */
+  quietUntilMs = 0;
+  electionTimeoutMs = 0;
+  /** Whether all clocks run evenly enough for leases to hold. */
+  areClocksFair = true;
+  /** The newest version of the state machine that each node, by its id, has ever known. */
+  readonly knows = new Map<number, number>();
+  readonly time: TimeClaims;
+  /** Connections with unanswered requests. */
+  readonly unanswered = new Set<OpenSession>();
+  readonly trackers = new Set<Tracker>();
+  onCrash: (node: SimNode) => void = () => {};
+  /** Whether an operator would still remove a member: the request was made a while ago. */
+  mayRemove: (id: number) => boolean = () => true;
+  onEvent: (node: SimNode, event: string) => void = () => {};
+  /** Whether to check the data of a running node now; most often during a flush. */
+  isLookedInto: (isFlushing: boolean) => boolean = () => false;
+  /** Whether to compare a state found at a start with what it must be: a share of them is. */
+  isStateChecked: () => boolean = () => true;
+  /** Where the cluster is backed up to; undefined: it is not. */
+  backups: SimBackups | undefined;
+  readonly #touched = new Set<SimNode>();
+  #answers: (() => void)[] = [];
+  #sessions = 0;
+
+  constructor(scheduler: Scheduler, network: SimNetwork, truth: Truth, trace: Trace) {
+    this.scheduler = scheduler;
+    this.network = network;
+    this.truth = truth;
+    this.trace = trace;
+    this.time = new TimeClaims((...broken) => truth.violate(...broken));
+  }
+
+  /** The longest of the nodes' shortest election timeouts, which follow their recent delays. */
+  get patienceMs(): number {
+    const each = this.nodes.map(({ server }) => server?.driver.raft.status().patienceMs ?? 0);
+    return Math.max(this.electionTimeoutMs, ...each);
+  }
+
+  note(text: string): void {
+    this.trace.note(this.scheduler.nowMs, text);
+  }
+
+  noteMessage(message: Message): void {
+    const text = JSON.stringify(message, (key, value) => key === "entries" ? value.length : value);
+    this.note(`message ${text}`);
+  }
+
+  count(kind: string): void {
+    this.coverage.set(kind, (this.coverage.get(kind) ?? 0) + 1);
+  }
+
+  /** The cluster has confirmed a request: its effect must be committed, for good. */
+  carriedOut(request: ClusterRequest, id: number): void {
+    this.count(`${request.kind} done`);
+    if (request.kind === "transfer" && !this.truth.hasLed(id)) {
+      this.truth.violate("who is said to lead does", `node ${id}`);
+    }
+    this.answered(() => {
+      const isMember = "id" in request && this.truth.configuration?.addresses[request.id];
+      if (request.kind !== "remove" || isMember === undefined) return;
+      this.truth.violate("who was removed is no member", `node ${request.id}`);
+    });
+  }
+
+  /** A line of a node's log. Some lines count as coverage. */
+  counted(node: SimNode, message: string): void {
+    if (!EVENTS.has(message)) return;
+    this.count(message);
+    if (message === "snapshot installed") node.snapshotsInstalled++;
+    if (message === TIME_UNKNOWN) this.time.unknown(node.server!.leadership.term);
+    this.onEvent(node, message);
+  }
+
+  nextSession(): number {
+    return ++this.#sessions;
+  }
+
+  /** Something happens on a node: the node is checked when that is over. */
+  touch(node: SimNode): void {
+    this.#touched.add(node);
+  }
+
+  /** A node has applied an entry that has changed something. */
+  changed(node: SimNode, index: number, changes: readonly Change[]): void {
+    for (const tracker of this.trackers) {
+      if (!tracker.isLive) this.trackers.delete(tracker);
+      else if (tracker.node === node) tracker.changed(index, changes);
+    }
+  }
+
+  /** A reply, which is checked once everything that came with it is known. */
+  answered(check: () => void): void {
+    this.#answers.push(check);
+  }
+
+  crashed(node: SimNode): void {
+    this.onCrash(node);
+  }
+
+  /** Checks all nodes on which something has happened. */
+  look(): void {
+    for (const node of this.#touched) {
+      const { server, process } = node;
+      if (server !== undefined) {
+        const status = server.driver.raft.status();
+        this.truth.look(status);
+        const { version } = server.ops.applied;
+        if (version > node.knows) {
+          this.truth.violate("nodes know the version of the log", `${node.name}: ${version}`);
+        }
+        this.trace.mix(status.commit * 31 + status.term);
+        if (this.isLookedInto(node.storage?.ops.flusher.isActive === true)) {
+          process?.enter(() => this.checkState(node, "while it runs"));
+        }
+      }
+      process?.settle();
+    }
+    this.#touched.clear();
+    const answers = this.#answers;
+    if (answers.length === 0) return;
+    this.#answers = [];
+    for (const check of answers) check();
+  }
+
+  /** Gives a founder its identity, as Founding would. */
+  settle(node: SimNode, { log }: NodeStorage): void {
+    const at = this.founders.indexOf(node);
+    if (log.identity !== undefined || at < 0 || node.ids.length > 0) return;
+    const ids = this.founders.map((_, i) => i + 1);
+    const configuration: Configuration = {
+      voters: ids,
+      votersOutgoing: [],
+      learners: [],
+      learnersNext: [],
+      addresses: Object.fromEntries(this.founders.map(({ address }, i) => [i + 1, address])),
+    };
+    log.reset({ index: 0, term: 0, configuration });
+    log.setIdentity({ clusterId: CLUSTER_ID, nodeId: at + 1, incarnation: 1, runs: [at + 1] });
+  }
+
+  /** Compares the data of a node with what the log says they are. */
+  checkState(node: SimNode, when: string): void {
+    const { storage } = node;
+    if (storage === undefined || !this.isStateChecked()) return;
+    const { ops } = storage;
+    this.truth.beside.found(node.id, storage);
+    this.truth.free.found(node.id, storage);
+    const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
+    const wrong = ops.flusher.isActive || state === undefined ? undefined : disorder(state);
+    if (wrong !== undefined) {
+      this.truth.violate("state.db is in order", `${node.name}, ${when}: ${wrong}`);
+    }
+    const { index, digest } = ops.applied;
+    this.truth.applied(node.id, index, digest);
+    const key = wrongKey(this.truth.reference, storage);
+    if (key === undefined) return;
+    const detail = `${node.name} (node ${node.id}), ${when}: ${key} differs at index ${index}`;
+    this.truth.violate("state machine safety", detail);
+  }
+}
+
+const TIME_UNKNOWN = "all machines were restarted: log time goes on by the wall clock";
+
+/** Lines of a node's log that are counted. */
+const EVENTS: ReadonlySet<string> = new Set([
+  "snapshot sent",
+  "snapshot installed",
+  "snapshot received",
+  "snapshot made",
+  "too little free disk space: open snapshots are given up",
+  "log purged",
+  TIME_UNKNOWN,
+  "time of day follows the wall clock",
+  "all members know a newer version of the data",
+  "a command threw as it was applied: it was undone",
+  "a command has done too much: it was undone",
+  "joined as a learner",
+  "joined as a replica",
+  "fed by another node",
+  "fed by the leader",
+  "cluster founded",
+  "learner has caught up and becomes a voter",
+  "replaced by a new node at its address",
+  "disk full: state.db cannot be written",
+  "disk full: another node is asked to lead",
+  "received snapshot is damaged: its transfer starts again",
+]);
