@@ -130,7 +130,7 @@ export class DataContext {
   constructor(
     ops: RedisOperations,
     prng: Prng,
-    beside: {
+    metadata: {
       readonly idempotency?: IdempotencyTable;
       readonly scripting?: ScriptSurroundings;
       readonly users?: UsersTable;
@@ -141,12 +141,12 @@ export class DataContext {
   ) {
     this.ops = ops;
     this.prng = prng;
-    this.idempotency = beside.idempotency;
-    this.scripting = beside.scripting;
-    this.users = beside.users;
-    this.settings = beside.settings;
-    this.source = beside.source;
-    this.stream = beside.stream;
+    this.idempotency = metadata.idempotency;
+    this.scripting = metadata.scripting;
+    this.users = metadata.users;
+    this.settings = metadata.settings;
+    this.source = metadata.source;
+    this.stream = metadata.stream;
   }
 
   /** Resets the state of the running command after it threw. */

@@ -206,7 +206,7 @@ export class NodeCore {
 
   #makeServer(view: ServerOptions["view"]): Server {
     const { config, logger, storage, outside, fatal } = this.#options;
-    const { log, ops, beside } = storage;
+    const { log, ops, metadata } = storage;
     const { clock, entropy } = outside;
     assert(log.identity !== undefined, "a node that runs has an identity");
     const raft = new Raft({
@@ -231,7 +231,7 @@ export class NodeCore {
       raft,
       log,
       ops,
-      beside,
+      metadata,
       clock,
       time: new LogClock({ ...storage, clock, logger, uptime: outside.uptime }),
       logger,

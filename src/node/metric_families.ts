@@ -287,12 +287,12 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "remembered_replies",
     "Replies remembered by idempotency key.",
-    ({ storage }) => storage.beside.idempotency.size,
+    ({ storage }) => storage.metadata.idempotency.size,
   ),
   gauge(
     "changes_trimmed_index",
     "Changes up to this entry are gone.",
-    ({ storage }) => storage.beside.changes.trimmedIndex,
+    ({ storage }) => storage.metadata.changes.trimmedIndex,
   ),
   gauge(
     "disk_full",

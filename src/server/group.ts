@@ -33,7 +33,7 @@ export interface RaftGroupOptions {
   readonly identity: Identity;
   readonly link: PeerLink;
   readonly ops: RedisOperations;
-  readonly beside: Metadata;
+  readonly metadata: Metadata;
   readonly writes: Writes;
   readonly clock: Clock;
   readonly prng: Prng;
@@ -93,14 +93,14 @@ export class RaftGroup {
   readonly #lateKeys: LateKeys;
 
   constructor(options: RaftGroupOptions) {
-    const { raft, identity, link, ops, beside, writes, clock, prng, logger } = options;
+    const { raft, identity, link, ops, metadata, writes, clock, prng, logger } = options;
     const { stateVersion, unwritten, room, diskRoom, schedule, runStep } = options;
     const versions = new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
     this.versions = versions;
-    this.scripting = beside.scripting;
+    this.scripting = metadata.scripting;
     this.memoryBudget = new MemoryBudget({
       raft,
-      settings: beside.settings,
+      settings: metadata.settings,
       versions,
       writes,
       self: identity.nodeId,
@@ -108,7 +108,7 @@ export class RaftGroup {
       schedule,
     });
     this.clusterRoom = new ClusterRoom({ raft, link, room, diskRoom });
-    this.replicaLimit = new ReplicaLimit(beside.scripting);
+    this.replicaLimit = new ReplicaLimit(metadata.scripting);
     this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
 
     this.dataLimits = new DataLimits(ops);
@@ -121,18 +121,18 @@ export class RaftGroup {
       prng,
       schedule,
       isAwaited: options.isEvictionAwaited,
-      isFollowing: () => beside.source.isFollowing,
+      isFollowing: () => metadata.source.isFollowing,
     }, this.dataLimits);
 
-    this.touches = new Touches(beside.changes.recorder);
-    this.waiters = new Waiters(() => this.touches.update(), beside.waiters);
+    this.touches = new Touches(metadata.changes.recorder);
+    this.waiters = new Waiters(() => this.touches.update(), metadata.waiters);
     this.touches.add(this.waiters);
     this.#drops = new WaiterDrops({ raft, writes, identity }, this.waiters);
 
     this.source = new SourceLink({
       clock,
       logger,
-      table: beside.source,
+      table: metadata.source,
       versions,
       runStep,
       received: options.countSourceBytes,
@@ -140,7 +140,7 @@ export class RaftGroup {
       mustWait: () => unwritten().isMuch && this.clusterRoom.takesData,
     });
     const backlog = new Backlog();
-    this.effects = new Effects(beside.stream, backlog, {
+    this.effects = new Effects(metadata.stream, backlog, {
       idleChanged: () => this.touches.update(),
       failed: (error) => this.replicas.failed(error),
     });
@@ -149,7 +149,7 @@ export class RaftGroup {
       clock,
       logger,
       identity,
-      beside,
+      metadata,
       backlog,
       versions,
       runStep,

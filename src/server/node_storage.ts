@@ -42,7 +42,7 @@ export interface NodeStorage {
   readonly log: RaftLog;
   readonly ops: SqlRedisOperations;
   /** The parts of the state that are not keys. */
-  readonly beside: Metadata;
+  readonly metadata: Metadata;
   /** The received snapshot. */
   readonly snapshots: SnapshotStore;
   /** The snapshots of this node's own state. */
@@ -156,8 +156,8 @@ function open(
       state = openState(driver, directory.statePath);
     }
     convertState(state, { logger: options.logger, clock });
-    const beside = makeMetadata(options.changesBytes);
-    const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = beside;
+    const metadata = makeMetadata(options.changesBytes);
+    const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = metadata;
     const ops = new SqlRedisOperations(state, {
       cacheBytes: options.cacheBytes,
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
@@ -169,7 +169,7 @@ function open(
       changes: changes.recorder,
     });
     ops.retry.reserve = reserve;
-    const parts = { log, snapshots, ops, beside, reserve };
+    const parts = { log, snapshots, ops, metadata, reserve };
     return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
   } catch (error) {
     state?.close();
@@ -207,7 +207,7 @@ function assemble(
   driver: SqliteDriver,
   outside: StorageOutside & Pick<NodeStorageOptions, "logger">,
   directory: DataDirectory,
-  open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "beside" | "reserve">,
+  open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
   const { disk, clock, logger } = outside;

@@ -18,7 +18,7 @@ export interface ServerOptions {
   readonly log: LogStore;
   readonly ops: RedisOperations;
   /** Belongs to the same state as `ops`. */
-  readonly beside: Metadata;
+  readonly metadata: Metadata;
   readonly clock: Clock;
   readonly time: LogClock;
   readonly logger: Logger;

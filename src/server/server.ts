@@ -86,7 +86,7 @@ export class Server {
 
   /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: ServerOptions) {
-    const { raft, ops, beside, clock, time, link, log, logger, snapshots } = options;
+    const { raft, ops, metadata, clock, time, link, log, logger, snapshots } = options;
     const { requestTimeoutMs, unwritten, room, diskRoom, fatal } = options;
     const { identity } = log;
     assert(identity !== undefined, "a node that runs has an identity");
@@ -104,7 +104,7 @@ export class Server {
     const runStep: RunStep = (command, argv) => this.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
     const takesData = () => this.group.clusterRoom.takesData;
-    const { scripting } = beside;
+    const { scripting } = metadata;
 
     const answers = this.answers = new Answers({ clock, schedule, fatal, node });
     const writes = this.#writes = new Writes({
@@ -132,7 +132,7 @@ export class Server {
       identity,
       link,
       ops,
-      beside,
+      metadata,
       writes,
       clock,
       prng,
@@ -159,8 +159,8 @@ export class Server {
       schedule,
       fatal,
       ops,
-      users: beside.users,
-      settings: beside.settings,
+      users: metadata.users,
+      settings: metadata.settings,
       scripting,
       versions: group.versions,
       touches: group.touches,
@@ -193,7 +193,7 @@ export class Server {
     });
 
     const { blocking } = connections;
-    const machine = this.#machine = new StateMachine(ops, beside, group.waiters, {
+    const machine = this.#machine = new StateMachine(ops, metadata, group.waiters, {
       node: identity.nodeId,
       incarnation: identity.incarnation,
       blocking,
@@ -220,7 +220,7 @@ export class Server {
       prng,
       link,
       scripting,
-      beside,
+      metadata,
       leadership,
       schedule,
       memoryBytes,
@@ -353,7 +353,7 @@ export class Server {
     if (session.transaction !== undefined) {
       return this.connections.transactions.take(session, command, argv);
     }
-    const read = asReadOfScript(this.#options.beside.scripting, command, argv);
+    const read = asReadOfScript(this.#options.metadata.scripting, command, argv);
     if (read !== undefined) return this.#submit(session, ...read);
     if (command.path !== "local") return this.#submit(session, asReader(command, argv), argv);
     if (command.name === "watch") return this.connections.transactions.watch(session, argv);
@@ -398,11 +398,11 @@ export class Server {
   /** Runs the periodic work; call it every few milliseconds. */
   tick(): void {
     this.#turns.guard(() => {
-      const { clock, beside } = this.#options;
+      const { clock, metadata } = this.#options;
       const mayTick = this.#leadership.isLeader && !this.#stopping && !this.driver.diskFull;
-      const nextMs = Math.min(this.ops.nextExpiryMs(), nextForgettingMs(beside));
+      const nextMs = Math.min(this.ops.nextExpiryMs(), nextForgettingMs(metadata));
       const nowMs = this.answers.nowMs = clock.monotonicMs();
-      const isExpiring = this.group.expiresActively && !beside.source.isFollowing;
+      const isExpiring = this.group.expiresActively && !metadata.source.isFollowing;
       const dueMs = isExpiring ? nextMs : Infinity;
       if (this.time.tick(this.#leadership.isLeader, dueMs) && mayTick) this.#writes.proposeTick();
       const overdueMs = this.#timeouts.overdueMs(nowMs);

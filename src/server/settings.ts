@@ -18,7 +18,7 @@ const HASHED = /^#[0-9a-f]{64}$/;
 export interface SettingsOptions {
   /** The configuration, with the values from the start. */
   readonly config: ConfigStore;
-  readonly storage: Pick<NodeStorage, "beside" | "directory" | "disk">;
+  readonly storage: Pick<NodeStorage, "metadata" | "directory" | "disk">;
   readonly logger: Logger;
   /** The settings of this start that have no effect. They are logged already. */
   readonly withoutEffect?: readonly IneffectiveSetting[];
@@ -44,7 +44,7 @@ export class Settings {
 
   constructor(options: SettingsOptions) {
     this.#options = options;
-    const { config, storage: { beside, directory, disk }, logger } = options;
+    const { config, storage: { metadata, directory, disk }, logger } = options;
     this.#written = config.changeable;
     // On every node, and also for the stored values that are adopted below.
     config.onChange((name) => {
@@ -53,10 +53,10 @@ export class Settings {
     });
     this.#own = new OwnSettings(disk, directory.path, logger);
     for (const [name, value] of this.#own.values) config.adopt(name, value);
-    beside.settings.changed = (name) => {
+    metadata.settings.changed = (name) => {
       if (name === undefined) return this.#adoptAll();
       this.#adopted.add(name);
-      config.adopt(name, beside.settings.find(name));
+      config.adopt(name, metadata.settings.find(name));
     };
     this.#adoptAll();
   }
@@ -74,7 +74,7 @@ export class Settings {
   /** Logs the values from the start that commands have overridden. */
   tellOverridden(): void {
     const { config, storage, logger, replicaOf } = this.#options;
-    if (replicaOf && storage.beside.source.isSet && replicaOf.join(" ") !== this.#sourceText) {
+    if (replicaOf && storage.metadata.source.isSet && replicaOf.join(" ") !== this.#sourceText) {
       logger.warn(
         noEffectWarning({ name: "replicaof", reason: "a REPLICAOF command overrides it" }),
       );
@@ -86,7 +86,7 @@ export class Settings {
       logger.warn("settings made by CONFIG SET override those given at this start", fields);
     }
     const atStart = config.text(PASSWORD);
-    const user = storage.beside.users.find(DEFAULT);
+    const user = storage.metadata.users.find(DEFAULT);
     if (atStart === "" || user === undefined) return;
     if (user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
@@ -147,7 +147,7 @@ export class Settings {
     // Restores the values from before, except those that another CONFIG SET has changed since.
     config.apply(visible.flatMap(({ parameter, value }, i) => {
       if (config.text(parameter.name) !== value) return [];
-      return [{ parameter, value: storage.beside.settings.find(parameter.name) ?? former[i] }];
+      return [{ parameter, value: storage.metadata.settings.find(parameter.name) ?? former[i] }];
     }));
     const isOurs = (name: Bytes, i: number) => this.#own.values.get(name) === own[i][1];
     return this.#keep(formerOwn.filter(([name], i) => isOurs(name, i))) ?? reply;
@@ -190,19 +190,19 @@ export class Settings {
   }
 
   #adoptAll(): void {
-    const { config, storage: { beside: { settings } } } = this.#options;
+    const { config, storage: { metadata: { settings } } } = this.#options;
     for (const name of settings.names) this.#adopted.add(name);
     for (const name of this.#adopted) config.adopt(name, settings.find(name));
   }
 
   /** The server that the cluster follows, as `host port`. */
   get #sourceText(): Bytes {
-    const { isFollowing, state: { host, port } } = this.#options.storage.beside.source;
+    const { isFollowing, state: { host, port } } = this.#options.storage.metadata.source;
     return isFollowing ? `${host} ${port}` : "";
   }
 
   #passwordOf(atStart: Bytes): Bytes {
-    const user = this.#options.storage.beside.users.find(DEFAULT);
+    const user = this.#options.storage.metadata.users.find(DEFAULT);
     if (user === undefined) return atStart;
     if (user.noPass || user.passwords.length === 0) return "";
     const known = [this.#password, atStart].find((word) =>

@@ -438,7 +438,7 @@ class Simulation {
     const { storage, server } = this.#leader() ?? {};
     if (storage === undefined || server === undefined) return false;
     const nowMs = server.time.nowMs();
-    return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.beside) > nowMs;
+    return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.metadata) > nowMs;
   }
 
   #isMember(node: SimNode): boolean {

@@ -210,9 +210,9 @@ function watchState(
       truth.violate("nodes count the same memory", `${node.name}, ${detail}`);
     }
     truth.applied(id, state.index, state.digest);
-    truth.beside.applied(id, state.index, storage);
+    truth.metadata.applied(id, state.index, storage);
     truth.free.applied(id, state.index, storage);
-    const [entry] = storage.beside.changes.read(state.index - 1);
+    const [entry] = storage.metadata.changes.read(state.index - 1);
     if (entry?.index === state.index) world.changed(node, entry.index, entry.changes);
     const sessions = [...world.unanswered].filter((each) => each.node === node);
     // Behind a command that was undone, older entries are applied once more: clients have gone on.

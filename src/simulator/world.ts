@@ -195,7 +195,7 @@ export class World {
     const { storage } = node;
     if (storage === undefined || !this.isStateChecked()) return;
     const { ops } = storage;
-    this.truth.beside.found(node.id, storage);
+    this.truth.metadata.found(node.id, storage);
     this.truth.free.found(node.id, storage);
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
     const wrong = ops.flusher.isActive || state === undefined ? undefined : disorder(state);

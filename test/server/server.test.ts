@@ -57,7 +57,7 @@ beforeEach(() => {
     raft: raft as RaftCore,
     log: { identity, hardState } as Partial<RaftLog> as RaftLog,
     ops: ops as RedisOperations,
-    beside: makeMetadata(),
+    metadata: makeMetadata(),
     clock,
     time: fakeTime(clock, ops as RedisOperations),
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },

@@ -19,7 +19,7 @@ function make(version: number, reply: Reply = null) {
   const storage = {
     directory: { path },
     disk: SYSTEM_DISK,
-    beside: { settings: new SettingsTable(), users: new UsersTable() },
+    metadata: { settings: new SettingsTable(), users: new UsersTable() },
   } as unknown as SettingsOptions["storage"];
   const start = () => {
     const config = new ConfigStore({ maxclients: "1000" });
@@ -53,7 +53,7 @@ test("while part of a cluster does not know it, CONFIG SET changes nothing", asy
 
 test("what the log refuses is as it was, this node's part too", async () => {
   const { start, storage, server, logged, end } = make(2, err("no"));
-  storage.beside.settings.set("maxmemory", "5");
+  storage.metadata.settings.set("maxmemory", "5");
   const { config, settings } = start();
   const pairs = [["maxmemory", "9"], ["timeout", "7"], ["maxclients", "8"]] as const;
   expect(await settings.set(server, pairs)).toEqual(err("no"));
@@ -67,7 +67,7 @@ test("what the log refuses is as it was, this node's part too", async () => {
 test("another state brings its settings, and takes away those before", () => {
   const { start, storage, end } = make(2);
   const { config } = start();
-  const { settings } = storage.beside;
+  const { settings } = storage.metadata;
   settings.set("maxmemory", "5");
   // A setting that this release does not know, and a value that it does not accept.
   settings.set("newer", "5");

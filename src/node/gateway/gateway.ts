@@ -73,7 +73,7 @@ export class HttpGateway {
   ): Promise<HttpGateway> {
     const { config, core, storage } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
-    const feed = new ChangeFeed(storage.beside.changes);
+    const feed = new ChangeFeed(storage.metadata.changes);
     const page = new MetricsPage(() => metricSources(options, app));
     const executor = makeHttpExecutor({
       core,

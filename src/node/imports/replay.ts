@@ -26,8 +26,8 @@ export class Replay {
 
   constructor(storage: NodeStorage) {
     this.#storage = storage;
-    const { ops, beside } = storage;
-    this.#context = new DataContext(ops, new Prng(0), beside);
+    const { ops, metadata } = storage;
+    this.#context = new DataContext(ops, new Prng(0), metadata);
     this.#context.wall = ops.applied.wall;
     this.#context.logTimeMs = this.#context.nowMs = ops.applied.logTimeMs;
   }
@@ -81,9 +81,9 @@ export class Replay {
   }
 
   #endEntry(): void {
-    const { ops, beside } = this.#storage;
+    const { ops, metadata } = this.#storage;
     // The feed of changes begins with the new cluster.
-    beside.changes.recorder.take();
+    metadata.changes.recorder.take();
     ops.setApplied(ops.applied);
     if (ops.memory.dirtyBytes > CHANGED_BYTES_MAX) ops.flushAll();
   }

@@ -64,10 +64,10 @@ export class NewDirectory {
 
   /** Gives the directory its identity, and the cluster its only member. */
   #found(): string {
-    const { log, ops, beside } = this.storage;
-    if (beside.source.isFollowing) {
+    const { log, ops, metadata } = this.storage;
+    if (metadata.source.isFollowing) {
       // Its data would replace those that are restored.
-      beside.source.leave();
+      metadata.source.leave();
       ops.setApplied(ops.applied);
     }
     this.#leaveSource();
@@ -76,7 +76,7 @@ export class NewDirectory {
 
   /** The former cluster may have followed a Redis, whose data would replace the restored ones. */
   #leaveSource(): void {
-    const { ops, beside: { source } } = this.storage;
+    const { ops, metadata: { source } } = this.storage;
     if (!source.isFollowing) return;
     const { run } = source.state;
     source.update({ run: run + 1, host: "", port: 0, id: "", offset: -1, link: "connect" });

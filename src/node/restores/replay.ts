@@ -34,13 +34,13 @@ export class Replay {
   readonly #flushBytes: number;
 
   private constructor(storage: NodeStorage, logger: Logger, flushBytes: number) {
-    const { ops, beside } = storage;
+    const { ops, metadata } = storage;
     this.#storage = storage;
     this.#flushBytes = flushBytes;
-    const touches = this.#touches = new Touches(beside.changes.recorder);
-    const waiters = new Waiters(() => touches.update(), beside.waiters);
+    const touches = this.#touches = new Touches(metadata.changes.recorder);
+    const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
-    this.#machine = new StateMachine(ops, beside, waiters, NOBODY, {
+    this.#machine = new StateMachine(ops, metadata, waiters, NOBODY, {
       log: { entries: (from, to) => this.#recent.filter((e) => e.index >= from && e.index < to) },
       // The cluster has refused the same commands, and reported that at the time.
       logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },

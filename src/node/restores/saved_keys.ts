@@ -28,8 +28,8 @@ export interface SavedName {
 export class SavedKeys {
   readonly #context: DataContext;
 
-  constructor({ ops, beside }: NodeStorage) {
-    this.#context = new DataContext(ops, new Prng(0), beside);
+  constructor({ ops, metadata }: NodeStorage) {
+    this.#context = new DataContext(ops, new Prng(0), metadata);
     const { logTimeMs, wall, version } = ops.applied;
     Object.assign(this.#context, { logTimeMs, nowMs: logTimeMs, wall, version });
   }

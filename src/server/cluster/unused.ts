@@ -7,7 +7,7 @@ import type { Configuration } from "../../raft/types.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import { decodeBatch, type Segment } from "../entries/batch.ts";
 
-type Data = Pick<NodeStorage, "log" | "ops" | "beside">;
+type Data = Pick<NodeStorage, "log" | "ops" | "metadata">;
 
 /** The node id of the leader's own commands. A client's command has the id of its node. */
 const NOBODY = 0;
@@ -38,8 +38,8 @@ export function isUnused(data: Data): boolean {
   return true;
 }
 
-function holdsNothing({ ops, beside }: Data): boolean {
-  const { users, scripts, scripting } = beside;
+function holdsNothing({ ops, metadata }: Data): boolean {
+  const { users, scripts, scripting } = metadata;
   if (users.size > 0 || scripts.size > 0 || scripting.libraries.functionCount > 0) return false;
   for (let db = 0; db < DATABASE_COUNT; db++) if (ops.size(db) > 0) return false;
   return true;

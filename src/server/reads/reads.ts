@@ -34,7 +34,7 @@ export interface ReadsOptions {
   readonly time: LogClock;
   readonly prng: Prng;
   readonly scripting: ScriptSurroundings;
-  readonly beside: Pick<Metadata, "source">;
+  readonly metadata: Pick<Metadata, "source">;
   readonly link: PeerLink;
   /** The run of this node's process: it must not take an answer to an earlier run for its own. */
   readonly incarnation: number;
@@ -109,7 +109,7 @@ export class Reads {
     this.#context.isLocal = true;
     this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
     this.#context.callObserver = this.#calls;
-    this.noops = new Noops(options.ops, options.beside.source);
+    this.noops = new Noops(options.ops, options.metadata.source);
     this.#roomWaiters = new RoomWaiters({
       unread: options.unread,
       giveUp: options.giveUp,

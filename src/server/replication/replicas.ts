@@ -36,7 +36,7 @@ export interface ReplicasOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly identity: Identity;
-  readonly beside: { readonly stream: StreamTable; readonly source: SourceTable };
+  readonly metadata: { readonly stream: StreamTable; readonly source: SourceTable };
   readonly backlog: Backlog;
   readonly logTimeMs: () => number;
   readonly versions: StateVersions;
@@ -95,13 +95,13 @@ export class Replicas {
 
   /** The id of the present stream; undefined while there is none. */
   get id(): string | undefined {
-    const { isOn, run } = this.#options.beside.stream.state;
+    const { isOn, run } = this.#options.metadata.stream.state;
     return isOn ? sha1Hex(`${this.#options.identity.clusterId} ${run}`) : undefined;
   }
 
   /** The place that the stream has reached. */
   get offset(): number {
-    return this.#options.beside.stream.state.offset;
+    return this.#options.metadata.stream.state.offset;
   }
 
   roleChanged(isLeader: boolean): void {
@@ -127,7 +127,7 @@ export class Replicas {
    * the stream. A cluster that follows another server sends on only what that has published.
    */
   publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    const { stream, source } = this.#options.beside;
+    const { stream, source } = this.#options.metadata;
     if (!stream.state.isOn || source.isFollowing) return;
     const name = space === "channel" ? "publish" : "spublish";
     // The stream is on, so all nodes know its command.
@@ -173,7 +173,7 @@ export class Replicas {
       if (isSilent) session.close(true);
       if (session.closed) this.#all.delete(session);
     }
-    const { beside: { stream }, logTimeMs } = this.#options;
+    const { metadata: { stream }, logTimeMs } = this.#options;
     if (!stream.state.isOn) this.problem = "";
     if (!stream.state.isOn || this.#isTelling || nowMs - this.#toldAtMs < this.pingMs) return;
     const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > this.unusedMs;
@@ -186,13 +186,13 @@ export class Replicas {
 
   async #begin(replica: Replica, place?: readonly [id: Bytes, offset: number]): Promise<void> {
     const { session } = replica;
-    const { isFollowing, state: { link } } = this.#options.beside.source;
+    const { isFollowing, state: { link } } = this.#options.metadata.source;
     // Two that follow each other would never end to send all data.
     if (isFollowing && link !== "connected") {
       return session.sendBytes("-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
     }
     const { backlog } = this.#options;
-    const { stream } = this.#options.beside;
+    const { stream } = this.#options.metadata;
     const { run, offset } = stream.state;
     if (place !== undefined && place[0] === this.id) {
       const missing = backlog.since(run, place[1] - 1, offset);
@@ -217,7 +217,7 @@ export class Replicas {
   /** Sends the data of one log index, and the stream from there. */
   async #sendAll(replica: Replica, run: number, isPsync: boolean): Promise<void> {
     const { session } = replica;
-    const { backlog, beside: { stream } } = this.#options;
+    const { backlog, metadata: { stream } } = this.#options;
     const rdb = this.rdb;
     if (rdb === undefined) throw new Error("this node writes no RDB files");
     const target = this.#targets.get(session) ?? DEFAULT_TARGET;
@@ -241,7 +241,7 @@ export class Replicas {
 
   #goOnline(replica: Replica, missing: readonly Bytes[]): void {
     for (const text of missing) replica.session.sendBytes(text);
-    const { run, offset } = this.#options.beside.stream.state;
+    const { run, offset } = this.#options.metadata.stream.state;
     this.problem = "";
     replica.run = run;
     replica.sent = offset;

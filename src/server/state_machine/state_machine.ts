@@ -72,7 +72,7 @@ export class StateMachine implements Applying {
   /** The random numbers of the entry that is being applied. */
   #prng = new Prng(0);
   readonly #prefetcher: KeyPrefetcher;
-  readonly #beside: Metadata;
+  readonly #metadata: Metadata;
   readonly #pieces: Pieces;
   #index = 0;
   #position = 0;
@@ -93,15 +93,15 @@ export class StateMachine implements Applying {
 
   constructor(
     ops: RedisOperations,
-    beside: Metadata,
+    metadata: Metadata,
     waiters: Waiters,
     local: LocalReplies,
     undo: UndoOptions,
   ) {
     this.#ops = ops;
-    this.#beside = beside;
-    this.#pieces = new Pieces(beside.pieces);
-    this.#context = new DataContext(ops, new Prng(0), beside);
+    this.#metadata = metadata;
+    this.#pieces = new Pieces(metadata.pieces);
+    this.#context = new DataContext(ops, new Prng(0), metadata);
     this.#local = local;
     this.#context.onFlush = () => local.notifications.flushed();
     this.#prefetcher = new KeyPrefetcher(ops);
@@ -175,7 +175,7 @@ export class StateMachine implements Applying {
     let { logTimeMs, wall, digest, origins, configuration } = applied;
     this.#digest = digest;
     this.#context.version = applied.version;
-    this.#context.memoryBytes = commandMemoryBytes(this.#beside.settings);
+    this.#context.memoryBytes = commandMemoryBytes(this.#metadata.settings);
     this.#limit.beginEntry(applied.version, this.#context.memoryBytes);
     if (entry.kind === "normal") {
       const batch = entry.local as Batch | undefined ?? decodeBatch(entry.data);
@@ -187,7 +187,7 @@ export class StateMachine implements Applying {
       if (wallAheadMs !== undefined) wall = takeOffset(wall, wallAheadMs, logTimeMs);
       this.#digest = crc32(entry.data, digest);
       this.#context.wall = wall;
-      this.#context.isReplica = this.#beside.source.isFollowing;
+      this.#context.isReplica = this.#metadata.source.isFollowing;
       this.#context.effects = this.#local.effects?.beginEntry(applied.version);
       this.#begin(batch, logTimeMs);
       for (const segment of batch.segments) origins = this.#applySegment(segment, origins);
@@ -200,7 +200,7 @@ export class StateMachine implements Applying {
       this.#pieces.keep(new Set(memberIds(decodeConfiguration(entry.data))));
     }
     const { index, term } = entry;
-    this.#beside.changes.endEntry(index, logTimeMs + wall.offsetMs);
+    this.#metadata.changes.endEntry(index, logTimeMs + wall.offsetMs);
     if (entry.kind === "normal") this.#local.effects?.endEntry(index);
     const { version } = this.#context;
     this.#ops.setApplied({
@@ -267,14 +267,14 @@ export class StateMachine implements Applying {
     if (this.#ops.nextExpiryMs() <= logTimeMs && this.#begins() === undefined) {
       this.#running = null;
       const startMs = this.#local.monotonicMs();
-      const { keys, fields } = deleteExpired(context, this.#beside.changes.recorder);
+      const { keys, fields } = deleteExpired(context, this.#metadata.changes.recorder);
       this.expiredKeys += keys;
       this.expiredFields += fields;
       this.#local.expired(this.#local.monotonicMs() - startMs);
       this.#ends();
     }
-    if (this.#beside.changes.recorder.listener !== undefined) this.#serveWoken();
-    this.#beside.idempotency.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
+    if (this.#metadata.changes.recorder.listener !== undefined) this.#serveWoken();
+    this.#metadata.idempotency.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
   }
 
   /** Applies the commands of a segment that were not applied before. Returns the new origins. */
@@ -314,7 +314,7 @@ export class StateMachine implements Applying {
     const timer = this.#timer;
     timer.start();
     const { node, incarnation } = this.#local;
-    const { changes: { recorder }, scripting: { outlets: { calls } } } = this.#beside;
+    const { changes: { recorder }, scripting: { outlets: { calls } } } = this.#metadata;
     for (let i = skip; i < commands.length; i++) {
       this.#position++;
       this.#prefetcher.before(commands, i);
@@ -411,7 +411,7 @@ export class StateMachine implements Applying {
         (reply) => this.#digest = digestReply(this.#digest, reply),
       );
       context.effects?.endCommand(context);
-      this.#beside.changes.recorder.endCommand("waiting");
+      this.#metadata.changes.recorder.endCommand("waiting");
     }
     this.#serveReads();
   }
@@ -470,7 +470,7 @@ export class StateMachine implements Applying {
     this.#ends();
     if (!(reply instanceof Waiting)) this.#digest = digestReply(this.#digest, reply);
     this.#endCommand(command, argv);
-    if (this.#beside.changes.recorder.listener !== undefined) this.#serveWoken();
+    if (this.#metadata.changes.recorder.listener !== undefined) this.#serveWoken();
   }
 
   #endCommand({ name }: DataCommand, argv: readonly Bytes[], session?: Session): void {
@@ -480,6 +480,6 @@ export class StateMachine implements Applying {
     }
     const isWrapped = name === "idempotent";
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;
-    this.#beside.changes.recorder.endCommand(inner);
+    this.#metadata.changes.recorder.endCommand(inner);
   }
 }

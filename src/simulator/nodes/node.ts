@@ -375,8 +375,8 @@ export class SimNode {
 const PLANTED = "a planted defect";
 
 /** Makes commands that write a certain key throw, after a part of their work. */
-function plantDefect({ beside }: NodeStorage): void {
-  const { recorder } = beside.changes;
+function plantDefect({ metadata }: NodeStorage): void {
+  const { recorder } = metadata.changes;
   const touch = recorder.touch.bind(recorder);
   recorder.touch = (kind, db, key) => {
     if (key === DEFECT_KEY) throw new TypeError(PLANTED);

@@ -32,7 +32,7 @@ export class FreeTruth {
 
   /** A node has just applied an entry. */
   applied(id: number, index: number, storage: NodeStorage): void {
-    const [entry] = storage.beside.changes.read(index - 1);
+    const [entry] = storage.metadata.changes.read(index - 1);
     if (entry?.index !== index) return;
     const names = new Set<string>();
     for (const { kind, db, key } of entry.changes) {

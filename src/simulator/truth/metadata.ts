@@ -7,7 +7,7 @@ import { CHANCE_KEY } from "../workload/commands.ts";
  * The parts of the state that are not keys, the counts of keys, and the changes in the feed. All
  * nodes must have the same of them as of one entry, even after a restart or a snapshot.
  */
-export class BesideTruth {
+export class MetadataTruth {
   /** By index. */
   readonly #texts: string[] = [];
   readonly #changes = new Map<number, string>();
@@ -23,8 +23,8 @@ export class BesideTruth {
   /** A node has just applied an entry. */
   applied(id: number, index: number, storage: NodeStorage): void {
     this.#compare(id, index, storage);
-    const { beside } = storage;
-    const [entry] = beside.changes.read(index - 1);
+    const { metadata } = storage;
+    const [entry] = metadata.changes.read(index - 1);
     if (entry?.index !== index) return this.#compareChanges(id, { index, changes: [] });
     this.#compareChanges(id, entry);
     const text = JSON.stringify(entry.changes);
@@ -35,14 +35,14 @@ export class BesideTruth {
 
   /** Checks a node as it was found at a start, or at the end. */
   found(id: number, storage: NodeStorage): void {
-    const { beside, ops } = storage;
+    const { metadata, ops } = storage;
     const { index } = ops.applied;
     this.#compare(id, index, storage);
     const expected = [...this.#changes.keys()]
-      .filter((at) => at > beside.changes.trimmedIndex && at <= index).sort((a, b) => a - b);
+      .filter((at) => at > metadata.changes.trimmedIndex && at <= index).sort((a, b) => a - b);
     const found: number[] = [];
-    for (let after = beside.changes.trimmedIndex;;) {
-      const entries = beside.changes.read(after);
+    for (let after = metadata.changes.trimmedIndex;;) {
+      const entries = metadata.changes.read(after);
       if (entries.length === 0) break;
       for (const { index, changes } of entries) {
         found.push(index);
@@ -85,8 +85,8 @@ export class BesideTruth {
 }
 
 /** The smaller parts as text. Rows are sorted, as their numbers mean nothing. */
-function textOf({ beside, ops }: NodeStorage): string {
-  const { users, settings, scripts, libraries, waiters, idempotency, pieces } = beside;
+function textOf({ metadata, ops }: NodeStorage): string {
+  const { users, settings, scripts, libraries, waiters, idempotency, pieces } = metadata;
   return JSON.stringify({
     keys: [0, 1, 2, 3].map((db) => [ops.size(db), ops.sizeWithExpiry(db)]),
     nextExpiryMs: ops.nextExpiryMs(),

@@ -8,7 +8,7 @@ import type {
   RaftStatus,
 } from "../../../src/raft/types.ts";
 import { isVoter } from "../../../src/raft/quorum.ts";
-import { BesideTruth } from "./metadata.ts";
+import { MetadataTruth } from "./metadata.ts";
 import { Claims, configurationText } from "../claims/claims.ts";
 import { FreeTruth } from "./free_databases.ts";
 import { Reference } from "./reference.ts";
@@ -43,7 +43,7 @@ const LAG_MAX = 70;
 export class Truth {
   violation: Violation | undefined;
   readonly reference = new Reference((invariant, detail) => this.violate(invariant, detail));
-  readonly beside = new BesideTruth(
+  readonly metadata = new MetadataTruth(
     this.reference,
     (invariant, detail) => this.violate(invariant, detail),
   );

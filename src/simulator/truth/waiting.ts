@@ -35,11 +35,11 @@ interface Waiting {
 }
 
 /** A command that is blocked after an entry although its data is there; undefined: none. */
-export function unserved({ ops, beside }: NodeStorage): string | undefined {
-  const { rows } = beside.waiters;
+export function unserved({ ops, metadata }: NodeStorage): string | undefined {
+  const { rows } = metadata.waiters;
   if (rows.length === 0) return undefined;
   const { index, logTimeMs } = ops.applied;
-  const [entry] = beside.changes.read(index - 1);
+  const [entry] = metadata.changes.read(index - 1);
   const changes = entry?.index === index ? entry.changes : [];
   for (const [position, data] of rows) {
     if (position === 0) continue;

@@ -58,7 +58,7 @@ beforeEach(() => {
     time,
     prng: fakePrng(),
     scripting: makeMetadata().scripting,
-    beside: makeMetadata(),
+    metadata: makeMetadata(),
     link,
     incarnation: 0,
     unread,

@@ -22,7 +22,7 @@ import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf, SILENT } from "
 /** A node that applies entries. Node 1 has clients that wait for replies. */
 class TestMachine {
   readonly ops = new ModelRedisOperations();
-  readonly beside = makeMetadata();
+  readonly metadata = makeMetadata();
   readonly waiting = new Map<number, Pending>();
   readonly replies: Reply[] = [];
   /** The duration of each expiry pass, by a clock that moves on at each reading. */
@@ -33,8 +33,8 @@ class TestMachine {
   constructor(node: number) {
     this.machine = new StateMachine(
       this.ops,
-      this.beside,
-      new Waiters(() => {}, this.beside.waiters),
+      this.metadata,
+      new Waiters(() => {}, this.metadata.waiters),
       {
         blocking: NOBODY_WAITS,
         notifications: NO_NOTIFICATIONS,
@@ -207,9 +207,9 @@ test("a reply is remembered for its time, by log time", () => {
   expect(count()).toBe("5");
   applyToBoth(1001, segment(3, [SET_ONCE]));
   expect(count()).toBe("10");
-  expect(origin.beside.idempotency.size).toBe(1);
+  expect(origin.metadata.idempotency.size).toBe(1);
   applyToBoth(5000, segment(4, []));
-  expect(origin.beside.idempotency.size).toBe(0);
+  expect(origin.metadata.idempotency.size).toBe(0);
 });
 
 test("the client that waits gets the remembered reply, also an error", () => {

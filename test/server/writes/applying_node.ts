@@ -49,13 +49,13 @@ export class ApplyingNode {
       cacheBytes: this.#limits.cacheBytes ?? 100_000,
       workLimits: this.#limits,
     });
-    const { ops, beside, log } = this.storage;
-    const touches = new Touches(beside.changes.recorder);
-    const waiters = new Waiters(() => touches.update(), beside.waiters);
+    const { ops, metadata, log } = this.storage;
+    const touches = new Touches(metadata.changes.recorder);
+    const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
     this.machine = new StateMachine(
       ops,
-      beside,
+      metadata,
       waiters,
       {
         node: this.node,
@@ -104,12 +104,12 @@ export class ApplyingNode {
 
   /** The whole state, except for the digest. */
   state(): unknown {
-    const { ops, beside } = this.storage;
+    const { ops, metadata } = this.storage;
     const [databases, expiry, index] = JSON.parse(dump(ops));
-    const names = [...beside.users.names].sort();
+    const names = [...metadata.users.names].sort();
     const changes = [];
     for (let after = 0;;) {
-      const read = beside.changes.read(after);
+      const read = metadata.changes.read(after);
       if (read.length === 0) break;
       after = read[read.length - 1].index;
       changes.push(...read.map(({ index, changes }) => ({ index, changes })));
@@ -118,11 +118,11 @@ export class ApplyingNode {
       databases,
       expiry,
       index,
-      users: names.map((name) => beside.users.find(name)),
-      scripts: beside.scripts.rows.map(([, data]) => data),
-      libraries: beside.libraries.rows.map(([, data]) => data),
-      waiters: beside.waiters.rows,
-      remembered: beside.idempotency.size,
+      users: names.map((name) => metadata.users.find(name)),
+      scripts: metadata.scripts.rows.map(([, data]) => data),
+      libraries: metadata.libraries.rows.map(([, data]) => data),
+      waiters: metadata.waiters.rows,
+      remembered: metadata.idempotency.size,
       changes,
     };
   }

@@ -23,13 +23,13 @@ const newPath = () => join(directory, `state${files++}.db`);
 /** A state.db with its side tables. */
 class State {
   readonly path: string;
-  readonly beside: Metadata;
+  readonly metadata: Metadata;
   readonly ops: SqlRedisOperations;
 
   constructor(path = newPath(), changesBytes = Infinity, wrap = (sql: SqlDatabase) => sql) {
     this.path = path;
-    this.beside = makeMetadata(changesBytes);
-    const { idempotency, changes } = this.beside;
+    this.metadata = makeMetadata(changesBytes);
+    const { idempotency, changes } = this.metadata;
     let nowMs = 0;
     this.ops = new SqlRedisOperations(
       wrap(driver.open(path, { synchronous: "normal" })),
@@ -45,9 +45,9 @@ class State {
   /** Applies an entry in which one command makes `change`. */
   entry(command: string, change: (ops: SqlRedisOperations) => void): void {
     change(this.ops);
-    this.beside.changes.recorder.endCommand(command);
+    this.metadata.changes.recorder.endCommand(command);
     const index = this.ops.applied.index + 1;
-    this.beside.changes.endEntry(index, index * 1000);
+    this.metadata.changes.endEntry(index, index * 1000);
     this.ops.setApplied({ ...this.ops.applied, index });
   }
 
@@ -59,7 +59,7 @@ class State {
   changes(after: number): string[] {
     const lines: string[] = [];
     for (let at = after;;) {
-      const entries = this.beside.changes.read(at);
+      const entries = this.metadata.changes.read(at);
       if (entries.length === 0) return lines;
       for (const { index, changes } of entries) {
         for (const { kind, db, key, command } of changes) {
@@ -115,7 +115,7 @@ test("the oldest changes go when there are too many, and are known to be gone", 
     state.set(`k${i}`);
     if (i % 100 === 0) state.ops.flushAll();
   }
-  const { trimmedIndex } = state.beside.changes;
+  const { trimmedIndex } = state.metadata.changes;
   const kept = state.changes(trimmedIndex);
   expect(trimmedIndex).toBeGreaterThan(500);
   const stored = "SELECT count(*) AS n, min(log_index) AS first FROM changes";
@@ -126,13 +126,13 @@ test("the oldest changes go when there are too many, and are known to be gone", 
   expect(kept.at(-1)).toStartWith("1000 ");
   state.ops.close();
   const again = new State(state.path, 10_000);
-  expect(again.beside.changes.trimmedIndex).toBe(trimmedIndex);
+  expect(again.metadata.changes.trimmedIndex).toBe(trimmedIndex);
   expect(again.changes(trimmedIndex)).toEqual(kept);
 });
 
 test("after a crash all stands as of the durable index", () => {
   const state = new State();
-  const { idempotency } = state.beside;
+  const { idempotency } = state.metadata;
   state.entry("set", () => idempotency.add("kept", "f", 5000, '"reply ÿ"'));
   state.entry("set", () => idempotency.add("gone", "f", 4000, '""'));
   state.set("a");
@@ -143,14 +143,14 @@ test("after a crash all stands as of the durable index", () => {
   const image = new State(crashImage(state.path, newPath()));
   expect(image.ops.applied.index).toBe(3);
   expect(image.changes(0)).toEqual(["3 set 0:a by set"]);
-  const found = image.beside.idempotency;
+  const found = image.metadata.idempotency;
   expect([found.find("kept", 0)?.reply, found.size, found.nextExpiryMs()])
     .toEqual(['"reply ÿ"', 2, 4000]);
   state.ops.flushAll();
   state.ops.close();
   const closed = new State(state.path);
-  expect(closed.beside.idempotency.find("gone", 0)).toBeUndefined();
-  expect(closed.beside.idempotency.find("lost", 0)?.fingerprint).toBe("f");
+  expect(closed.metadata.idempotency.find("gone", 0)).toBeUndefined();
+  expect(closed.metadata.idempotency.find("lost", 0)?.fingerprint).toBe("f");
   expect(closed.changes(0)).toHaveLength(2);
 });
 
@@ -166,7 +166,7 @@ test("a flush that fails is written again, whole", () => {
     },
   });
   const state = new State(newPath(), 4000, failing);
-  const { changes, idempotency } = state.beside;
+  const { changes, idempotency } = state.metadata;
   for (let i = 1; i <= 100; i++) state.set(`k${i}`);
   state.entry("set", () => idempotency.add("k", "f", 5000, '""'));
   const all = state.changes(0);
@@ -182,23 +182,23 @@ test("a flush that fails is written again, whole", () => {
     .toEqual(all.slice(changes.trimmedIndex));
   expect(state.changes(100)).toEqual(["102 set 0:later by set"]);
   state.ops.close();
-  expect(new State(state.path).beside.idempotency.find("k", 0)?.fingerprint).toBe("f");
+  expect(new State(state.path).metadata.idempotency.find("k", 0)?.fingerprint).toBe("f");
 });
 
 test("another state.db takes the place of all that was there", async () => {
   const [leader, follower] = [new State(), new State()];
   for (let i = 1; i <= 30; i++) leader.set(`k${i}`);
-  leader.entry("set", () => leader.beside.idempotency.add("k", "f", 5000, '""'));
+  leader.entry("set", () => leader.metadata.idempotency.add("k", "f", 5000, '""'));
   leader.ops.flushAll();
   follower.set("k1");
-  follower.entry("set", () => follower.beside.idempotency.add("stale", "f", 5000, '""'));
+  follower.entry("set", () => follower.metadata.idempotency.add("stale", "f", 5000, '""'));
   await follower.ops.replace(() => {
     const path = crashImage(leader.path, newPath());
     const sql = driver.open(path, { synchronous: "normal" });
     return { sql, checkpointer: new InlineCheckpointer(sql) };
   });
   expect(follower.changes(20)).toEqual(leader.changes(20));
-  const { idempotency } = follower.beside;
+  const { idempotency } = follower.metadata;
   expect([idempotency.size, idempotency.find("k", 0)?.fingerprint]).toEqual([1, "f"]);
   follower.entry("set", () => idempotency.add("next", "f", 6000, '""'));
   follower.ops.flushAll();
@@ -249,16 +249,16 @@ test("fingerprint tells databases and the limits of arguments apart", () => {
 
 test("however many replies are remembered between two flushes, all are there behind a restart", () => {
   const state = new State();
-  const { idempotency } = state.beside;
+  const { idempotency } = state.metadata;
   const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);
   state.entry("set", () => {
     for (const key of keys) idempotency.add(key, "f", 5000, '""');
   });
   state.ops.flushAll();
-  expect(new State(state.path).beside.idempotency.size).toBe(300);
+  expect(new State(state.path).metadata.idempotency.size).toBe(300);
   state.entry("set", () => idempotency.expire(5000, 250));
   state.ops.flushAll();
-  expect(new State(state.path).beside.idempotency.size).toBe(50);
+  expect(new State(state.path).metadata.idempotency.size).toBe(50);
 });
 
 test("a long named value is read again, written on another thread or by an earlier release", () => {
