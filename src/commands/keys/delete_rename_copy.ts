@@ -12,21 +12,14 @@ import {
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
+import { KEY_TYPES } from "../data_types.ts";
 import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
 
 const SAME_OBJECT = err("source and destination objects are the same");
 const NO_TYPE = new Status("none");
-const TYPE_NAMES = {
-  string: new Status("string"),
-  list: new Status("list"),
-  set: new Status("set"),
-  zset: new Status("zset"),
-  hash: new Status("hash"),
-  stream: new Status("stream"),
-  "ReJSON-RL": new Status("ReJSON-RL"),
-};
+const TYPE_NAMES = Object.fromEntries(KEY_TYPES.map((type) => [type, new Status(type)]));
 
 /** DEL key [key ...], also UNLINK: storage frees large values without blocking in both cases. */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {

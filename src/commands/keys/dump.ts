@@ -2,10 +2,10 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
-import type { StreamContents } from "../../storage/streams/types.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
+import { dataType, shiftTimes } from "../data_types.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { expiryTimeMs, PXAT } from "./expiry_time.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -20,9 +20,8 @@ import {
   withFooter,
 } from "../rdb/footer.ts";
 import { since } from "../since.ts";
-import { fillCollection } from "../rdb/fill.ts";
 import { readValue } from "../rdb/read.ts";
-import { isAmbiguous, shiftGroups } from "../rdb/stream_write.ts";
+import { isAmbiguous } from "../rdb/stream_write.ts";
 import { DEFAULT_TARGET, type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
 import type { Commands } from "../rewrite.ts";
@@ -60,7 +59,7 @@ function partsToWrite(
   }
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream === undefined) return undefined;
-  const outline = shifted(stream.outline(), wall.offsetMs);
+  const outline = shiftTimes(stream.outline(), wall.offsetMs);
   const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
   const target = version >= 5 && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
   return { type: "stream", contents: { ...whole(), target } };
@@ -70,38 +69,11 @@ function partsToWrite(
 export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): DumpedValue {
   const { ops, db, wall } = context;
   needWhole(context, key, record);
-  switch (record.type) {
-    case "string":
-      return { type: "string", value: record.value };
-    case "list":
-      return { type: "list", items: [...ops.collection(db, key, "list")?.values(0) ?? []] };
-    case "set":
-      return { type: "set", items: [...ops.collection(db, key, "set")?.members() ?? []] };
-    case "zset":
-      return {
-        type: "zset",
-        members: [...ops.collection(db, key, "zset")?.range(0, Infinity) ?? []],
-      };
-    case "hash": {
-      const entries = ops.collection(db, key, "hash")?.entries() ?? [];
-      const fields = Array.from(entries, ([name, { value, expireAtMs }]) => ({
-        name,
-        value,
-        expireAtMs: context.wallTimeOf(expireAtMs),
-      }));
-      return { type: "hash", fields };
-    }
-    case "stream": {
-      const stream = ops.collection(db, key, "stream");
-      assert(stream !== undefined, "a key of the type stream has one");
-      return { type: "stream", contents: shifted(stream.contents(), wall.offsetMs) };
-    }
-    case "ReJSON-RL": {
-      const root = ops.collection(db, key, "ReJSON-RL")?.root;
-      assert(root !== undefined, "a key of the type ReJSON-RL has a document");
-      return { type: "ReJSON-RL", root };
-    }
-  }
+  const { type } = record;
+  if (type === "string") return { type, value: record.value };
+  const collection = ops.collection(db, key, type);
+  assert(collection !== undefined, "a key that exists has a value");
+  return dataType(type).dump(collection, wall);
 }
 
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency] */
@@ -211,12 +183,7 @@ function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | 
 /** Creates the key, which must not exist. */
 function store({ ops, db, wall }: DataContext, key: Bytes, value: DumpedValue): void {
   if (value.type === "string") ops.set(db, key, value.value, NO_EXPIRY);
-  else fillCollection((type) => ops.edit(db, key, type), value, wall);
-}
-
-/** Converts the consumer times of a stream between log time and Unix time. */
-function shifted(contents: StreamContents, byMs: number): StreamContents {
-  return { ...contents, groups: shiftGroups(contents.groups, byMs) };
+  else dataType(value.type).fill(ops.edit(db, key, value.type), value, wall);
 }
 
 /** Before version 5, replicas receive RESTORE with an absolute expiry time. */

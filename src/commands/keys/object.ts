@@ -1,11 +1,11 @@
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
-import type { KeyType } from "../../storage/types.ts";
-import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
+import { dataType, type MemoryEstimate } from "../data_types.ts";
 import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
 import { helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -84,12 +84,12 @@ function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return null;
   const keyBytes = keyMemoryBytes(argv[2]);
-  if (record.type === "ReJSON-RL") {
-    const json = context.ops.collection(context.db, argv[2], "ReJSON-RL");
-    return keyBytes + (json?.heldBytes ?? 0);
-  }
-  if (record.type === "string") return keyBytes + stringMemoryBytes(record.value);
-  return keyBytes + elementsMemoryBytes(context, argv[2], record, samples);
+  const { type } = record;
+  if (type === "string") return keyBytes + stringMemoryBytes(record.value);
+  const collection = context.ops.collection(context.db, argv[2], type);
+  assert(collection !== undefined, "a key that exists has a value");
+  const estimate = memoryEstimate(context, argv[2], record, samples);
+  return keyBytes + dataType(type).memoryBytes(collection, estimate);
 }
 
 /** The default of SAMPLES for MEMORY USAGE. */
@@ -100,45 +100,23 @@ const COMPACT_ELEMENT_BYTES = 11;
 const ELEMENT_BYTES = 64;
 
 /** Redis's approximate memory for a collection, from its first `samples` elements; 0: all. */
-function elementsMemoryBytes(
+function memoryEstimate(
   context: DataContext,
   key: Bytes,
   record: KeyRecord,
   samples: number,
-): number {
-  let bytes = 0;
-  let seen = 0;
-  for (const element of elementsOf(context, key, record.type)) {
-    for (const part of element) bytes += typeof part === "string" ? part.length : 8;
-    if (++seen === samples) break;
-  }
-  const isLoose = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
-  const mean = bytes / Math.max(1, seen) + (isLoose ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
-  return COLLECTION_BYTES + Math.round(mean * record.size);
-}
-
-/** Yields the elements of a collection, each as a list of its parts. */
-function* elementsOf(
-  { ops, db }: DataContext,
-  key: Bytes,
-  type: KeyType,
-): Iterable<readonly (Bytes | number)[]> {
-  if (type === "hash") {
-    for (const [name, { value }] of ops.collection(db, key, type)?.entries() ?? []) {
-      yield [name, value];
+): MemoryEstimate {
+  return (elements) => {
+    let bytes = 0;
+    let seen = 0;
+    for (const element of elements) {
+      for (const part of element) bytes += typeof part === "string" ? part.length : 8;
+      if (++seen === samples) break;
     }
-  } else if (type === "set") {
-    for (const member of ops.collection(db, key, type)?.members() ?? []) yield [member];
-  } else if (type === "list") {
-    for (const value of ops.collection(db, key, type)?.values(0) ?? []) yield [value];
-  } else if (type === "zset") {
-    const zset = ops.collection(db, key, type);
-    if (zset === undefined) return;
-    for (const { name, score } of zset.range(0, zset.size - 1)) yield [name, score];
-  } else if (type === "stream") {
-    const stream = ops.collection(db, key, type);
-    for (const { words } of stream?.range(ID_ZERO, ID_MAX) ?? []) yield words;
-  }
+    const isLoose = ["hashtable", "skiplist"].includes(encodingOf(context, key, record));
+    const mean = bytes / Math.max(1, seen) + (isLoose ? ELEMENT_BYTES : COMPACT_ELEMENT_BYTES);
+    return COLLECTION_BYTES + Math.round(mean * record.size);
+  };
 }
 
 /** The memory in bytes that Redis uses for the name of a key. */

@@ -4,7 +4,7 @@ import { NOTHING_APPLIED } from "../../storage/redis_operations.ts";
 import type { SqlDatabase, SqliteDriver } from "../../storage/sqlite/types.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { RdbFileError, type RdbKey } from "../../commands/rdb/file_reader.ts";
-import { fillCollection } from "../../commands/rdb/fill.ts";
+import { dataType } from "../../commands/data_types.ts";
 import { VALKEY_VERSION_MIN } from "../../commands/rdb/footer.ts";
 import { readValue } from "../../commands/rdb/read.ts";
 import { DATABASE_COUNT, STATE_VERSION_NEWEST } from "../../constants.ts";
@@ -106,7 +106,7 @@ export class DataLoader {
     if (value === undefined) return false;
     if (value.type === "string") ops.set(db, key, value.value, atMs);
     else {
-      fillCollection((type) => ops.edit(db, key, type), value, wall);
+      dataType(value.type).fill(ops.edit(db, key, value.type), value, wall);
       if (atMs !== NO_EXPIRY && (part === undefined || part === "last")) {
         ops.setExpiry(db, key, atMs);
       }

@@ -1,4 +1,6 @@
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { dataType } from "../../commands/data_types.ts";
 import { AMBIGUOUS_LENGTH_MIN } from "../../commands/rdb/back_length.ts";
 import { VALKEY_VERSION_MIN, VERSION } from "../../commands/rdb/footer.ts";
 import {
@@ -23,7 +25,6 @@ import {
 import { writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
-import type { JsonValue } from "../../storage/json/value.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { StateView } from "../../storage/snapshots/state_view.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
@@ -159,19 +160,10 @@ class StateWriter {
   /** A small collection. */
   #valueOf(viewed: ViewedKey): DumpedValue {
     const { type } = viewed.record;
-    switch (type) {
-      case "list":
-        return { type, items: [...this.#read(viewed, type).values(0)] };
-      case "set":
-        return { type, items: [...this.#read(viewed, type).members()] };
-      case "zset":
-        return { type, members: [...this.#read(viewed, type).range(0, Infinity)] };
-      case "hash":
-        return { type, fields: [...this.#fields(viewed)] };
-      case "ReJSON-RL":
-        return { type, root: this.#read(viewed, type).root as JsonValue };
-    }
-    throw new Error(`A key of the type ${type} cannot be written to an RDB file`);
+    assert(type !== "string", "a string is written from its record");
+    // Unlike DUMP, a file leaves out the fields that have expired.
+    if (type === "hash") return { type, fields: [...this.#fields(viewed)] };
+    return dataType(type).dump(this.#read(viewed, type), this.#view.applied.wall);
   }
 
   *#fields(viewed: ViewedKey): Generator<DumpedField> {

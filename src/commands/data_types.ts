@@ -1,0 +1,98 @@
+import { assert } from "../base/assert.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { mapped } from "../base/mapped.ts";
+import type { Collections, CollectionType } from "../storage/collections/types.ts";
+import { NO_EXPIRY } from "../storage/redis_operations.ts";
+import { ID_MAX, ID_ZERO } from "../storage/streams/id.ts";
+import type { StreamContents } from "../storage/streams/types.ts";
+import type { KeyType } from "../storage/types.ts";
+import { dueMs, expiryAt, type WallOffsets } from "../storage/wall_offsets.ts";
+import { shiftGroups } from "./rdb/stream_write.ts";
+import type { DumpedValue } from "./rdb/value.ts";
+
+/** Estimates the memory of a collection in bytes from its elements, each as a list of its parts. */
+export type MemoryEstimate = (elements: Iterable<readonly (Bytes | number)[]>) => number;
+
+/**
+ * What commands for keys of any type need of one type. Collections hold log time and dumped values
+ * hold Unix time; `wall` converts between them.
+ */
+interface DataType<T extends CollectionType> {
+  /** Reads the whole value without changing it. */
+  dump(collection: Collections[T], wall: WallOffsets): DumpedValue & { type: T };
+  /** Gives an empty collection the elements of a value. */
+  fill(collection: Collections[T], value: DumpedValue & { type: T }, wall: WallOffsets): void;
+  /** The value's share of MEMORY USAGE. */
+  memoryBytes(collection: Collections[T], estimate: MemoryEstimate): number;
+}
+
+/** Every type except the string, whose value is in the record of its key. */
+const DATA_TYPES: { readonly [T in CollectionType]: DataType<T> } = {
+  list: {
+    dump: (list) => ({ type: "list", items: [...list.values(0)] }),
+    fill: (list, { items }) => list.append(items),
+    memoryBytes: (list, estimate) => estimate(mapped(list.values(0), (item) => [item])),
+  },
+  set: {
+    dump: (set) => ({ type: "set", items: [...set.members()] }),
+    fill(set, { items }) {
+      for (const item of items) set.add(item);
+    },
+    memoryBytes: (set, estimate) => estimate(mapped(set.members(), (member) => [member])),
+  },
+  zset: {
+    dump: (zset) => ({ type: "zset", members: [...zset.range(0, Infinity)] }),
+    fill(zset, { members }) {
+      for (const { name, score } of members) zset.set(name, score);
+    },
+    memoryBytes: (zset, estimate) =>
+      estimate(mapped(zset.range(0, zset.size - 1), ({ name, score }) => [name, score])),
+  },
+  hash: {
+    dump: (hash, wall) => ({
+      type: "hash",
+      fields: Array.from(hash.entries(), ([name, { value, expireAtMs }]) => ({
+        name,
+        value,
+        expireAtMs: dueMs(wall, expireAtMs) + wall.offsetMs,
+      })),
+    }),
+    fill(hash, { fields }, wall) {
+      for (const { name, value, expireAtMs } of fields) {
+        hash.set(name, value, expireAtMs === NO_EXPIRY ? NO_EXPIRY : expiryAt(wall, expireAtMs));
+      }
+    },
+    memoryBytes: (hash, estimate) =>
+      estimate(mapped(hash.entries(), ([name, { value }]) => [name, value])),
+  },
+  stream: {
+    dump: (stream, wall) => ({
+      type: "stream",
+      contents: shiftTimes(stream.contents(), wall.offsetMs),
+    }),
+    fill: (stream, { contents }, wall) => stream.assign(shiftTimes(contents, -wall.offsetMs)),
+    memoryBytes: (stream, estimate) =>
+      estimate(mapped(stream.range(ID_ZERO, ID_MAX), ({ words }) => words)),
+  },
+  "ReJSON-RL": {
+    dump({ root }) {
+      assert(root !== undefined, "a key of the type ReJSON-RL has a document");
+      return { type: "ReJSON-RL", root };
+    },
+    fill: (document, { root }) => document.assign(root),
+    memoryBytes: (document) => document.heldBytes,
+  },
+};
+
+/** The names of all types, as TYPE reports them. */
+export const KEY_TYPES = ["string", ...Object.keys(DATA_TYPES)] as readonly KeyType[];
+
+/** The descriptor of a type. */
+export function dataType<T extends CollectionType>(type: T): DataType<T> {
+  return DATA_TYPES[type];
+}
+
+/** Converts the consumer times of a stream between log time and Unix time. */
+export function shiftTimes(contents: StreamContents, byMs: number): StreamContents {
+  return { ...contents, groups: shiftGroups(contents.groups, byMs) };
+}
