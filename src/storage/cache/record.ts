@@ -47,9 +47,10 @@ const LOOPED_NAME_MAX = 64;
  * `Cache.moves`.
  */
 export class CacheRecord {
-  segment: Segment;
+  // Without `declare`, each construction would first run an initializer of the fields.
+  declare segment: Segment;
   /** The offset in the segment. */
-  at: number;
+  declare at: number;
 
   constructor(segment: Segment, at: number) {
     this.segment = segment;
@@ -180,6 +181,7 @@ export class CacheRecord {
     return ENCODINGS[this.segment.bytes[this.at + 23]];
   }
   set encoding(encoding: Bytes | undefined) {
+    if (encoding !== undefined && encoding === this.encoding) return;
     this.segment.bytes[this.at + 23] = encoding === undefined ? 0 : ENCODINGS.indexOf(encoding);
   }
 

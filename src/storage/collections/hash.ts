@@ -33,11 +33,12 @@ export class PagedHash extends NamedCollection implements HashOperations {
   set(name: Bytes, value: Bytes, expireAtMs: number): boolean {
     const { cursor } = this;
     const isNew = !this.seekToEdit(BY_NAME, keyOfName(name), name);
+    const { root } = cursor;
     const oldBytes = isNew ? 0 : name.length + cursor.leaf.valueLength(cursor.index);
+    if (isLarge(root.size + Number(isNew), name, value)) root.encoding = "hashtable";
     const place = isNew ? this.putNew(name, value) : cursor.leaf.tag(cursor.index);
     if (!isNew) cursor.put(place, value);
     this.#setExpiry(name, place, expireAtMs);
-    if (isLarge(this.size + Number(isNew), name, value)) this.outgrow("hashtable");
     this.elementChanged(Number(isNew), name.length + value.length - oldBytes);
     return isNew;
   }
@@ -68,12 +69,11 @@ export class PagedHash extends NamedCollection implements HashOperations {
     this.host.setNextExpiry(this.edit(), nextExpiryMs);
   }
 
-  *entries(): Iterable<readonly [Bytes, HashField]> {
+  entries(): Iterable<readonly [Bytes, HashField]> {
     const expires = this.nextExpiryMs !== NO_EXPIRY;
-    for (const { name, value } of this.named()) {
-      this.work.spend();
-      yield [name, { value, expireAtMs: expires ? this.#expiryOf(name) : NO_EXPIRY }];
-    }
+    return this.listed(({ name, value }) => {
+      return [name, { value, expireAtMs: expires ? this.#expiryOf(name) : NO_EXPIRY }];
+    }, 1);
   }
 
   expired(timeMs: number, limit: number): readonly Bytes[] {

@@ -91,9 +91,17 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   push(end: ListEnd, value: Bytes): void {
-    const { size } = this;
-    if (size === 0) return this.#add(0, value);
-    this.#add(end === "head" ? this.#positionAt(0) - GAP : this.#positionAt(size - 1) + GAP, value);
+    if (this.size === 0) return this.#add(0, value);
+    const leaf = this.#leafAtEnd(end);
+    this.#add(leaf.key(this.cursor.index) + (end === "head" ? -GAP : GAP), value);
+  }
+
+  /** Moves the cursor to the first or last element, without counting the entries of inner pages. */
+  #leafAtEnd(end: ListEnd): PackedPage {
+    if (end === "head") return this.#leafWith(0);
+    this.seek(LIST_ELEMENTS, Infinity, "");
+    assertStored(this.cursor.index-- > 0, "a list has as many elements as it counts");
+    return this.cursor.leaf;
   }
 
   #add(position: number, value: Bytes, versions = 1): void {
@@ -112,7 +120,7 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   pop(end: ListEnd): Bytes {
-    const value = this.#leafWith(end === "head" ? 0 : this.size - 1).value(this.cursor.index);
+    const value = this.#leafAtEnd(end).value(this.cursor.index);
     this.removeFound();
     this.changed(-1, -ELEMENT_BYTES - value.length);
     return value;

@@ -91,19 +91,36 @@ export abstract class NamedCollection extends PagedValue {
     this.edit().encoding = encoding;
   }
 
-  /** All elements. Do not change the collection during the iteration. */
-  protected named(): Iterable<NamedElement> {
-    if (this.size > INSERTION_ORDER_MAX) {
-      return this.#isByInsertion ? elementsByInsertion(this) : this.#byHash();
+  /**
+   * All elements, each as `make` returns it. `units`: the work for each. Do not change the
+   * collection during the iteration.
+   */
+  protected listed<T>(make: (element: NamedElement) => T, units = 0): Iterable<T> {
+    const { size } = this;
+    if (size > INSERTION_ORDER_MAX) {
+      return this.#lazily(
+        this.#isByInsertion ? elementsByInsertion(this) : this.#byHash(),
+        make,
+        units,
+      );
     }
+    this.work.spend(size * units);
     const elements: NamedElement[] = [];
-    let isSorted = true;
-    for (const walk = this.walk(BY_NAME, 0); walk.next();) {
-      const place = walk.tag;
-      isSorted &&= elements.length === 0 || elements[elements.length - 1].place < place;
-      elements.push({ name: walk.name, place, value: walk.value });
+    for (const walk = this.walk(BY_NAME, 0); elements.length < size && walk.next();) {
+      elements.push({ name: walk.name, place: walk.tag, value: walk.value });
     }
-    return isSorted ? elements : sortByPlace(elements);
+    return sortByPlace(elements).map(make);
+  }
+
+  *#lazily<T>(
+    elements: Iterable<NamedElement>,
+    make: (element: NamedElement) => T,
+    units: number,
+  ): Iterable<T> {
+    for (const element of elements) {
+      this.work.spend(units);
+      yield make(element);
+    }
   }
 
   *#byHash(): Iterable<NamedElement> {
@@ -139,7 +156,7 @@ export abstract class NamedCollection extends PagedValue {
   /** In version 1 of the state machine, the elements of a copy get consecutive numbers. */
   override copyTo(other: this): void {
     if (this.context.stateVersion > 1) return super.copyTo(other);
-    for (const element of this.named()) other.addCopy(element, this);
+    for (const element of this.listed((each) => each)) other.addCopy(element, this);
     other.outgrow(this.record?.encoding as Bytes);
   }
 

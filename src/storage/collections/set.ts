@@ -40,15 +40,12 @@ export class PagedSet extends NamedCollection implements SetOperations {
     return true;
   }
 
-  *members(): Iterable<Bytes> {
-    for (const { name } of this.named()) {
-      this.work.spend();
-      yield name;
-    }
+  members(): Iterable<Bytes> {
+    return this.listed(({ name }) => name, 1);
   }
 
-  *elements(): Iterable<CombinedElement> {
-    for (const { name, place } of this.named()) yield { name, place, score: 1 };
+  elements(): Iterable<CombinedElement> {
+    return this.listed(({ name, place }) => ({ name, place, score: 1 }));
   }
 
   score(name: Bytes): number | undefined {

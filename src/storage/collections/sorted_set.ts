@@ -93,8 +93,8 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     }
   }
 
-  *elements(): Iterable<CombinedElement> {
-    for (const { name, place, value } of this.named()) yield { name, place, score: scoreIn(value) };
+  elements(): Iterable<CombinedElement> {
+    return this.listed(({ name, place, value }) => ({ name, place, score: scoreIn(value) }));
   }
 
   protected addCopy({ name, value }: NamedElement): void {

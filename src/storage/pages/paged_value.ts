@@ -172,18 +172,27 @@ export abstract class PagedValue {
 
   /** The entries of a section, from a rank among all sections on. */
   walk(section: number, rank: number, reverse = false): Walk {
-    return new Walk(this, section, rank, reverse);
+    return new Walk(this, section, reverse, rank);
   }
 
   /** The entries of a section from a position on. */
   walkFrom(section: number, key = -Infinity, name: Bytes = ""): Walk {
-    return this.walk(section, this.rankOf(section, key, name));
+    return this.#walkAt(section, key, name, false);
   }
 
-  /** The entries of a section before a position, or all of them, in descending order. */
-  walkBefore(section: number, key?: number, name?: Bytes): Walk {
-    const end = key === undefined ? this.rankOf(section + 1) : this.rankOf(section, key, name);
-    return this.walk(section, end - 1, true);
+  /**
+   * The entries of a section before a position, in descending order. By default: all whose key is
+   * less than Infinity.
+   */
+  walkBefore(section: number, key = Infinity, name: Bytes = ""): Walk {
+    return this.#walkAt(section, key, name, true);
+  }
+
+  #walkAt(section: number, key: number, name: Bytes, reverse: boolean): Walk {
+    const walk = new Walk(this, section, reverse);
+    walk.key = key;
+    walk.name = name;
+    return walk;
   }
 
   /** Gives a missing key a copy of this value. */

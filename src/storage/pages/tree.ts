@@ -36,6 +36,9 @@ export class TreeCursor {
   #section = 0;
   #key = 0;
   #name: Bytes = "";
+  /** Its result, and the sum of changes and moves at that time. -1 after `seekRank`. */
+  #soughtIndex = 0;
+  #soughtAt = -1;
 
   constructor(store: PageStore) {
     this.#store = store;
@@ -45,6 +48,7 @@ export class TreeCursor {
 
   /** Moves to an entry, or to where it would be inserted. Returns whether it exists. */
   seek(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
+    if (this.#isAt(root, section, key, name)) return this.isFound;
     let page = this.#path[0].open(root);
     let depth = 0;
     while (page.level > 0) {
@@ -58,8 +62,16 @@ export class TreeCursor {
     this.#name = name;
     this.#depth = depth;
     this.leaf = page;
-    this.index = found < 0 ? ~found : found;
+    this.index = this.#soughtIndex = found < 0 ? ~found : found;
+    this.#soughtAt = this.changes + this.#cache.moves;
     return this.isFound = found >= 0;
+  }
+
+  /** Whether the last seek had this result: commands often read an entry and then change it. */
+  #isAt(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
+    return this.#soughtAt === this.changes + this.#cache.moves && root === this.root &&
+      key === this.#key && section === this.#section && name === this.#name &&
+      this.index === this.#soughtIndex;
   }
 
   /** Moves to the entry that has `rank` others before it. Returns false if there is none. */
@@ -78,13 +90,19 @@ export class TreeCursor {
     this.#depth = depth;
     this.leaf = page;
     this.index = rank;
+    this.#soughtAt = -1;
     return rank >= 0 && rank < page.count;
   }
 
   #descend(depth: number, child: number): PackedPage {
     this.#children[depth] = child;
-    const record = this.#store.find(this.#path[0].record, this.#path[depth].tag(child));
+    const record = this.#store.find(this.root, this.#path[depth].tag(child));
     return this.#path[depth + 1].open(record);
+  }
+
+  /** The record of the tree's key. */
+  get root(): CacheRecord {
+    return this.#path[0].record;
   }
 
   /** The number of entries before the position. */
@@ -111,10 +129,12 @@ export class TreeCursor {
       if (!isNew) this.#addToCounts(-1);
       do {
         this.#split(this.#depth, this.#splitIndex(size));
-        this.seek(this.#path[0].record, this.#section, this.#key, this.#name);
+        this.changes++;
+        this.seek(this.root, this.#section, this.#key, this.#name);
       } while (this.#isFull(size));
       this.#addToCounts(1);
     } else if (isNew) this.#addToCounts(1);
+    this.changes++;
     this.#reserve(this.leaf, size);
     this.leaf.insert(this.index, this.#section, this.#key, this.#name, tag, value);
   }
@@ -184,7 +204,7 @@ export class TreeCursor {
     if (parent.length + size > PAGE_BYTES && parent.count >= CHILDREN_MIN) {
       return this.#split(depth - 1, parent.count >> 1);
     }
-    const root = this.#path[0].record;
+    const root = this.root;
     const total = parent.number(child);
     this.#reserve(parent, size + 8);
     if (at === 0) {
@@ -262,7 +282,7 @@ export class TreeCursor {
     const child = this.#children[this.#depth - 1];
     for (const neighbour of [child - 1, child + 1]) {
       if (neighbour < 0 || neighbour === parent.count) continue;
-      const other = this.#other.open(this.#store.find(this.#path[0].record, parent.tag(neighbour)));
+      const other = this.#other.open(this.#store.find(this.root, parent.tag(neighbour)));
       if (other.length + this.leaf.length > MERGED_BYTES) continue;
       const [left, right] = neighbour < child ? [other, this.leaf] : [this.leaf, other];
       const first = Math.min(child, neighbour);

@@ -8,9 +8,9 @@ import type { TreeCursor } from "./tree.ts";
 interface Walked {
   readonly context: { readonly cache: Cache };
   readonly cursor: TreeCursor;
+  readonly record: CacheRecord | undefined;
   seek(section: number, key: number, name: Bytes): boolean;
   seekRank(rank: number): boolean;
-  rankOf(section: number, key: number, name: Bytes): number;
 }
 
 /**
@@ -19,44 +19,38 @@ interface Walked {
  * right after `next`.
  */
 export class Walk {
+  /** The position of the present entry. Before the first step, where the walk begins. */
   key = 0;
   name: Bytes = "";
   readonly #tree: Walked;
   readonly #section: number;
   readonly #step: 1 | -1;
-  /** The rank of the present entry. */
-  #rank: number;
+  /** The rank of the first entry, if the walk begins at one. */
+  readonly #rank: number | undefined;
   #page: PackedPage | undefined;
   #index = 0;
-  /** The counters of the cache and the cursor at the last step. */
+  /** The counters of the cache and the cursor at the last seek. */
   #moves = 0;
   #changes = 0;
 
-  constructor(tree: Walked, section: number, rank: number, reverse: boolean) {
+  /** Without a rank it begins at `key` and `name`, or in reverse before them. */
+  constructor(tree: Walked, section: number, reverse: boolean, rank?: number) {
     this.#tree = tree;
     this.#section = section;
     this.#step = reverse ? -1 : 1;
-    this.#rank = rank - this.#step;
+    this.#rank = rank;
   }
 
   /** Moves to the next entry. Returns false at the end. */
   next(): boolean {
     const { cursor, context: { cache } } = this.#tree;
     let page = this.#page;
-    this.#rank += this.#step;
-    this.#index += this.#step;
-    const isChanged = page !== undefined && cursor.changes !== this.#changes;
-    if (isChanged) {
-      // No name comes between a name and itself with a zero byte.
-      this.#rank = this.#step === 1
-        ? this.#tree.rankOf(this.#section, this.key, this.name + "\0")
-        : this.#tree.rankOf(this.#section, this.key, this.name) - 1;
-    }
+    const index = this.#index += this.#step;
     if (
-      page === undefined || isChanged || cache.moves !== this.#moves || this.#index < 0 ||
-      this.#index >= page.count
+      page === undefined || cursor.changes !== this.#changes || cache.moves !== this.#moves ||
+      index < 0 || index >= page.count
     ) {
-      if (!this.#tree.seekRank(this.#rank)) return false;
+      if (!this.#seekNext()) return false;
       const { segment, at } = cursor.leaf.record;
       page = (this.#page ??= new PackedPage()).open(new CacheRecord(segment, at));
       this.#index = cursor.index;
@@ -67,6 +61,18 @@ export class Walk {
     this.key = page.key(this.#index);
     this.name = page.name(this.#index);
     return true;
+  }
+
+  /** Moves the cursor to the next entry of any section. Returns false if there is none. */
+  #seekNext(): boolean {
+    const tree = this.#tree;
+    const isFirst = this.#page === undefined;
+    if (isFirst && this.#rank !== undefined) return tree.seekRank(this.#rank);
+    if (tree.record === undefined) return false;
+    const isFound = tree.seek(this.#section, this.key, this.name);
+    const { cursor } = tree;
+    cursor.index += this.#step < 0 ? -1 : Number(isFound && !isFirst);
+    return (cursor.index >= 0 && cursor.index < cursor.leaf.count) || tree.seekRank(cursor.rank);
   }
 
   get tag(): number {

@@ -112,8 +112,14 @@ export function unpackWords(text: Bytes): readonly Bytes[] {
   return words;
 }
 
+/** The fields that were packed last: all entries of a node repeat them. */
+const packedFields = { fields: [] as readonly Bytes[], text: "[]" };
+
 export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): Bytes {
-  return packNumbers([live, deleted, bytes, lastId.ms, lastId.seq]) + packWords(fields);
+  if (fields !== packedFields.fields) {
+    Object.assign(packedFields, { fields, text: packWords(fields) });
+  }
+  return packNumbers([live, deleted, bytes, lastId.ms, lastId.seq]) + packedFields.text;
 }
 
 export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {

@@ -6,7 +6,7 @@ import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Walk } from "../pages/walk.ts";
 import { PagedGroup } from "./group.ts";
-import { compareIds, ID_MAX, ID_ZERO, type StreamId } from "./id.ts";
+import { compareIds, ID_MAX, ID_ZERO, idOf, type StreamId } from "./id.ts";
 import {
   COUNTERS,
   ENTRIES,
@@ -32,14 +32,23 @@ import type {
 
 const NO_COUNTERS: StreamCounters = { lastId: ID_ZERO, maxDeletedId: ID_ZERO, entriesAdded: 0 };
 
+/** What each XADD needs, decoded. The cache keeps it as the attachment of the key. */
+interface Decoded {
+  counters?: StreamCounters;
+  lastNode?: StreamNode;
+  /** The number of entries in the first node. */
+  firstLive?: number;
+}
+
+/** The approximate memory of Decoded without the fields of its node, in bytes. */
+const DECODED_BYTES = 400;
+/** A larger node may have long fields. */
+const DECODED_NODE_BYTES_MAX = 8192;
+
 /** A stream. layout.ts describes its sections. */
 export class PagedStream extends PagedValue implements StreamOperations {
   readonly type = "stream";
   protected readonly firstEncoding = "stream";
-  /** The counters, as of a number of changes of trees. */
-  #known = NO_COUNTERS;
-  #knownAt = -1;
-
   get length(): number {
     return this.size;
   }
@@ -56,19 +65,30 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return this.#counters.entriesAdded;
   }
 
+  /** Changes of it are lost if the key does not exist, or after an eviction. */
+  get #decoded(): Decoded {
+    const { record } = this;
+    const known = record?.attachment?.value as Decoded | undefined;
+    if (known !== undefined || record === undefined) return known ?? {};
+    const value: Decoded = { counters: undefined, lastNode: undefined, firstLive: undefined };
+    this.context.cache.attach(record, { value, bytes: DECODED_BYTES });
+    return value;
+  }
+
   get #counters(): StreamCounters {
-    if (this.#knownAt === this.cursor.changes) return this.#known;
+    const decoded = this.#decoded;
+    if (decoded.counters !== undefined) return decoded.counters;
     const value = this.valueAt(COUNTERS, 0, "");
-    this.#knownAt = this.cursor.changes;
-    if (value === undefined) return this.#known = NO_COUNTERS;
+    if (value === undefined) return NO_COUNTERS;
     const [ms, seq, deletedMs, deletedSeq, entriesAdded] = unpackNumbers(value, 5).numbers;
     const maxDeletedId = { ms: deletedMs, seq: deletedSeq };
-    return this.#known = { lastId: { ms, seq }, maxDeletedId, entriesAdded };
+    return decoded.counters = { lastId: { ms, seq }, maxDeletedId, entriesAdded };
   }
 
   #putCounters({ lastId, maxDeletedId: deleted, entriesAdded }: StreamCounters): void {
     const value = packNumbers([lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded]);
     this.put(COUNTERS, 0, "", 0, value);
+    this.#decoded.counters = { lastId: idOf(lastId), maxDeletedId: idOf(deleted), entriesAdded };
   }
 
   setCounters(counters: Partial<StreamCounters>): void {
@@ -117,7 +137,13 @@ export class PagedStream extends PagedValue implements StreamOperations {
   append(entry: StreamEntry, limits: NodeLimits): void {
     const { maxDeletedId, entriesAdded } = this.#counters;
     this.#putCounters({ lastId: entry, maxDeletedId, entriesAdded: addUint64(entriesAdded, 1) });
-    this.#putNode(withEntry(this.#lastNode, entry, limits));
+    const node = withEntry(this.#lastNode, entry, limits);
+    const { firstLive } = this.#decoded;
+    this.#putNode(node);
+    const decoded = this.#decoded;
+    if (node.bytes <= DECODED_NODE_BYTES_MAX) decoded.lastNode = node;
+    // The first node is unchanged unless it has all entries.
+    if (node.live <= this.size) decoded.firstLive = firstLive;
     this.changed(1, this.#putEntry(entry));
   }
 
@@ -132,7 +158,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     const node = this.nodeOf(id);
     if (node === undefined || !this.has(id)) return false;
     const bytes = this.deleteRanks(this.cursor.rank, 1);
-    if (node.live === 1) this.delete(NODES, idKey(node), idRest(node));
+    if (node.live === 1) this.#deleteNodes(this.rankOf(NODES, idKey(node), idRest(node)), 1);
     else this.#putNode({ ...node, live: node.live - 1, deleted: node.deleted + 1 });
     const counters = this.#counters;
     if (compareIds(id, counters.maxDeletedId) > 0) {
@@ -146,7 +172,9 @@ export class PagedStream extends PagedValue implements StreamOperations {
   trim(request: TrimRequest): number {
     const { size } = this;
     const lengthMax = "lengthMax" in request ? request.lengthMax : undefined;
-    if (lengthMax !== undefined && size <= lengthMax) return 0;
+    // An approximate trim does nothing until the whole first node can go.
+    const least = request.isApproximate ? this.#firstLive : 0;
+    if (lengthMax !== undefined && (size <= lengthMax || size - least < lengthMax)) return 0;
     let [count, nodes] = [0, 0];
     for (const node of this.#nodes()) {
       if (lengthMax !== undefined && size - count <= lengthMax) break;
@@ -162,7 +190,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
       nodes++;
     }
     if (count === 0 && nodes === 0) return 0;
-    this.deleteRanks(this.rankOf(NODES), nodes);
+    this.#deleteNodes(this.rankOf(NODES), nodes);
     const bytes = this.deleteRanks(this.rankOf(ENTRIES), count);
     // A removed node may have contained only deleted entries.
     this.changed(-count, -bytes - count * ELEMENT_BYTES, 1, count === 0 ? "aside" : "set");
@@ -188,7 +216,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   get #lastNode(): StreamNode | undefined {
-    return nextNode(this.walkBefore(NODES));
+    return this.#decoded.lastNode ?? nextNode(this.walkBefore(NODES));
+  }
+
+  get #firstLive(): number {
+    return this.#decoded.firstLive ??= nextNode(this.walkFrom(NODES))?.live ?? 0;
   }
 
   *#nodes(): Iterable<StreamNode> {
@@ -198,6 +230,17 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
   #putNode(node: StreamNode): void {
     this.put(NODES, idKey(node), idRest(node), 0, packNode(node));
+    this.#forgetNodes();
+  }
+
+  #deleteNodes(rank: number, count: number): void {
+    this.deleteRanks(rank, count);
+    this.#forgetNodes();
+  }
+
+  #forgetNodes(): void {
+    const decoded = this.#decoded;
+    decoded.lastNode = decoded.firstLive = undefined;
   }
 
   get nodeCount(): number {
