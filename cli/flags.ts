@@ -96,16 +96,37 @@ export function withAliases(table: FlagTable): FlagTable {
   );
 }
 
+/** The widest first column of a help text. A longer flag has its description on the next line. */
+const FLAG_COLUMN_MAX = 32;
+
+type HelpRow = readonly [flag: string, description: string];
+
 /** Returns the help lines of a table: flag, description, default. */
 export function flagHelp(table: FlagTable): string {
-  const rows = Object.entries(table).map(([name, flag]) => {
-    const placeholder = flag.kind.placeholder;
-    const short = flag.short === undefined ? "    " : `-${flag.short}, `;
-    return [`  ${short}--${name}${placeholder ? " " + placeholder : ""}`, describe(flag)];
-  });
+  const rows = Object.entries(table).map(([name, flag]) => helpRow(name, flag));
   const helpLetter = Object.values(table).some((flag) => flag.short === "h") ? "    " : "-h, ";
-  rows.push([`  ${helpLetter}--help`, "this text"]);
-  const width = Math.min(32, maxOf(rows.map(([left]) => left.length)));
+  rows.push([`  ${helpLetter}--help`, "show this help"]);
+  return formatRows(rows, Math.min(FLAG_COLUMN_MAX, maxOf(rows.map(([left]) => left.length))));
+}
+
+/** Returns the help lines of a table in sections. `groups` has the flag names for each heading. */
+export function groupedFlagHelp(
+  table: FlagTable,
+  groups: Readonly<Record<string, readonly string[]>>,
+): string {
+  return Object.entries(groups).map(([heading, names]) => {
+    const rows = names.map((name) => helpRow(name, table[name]));
+    return `${heading}:\n${formatRows(rows, FLAG_COLUMN_MAX)}`;
+  }).join("\n\n");
+}
+
+function helpRow(name: string, flag: Flag<unknown>): HelpRow {
+  const { placeholder } = flag.kind;
+  const short = flag.short === undefined ? "    " : `-${flag.short}, `;
+  return [`  ${short}--${name}${placeholder ? " " + placeholder : ""}`, describe(flag)];
+}
+
+function formatRows(rows: readonly HelpRow[], width: number): string {
   const indent = "\n" + " ".repeat(width + 2);
   return rows
     .map(([left, right]) =>

@@ -12,6 +12,8 @@ import { tlsOptions, type TlsSettings } from "../client/tls_flags.ts";
 import { clientHost } from "../peer_address.ts";
 import { RespClient } from "../client/resp_client.ts";
 
+const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD.";
+
 /** An error reply of the node; the message is its text. */
 export class AnswerError extends Error {
   override name = "AnswerError";
@@ -49,8 +51,9 @@ export class ClusterClient {
   /** Returns the reply. Throws ConnectionError or AnswerError. */
   async call(...argv: readonly Bytes[]): Promise<Reply> {
     const reply = await this.#client.call(...argv);
-    if (reply instanceof ErrorReply) throw new AnswerError(utf8Decode(reply.text));
-    return reply;
+    if (!(reply instanceof ErrorReply)) return reply;
+    const text = utf8Decode(reply.text);
+    throw new AnswerError(text.startsWith("NOAUTH ") ? `${text} ${PASSWORD_REMEDY}` : text);
   }
 
   async status(): Promise<ClusterStatus> {

@@ -7,6 +7,10 @@ import { ReplyDecoder } from "../../src/resp/reply_decoder.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
+/** The errors of BoringSSL, OpenSSL and rustls for a reply that is not TLS. */
+const NOT_TLS = /wrong.version.number|packet.length.too.long|corrupt message|handshake eof/i;
+const TLS_REMEDY = "If this is a plain port, omit --tls (or use redis://), or connect to the " +
+  "server's --tls-port";
 
 /** Thrown when a connection fails, or ends before a reply. */
 export class ConnectionError extends Error {
@@ -44,10 +48,17 @@ export class RespClient {
         const message = `Could not connect to Balsa at ${hostPort(host, port)}: ${reason}`;
         reject(new ConnectionError(message));
       };
-      const timer = setTimeout(() => fail("no answer"), CONNECT_TIMEOUT_MS);
+      let timeoutReason = "no answer";
+      if (tls !== undefined) {
+        socket.once(
+          "connect",
+          () => timeoutReason = `no answer to the TLS handshake. ${TLS_REMEDY}`,
+        );
+      }
+      const timer = setTimeout(() => fail(timeoutReason), CONNECT_TIMEOUT_MS);
       socket.once("error", (error) => {
         clearTimeout(timer);
-        fail(connectReason(error));
+        fail(connectReason(error, tls !== undefined));
       });
       socket.once(tls === undefined ? "connect" : "secureConnect", () => {
         clearTimeout(timer);
@@ -133,8 +144,13 @@ export function encodeRequest(args: readonly Bytes[]): Buffer {
   return Buffer.from(wire, "latin1");
 }
 
-function connectReason(error: Error): string {
-  switch ("code" in error ? error.code : undefined) {
+function connectReason(error: Error, isTls: boolean): string {
+  const code = "code" in error ? error.code : undefined;
+  // A plain port answers a TLS handshake with RESP or HTTP, or closes the connection.
+  if (isTls && (code === "ECONNRESET" || NOT_TLS.test(`${code} ${error.message}`))) {
+    return `the TLS handshake failed. ${TLS_REMEDY}`;
+  }
+  switch (code) {
     case "ECONNREFUSED":
       return "connection refused (is it running there?)";
     case "ENOTFOUND":

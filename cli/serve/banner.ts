@@ -26,6 +26,11 @@ export function listenerLines(
   if (https !== undefined) lines.push(`HTTPS on https://${hostPort(https.host, https.port)}`);
   const { host, port } = server.peerAddress;
   lines.push(`peers on ${hostPort(host, port)}`);
+  const web = http ?? https;
+  if (config.hasConsole && web !== undefined) {
+    const scheme = web === http ? "http" : "https";
+    lines.push(`console on ${scheme}://${hostPort(clientHost(web.host), web.port)}/console`);
+  }
   const auth = config.password === "" ? "" : " -a PASSWORD";
   const tlsFlags = isClear ? "" : " --tls --cacert FILE";
   const client = `redis-cli -h ${clientHost(resp.host)} -p ${resp.port}${tlsFlags}${auth}`;

@@ -234,3 +234,50 @@ export const SERVE_FLAGS = {
   },
   "log-format": { kind: kinds.choice("text", "json"), default: "text", help: "form of log lines" },
 } as const satisfies FlagTable & Record<string, Flag<unknown>>;
+
+/** The sections of `balsa serve --help`, by heading. Each flag is in exactly one. */
+export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof SERVE_FLAGS)[]>> = {
+  "General": ["config", "data"],
+  "Client connections": [
+    "host",
+    "port",
+    "maxclients",
+    "timeout",
+    "request-timeout",
+    "sentinel-name",
+  ],
+  "HTTP and the console": ["http-port", "cors-origin", "http-host-names", "console"],
+  "Authentication": ["password", "token", "readonly-token", "insecure"],
+  "Cluster": [
+    "peer-port",
+    "advertise",
+    "join",
+    "bootstrap-expect",
+    "dns-server",
+    "cluster-secret",
+    "old-cluster-secret",
+    "prefer-leader",
+  ],
+  "Read replicas and Redis replication": ["replica", "feed-from", "replicaof"],
+  "TLS": [
+    "tls-port",
+    "https-port",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-auth-clients",
+    "tls-peers",
+  ],
+  "Memory and storage": ["cache-mb", "replies-mb", "changes-mb", "sqlite-driver", "log-writer"],
+  "Backups": [
+    "backup-to",
+    "backup-keep",
+    "backup-every",
+    "backup-log-every",
+    "backup-endpoint",
+    "backup-region",
+    "backup-url-style",
+    "backup-key-file",
+  ],
+  "Logging": ["log-level", "log-format"],
+};

@@ -70,9 +70,15 @@ function valueOf(parameter: ConfigParameter): ValueKind<Bytes> {
       v.rawTransform(({ dataset, addIssue, NEVER }) => {
         const parsed = parse(dataset.value);
         if ("value" in parsed) return parsed.value;
-        addIssue({ message: parsed.error });
+        addIssue({ message: withRemedy(parsed.error) });
         return NEVER;
       }),
     ),
   };
+}
+
+/** Adds the accepted units to Redis's error for a size. */
+function withRemedy(error: string): string {
+  if (!/must be a memory (or percent )?value/.test(error)) return error;
+  return `${error}: use a whole number of bytes, or one with kb, mb or gb, such as 2gb`;
 }

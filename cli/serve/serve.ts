@@ -4,10 +4,10 @@ import process from "node:process";
 import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
 import { listenerLines, READY_TEXT } from "./banner.ts";
 import { serveConfig } from "./config.ts";
-import { SERVE_FLAGS } from "./flags.ts";
+import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
 import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
 import { settingsWithoutEffect } from "./without_effect.ts";
@@ -82,9 +82,9 @@ export function serveHelp(): string {
   return [
     "Usage: balsa [serve] [FLAGS]",
     "",
-    "Runs a node.",
+    "Runs a node. Defaults are in parentheses.",
     "",
-    flagHelp(SERVE_FLAGS),
+    groupedFlagHelp(SERVE_FLAGS, SERVE_FLAG_GROUPS),
     "",
     "Redis's parameters are flags too, with values as CONFIG SET takes them:",
     ...wrapped(CHANGEABLE.map((name) => `--${name}`)),

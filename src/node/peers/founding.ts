@@ -75,6 +75,10 @@ const RETRY_MS = 250;
 /** A node that still looks for its cluster logs why: soon at first, then at longer intervals. */
 const FIRST_NOTICE_MS = 3_000;
 const NOTICE_MS = 30_000;
+/** How a handshake with a RESP or HTTP port fails. */
+const NOT_A_PEER = /^(a frame of|the handshake took too long|the connection was closed)/;
+const PEER_PORT_HINT = "is this a client port? --join takes the peer port, by default the RESP " +
+  "port + 10000";
 
 export interface FoundingOptions {
   readonly storage: NodeStorage;
@@ -233,7 +237,11 @@ export class Founding {
 
   async #ask(target: string): Promise<Standing | undefined> {
     const answer = await this.#options.requests.ask(target, { kind: "standing" }, {
-      failed: (reason) => this.#hindrances.set(target, reason),
+      failed: (reason) =>
+        this.#hindrances.set(
+          target,
+          NOT_A_PEER.test(reason) ? `${reason} (${PEER_PORT_HINT})` : reason,
+        ),
     });
     const parsed = v.safeParse(StandingSchema, answer);
     if (!parsed.success) return undefined;
