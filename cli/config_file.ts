@@ -8,18 +8,18 @@ import { UsageError } from "./usage_error.ts";
 
 /**
  * Reads a configuration file: a JSON object with the names of `table`, or a redis.conf, in any
- * encoding that editors and systems use. `tell` learns what of a setting has no effect. Throws a
+ * encoding that editors and systems use. `report` gets each ineffective setting. Throws a
  * UsageError that names the position and the correction.
  */
 export function readConfigFile(
   table: FlagTable,
   path: string,
   readFile: (path: string) => Uint8Array,
-  tell: (name: string, difference: string) => void,
+  report: (name: string, difference: string) => void,
 ): Record<string, unknown> {
   const readText = (path: string) => decodeFile(path, readFile);
   const text = readText(path);
-  if (isDirectives(text)) return readDirectives(table, path, text, readText, tell);
+  if (isDirectives(text)) return readDirectives(table, path, text, readText, report);
   const json = parseFile(path, text);
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new UsageError(`${path}: must hold one JSON object, such as {"port": 6379}`);
@@ -47,14 +47,14 @@ function readDirectives(
   path: string,
   text: string,
   readText: (path: string) => string,
-  tell: (name: string, difference: string) => void,
+  report: (name: string, difference: string) => void,
 ): Record<string, unknown> {
   try {
     const given = settingsOf(directivesOf(path, text, readText));
     return Object.fromEntries(
       [...given].map(([name, { value, where, difference }]) => {
         if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);
-        if (difference !== undefined) tell(name, difference);
+        if (difference !== undefined) report(name, difference);
         return [name, checkedValue(table[name], value, `${where}: "${name}"`)];
       }),
     );

@@ -12,7 +12,7 @@ export interface Directive {
   readonly where: string;
 }
 
-/** Lines that Balsa must not pass over, and what to do instead. */
+/** Directives that are unsafe to ignore, each with a remedy. */
 const REFUSED: ReadonlyMap<string, string> = new Map([
   ["aclfile", "make the users with ACL SETUSER: all nodes keep them"],
   ["loadmodule", "there are no modules; the commands of RedisJSON are built in"],
@@ -77,7 +77,7 @@ export interface DirectiveSetting {
   readonly value: string;
   /** File and line. */
   readonly where: string;
-  /** What of the line has no effect, if any. */
+  /** A warning if part of the line has no effect. */
   readonly difference?: string;
 }
 
@@ -154,7 +154,7 @@ function nameOf(line: string): string | undefined {
   return /^\s*([a-z][\w-]*)/i.exec(line)?.[1].toLowerCase();
 }
 
-/** A value as a redis.conf has it: in quotes if its words do not stand for it. */
+/** Formats a value for a redis.conf, with quotes where needed. */
 function written(value: string): string {
   const words = splitInline(utf8Encode(value))?.map(utf8Decode);
   if (value !== "" && words?.join(" ") === value) return value;

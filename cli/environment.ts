@@ -37,7 +37,7 @@ export function unknownVariables(environment: Environment): UnknownVariable[] {
 /** Returns the warning for an unknown variable. */
 export function describeUnknown({ name, meant }: UnknownVariable): string {
   const hint = meant === undefined ? "balsa serve --help lists all" : `did you mean ${meant}?`;
-  return `${name} is no setting and is ignored (${hint})`;
+  return `${name} is not a setting and is ignored (${hint})`;
 }
 
 /**

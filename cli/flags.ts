@@ -28,7 +28,7 @@ export interface ParsedCommandLine<T extends FlagTable> {
   /** The arguments after the flags. */
   readonly positionals: readonly string[];
   readonly help: boolean;
-  /** What the file says and has no effect, a line each. */
+  /** A warning for each setting in the file that has no effect. */
   readonly differences: readonly string[];
 }
 
@@ -64,15 +64,15 @@ export function parseCommandLine<const T extends FlagTable>(
     }
   }
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
-    const told = new Map<string, string>();
+    const warnings = new Map<string, string>();
     const file = readConfigFile(named, settings.config, sources.readFile, (name, difference) => {
-      told.set(name, difference);
+      warnings.set(name, difference);
     });
     for (const [name, flag] of Object.entries(table)) {
       const each = namesOf(name, flag).find((each) => file[each] !== undefined);
       if (each === undefined || settings[name] !== undefined) continue;
       settings[name] = file[each];
-      if (told.has(each)) differences.push(told.get(each)!);
+      if (warnings.has(each)) differences.push(warnings.get(each)!);
     }
   }
   for (const [name, flag] of Object.entries(table)) settings[name] ??= flag.default;

@@ -13,13 +13,13 @@ const RECOVER_FLAGS = {
   "force-new-cluster": {
     kind: kinds.toggle(),
     default: false,
-    help: "make this node a cluster of its own",
+    help: "make this node the only member of a new cluster",
     notInEnvironment: true,
   },
   yes: {
     kind: kinds.toggle(),
     default: false,
-    help: "do not ask; without a terminal there is no question",
+    help: "skip the confirmation (implied without a terminal)",
     notInEnvironment: true,
   },
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
@@ -71,9 +71,9 @@ export function recoverHelp(): string {
   return [
     "Usage: balsa recover --force-new-cluster [FLAGS]",
     "",
-    "Use this when the majority of a cluster is lost for good. It makes one remaining node the",
+    "Use this when the majority of a cluster is permanently lost. It makes one remaining node the",
     "only member of a new cluster, with the data that it has. Stop the node first. If several",
-    "nodes remain, take the one with the highest last index, which is shown before the question.",
+    "nodes remain, use the one with the highest last index, shown before the confirmation.",
     "Never use it while the majority could come back: both clusters would accept writes.",
     "",
     flagHelp(RECOVER_FLAGS),
@@ -90,7 +90,7 @@ function consequences(facts: RecoveryFacts): string[] {
     `last index ${lastIndex}, known to be committed: ${commit}`,
     "",
     "What this means:",
-    "- Lost: every write that never reached this node, also where its client was told OK.",
+    "- Lost: every write that never reached this node, even if it was acknowledged.",
     unconfirmed === 0
       ? "- Kept: all that this node has."
       : `- Kept: all that this node has. Of its last ${unconfirmed} entries it is not known whether ` +
@@ -104,7 +104,7 @@ function consequences(facts: RecoveryFacts): string[] {
 async function confirmed(): Promise<boolean> {
   const lines = createInterface({ input: process.stdin, output: process.stdout });
   try {
-    return (await lines.question('Type "yes" to go on: ')).trim() === "yes";
+    return (await lines.question('Type "yes" to continue: ')).trim() === "yes";
   } finally {
     lines.close();
   }

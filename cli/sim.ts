@@ -12,36 +12,41 @@ const SIM_FLAGS = {
   seed: {
     ...own,
     kind: kinds.integer("N", 0, SEED_MAX),
-    defaultText: "by chance",
+    defaultText: "random",
     help: "first seed, or the only one",
   },
   seeds: {
     ...own,
     kind: kinds.integer("N", 1, 10_000_000),
     defaultText: "1 with --seed, else 20",
-    help: "how many seeds, one after the other",
+    help: "number of consecutive seeds",
   },
   ticks: {
     ...own,
     kind: kinds.integer("N", 100, 100_000_000),
     default: 20_000,
-    help: "virtual milliseconds of faults in each seed; then all heals",
+    help: "virtual milliseconds of fault injection per seed",
   },
   nodes: {
     ...own,
     kind: kinds.integer("N", 3, 7),
-    defaultText: "by the seed",
-    help: "nodes that found the cluster: 3..7",
+    defaultText: "chosen by the seed",
+    help: "initial number of nodes: 3..7",
   },
   jobs: {
     ...own,
     kind: kinds.integer("N", 1, 256),
     default: availableParallelism(),
-    defaultText: "one a core",
-    help: "processes at a time",
+    defaultText: "one per core",
+    help: "number of parallel processes",
   },
   trace: { ...own, kind: kinds.toggle(), default: false, help: "print every step" },
-  child: { ...own, kind: kinds.toggle(), default: false, help: "report to another sim, as JSON" },
+  child: {
+    ...own,
+    kind: kinds.toggle(),
+    default: false,
+    help: "internal: report to a parent process as JSON",
+  },
 } as const satisfies FlagTable & Record<string, Flag<unknown>>;
 
 /** The time between two progress lines. */

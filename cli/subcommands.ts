@@ -5,7 +5,7 @@ import { UsageError } from "./usage_error.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
 interface Subcommand {
-  /** Absent if nobody but the program itself runs it. */
+  /** Absent for internal commands. */
   readonly summary?: string;
   /** Returns the exit code. */
   readonly run: (args: readonly string[]) => Promise<number>;
@@ -13,19 +13,19 @@ interface Subcommand {
 
 const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   serve: {
-    summary: "run a node (what balsa does when no command is given)",
+    summary: "run a node (the default command)",
     run: async (args) => (await import("./serve/serve.ts")).serve(args),
   },
   dev: {
-    summary: "run a cluster on this machine, each node a process",
+    summary: "run a local cluster, with one process per node",
     run: async (args) => (await import("./dev/dev.ts")).dev(args),
   },
   cli: {
-    summary: "send commands to a node: a prompt, or one command and exit",
+    summary: "send one command to a node, or open a prompt",
     run: async (args) => (await import("./client/cli.ts")).cli(args),
   },
   import: {
-    summary: "bring the data of Redis into a cluster, or into a new data directory",
+    summary: "import Redis data into a cluster or a new data directory",
     run: async (args) => (await import("./data/import.ts")).importData(args),
   },
   export: {
@@ -37,23 +37,23 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     run: async (args) => (await import("./backups/backup.ts")).backup(args),
   },
   backups: {
-    summary: "show what can be restored from where a cluster is backed up to",
+    summary: "list the restore points in a backup location",
     run: async (args) => (await import("./backups/backups.ts")).backups(args),
   },
   "backup-check": {
-    summary: "prove a backup by restoring it into a temporary directory",
+    summary: "verify a backup by restoring it into a temporary directory",
     run: async (args) => (await import("./backups/check.ts")).checkBackup(args),
   },
   restore: {
-    summary: "found a new cluster with the data of a backup, as of any moment",
+    summary: "restore a backup, or selected keys, to a point in time",
     run: async (args) => (await import("./backups/restore.ts")).restore(args),
   },
   status: {
-    summary: "show the cluster: members, who leads, how far each one is",
+    summary: "show the members, the leader, replication lag and health problems",
     run: async (args) => (await import("./admin/status.ts")).status(args),
   },
   add: {
-    summary: "admit a node to the cluster",
+    summary: "add a node to the cluster",
     run: async (args) => (await import("./admin/admin.ts")).admin("add", args),
   },
   remove: {
@@ -61,19 +61,19 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     run: async (args) => (await import("./admin/admin.ts")).admin("remove", args),
   },
   transfer: {
-    summary: "hand leadership to another node",
+    summary: "transfer leadership to another node",
     run: async (args) => (await import("./admin/admin.ts")).admin("transfer", args),
   },
   snapshot: {
-    summary: "have a node take a snapshot now",
+    summary: "take a snapshot and compact the log",
     run: async (args) => (await import("./admin/admin.ts")).admin("snapshot", args),
   },
   certs: {
-    summary: "make certificates for TLS: an authority, and one for each node",
+    summary: "create a TLS certificate authority and node certificates",
     run: async (args) => (await import("./certs/certs.ts")).certs(args),
   },
   recover: {
-    summary: "go on with one node after the majority is lost for good",
+    summary: "create a new cluster from one node after losing the majority",
     run: async (args) => (await import("./recover.ts")).recover(args),
   },
   check: {
@@ -81,7 +81,7 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     run: async (args) => (await import("./check/check.ts")).check(args),
   },
   sim: {
-    summary: "simulate clusters that fail in every way, from one seed each",
+    summary: "run deterministic cluster simulations with fault injection",
     run: async (args) => (await import("./sim.ts")).sim(args),
   },
   "read-backup-for-node": {
@@ -105,14 +105,14 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
   try {
     return await dispatch(args);
   } catch (error) {
-    if (!(error instanceof UsageError) && !isOfFile(error)) throw error;
+    if (!(error instanceof UsageError) && !isFileError(error)) throw error;
     console.error(`balsa: ${error.message}`);
     return error instanceof UsageError ? 2 : 1;
   }
 }
 
-/** Whether the system refuses to read or write a file. Its message names the file and the reason. */
-function isOfFile(error: unknown): error is Error {
+/** Whether this is a file system error. Its message names the file and the reason. */
+function isFileError(error: unknown): error is Error {
   return error instanceof Error && "syscall" in error && "path" in error;
 }
 
@@ -126,7 +126,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
   if (first !== undefined && VERSION_WORDS.includes(first)) return SUBCOMMANDS.version.run([]);
   if (first === undefined || first.startsWith("-")) return SUBCOMMANDS.serve.run(args);
   if (Object.hasOwn(SUBCOMMANDS, first)) {
-    if (first !== "serve" && first !== "dev") await tellOfMisspelt();
+    if (first !== "serve" && first !== "dev") await warnOfMisspeltVariables();
     return SUBCOMMANDS[first].run(rest);
   }
   const guess = nearest(first, Object.keys(SUBCOMMANDS));
@@ -138,7 +138,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
  * Warns of misspelt BALSA_… variables. A node does this in its log, also for names that resemble no
  * setting.
  */
-async function tellOfMisspelt(): Promise<void> {
+async function warnOfMisspeltVariables(): Promise<void> {
   if (!Object.keys(process.env).some((name) => /^balsa_/i.test(name))) return;
   const { describeUnknown, unknownVariables } = await import("./environment.ts");
   for (const variable of unknownVariables(process.env)) {

@@ -105,7 +105,7 @@ export function joinTargets(): ValueKind<readonly string[]> {
  * The address of another server: "HOST PORT", as for REPLICAOF, or "HOST:PORT". The host is "" for
  * none.
  */
-export function serverPlace(): ValueKind<readonly [host: string, port: number]> {
+export function hostAndPort(): ValueKind<readonly [host: string, port: number]> {
   const message = 'must be the host and port of a server, such as "10.0.0.1 6379"';
   return {
     placeholder: "HOST PORT",
@@ -154,7 +154,7 @@ export function advertisedAddress(): ValueKind<string> {
       v.string(message),
       v.check(
         (value) => !/^\[?::\]?$/.test(value),
-        "is no address that other nodes can connect to",
+        "is not an address that other nodes can connect to",
       ),
       v.transform((value) => normalAddress(value, true)),
       v.string(message),

@@ -39,7 +39,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     operandsMin: 1,
     operandsMax: 1,
     help: [
-      "Admits a node as a learner, by the address of its peer port. It becomes a voter by itself",
+      "Adds a node as a learner, by its peer address. It is promoted to voter automatically",
       "once it has caught up. A node that is started with --join needs no balsa add.",
     ],
     run: add,
@@ -60,8 +60,8 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     operandsMin: 0,
     operandsMax: 1,
     help: [
-      "Hands leadership to a voter, named by its id or its peer address; to the most advanced one",
-      "when none is named.",
+      "Transfers leadership to a voter, given by its ID or peer address. The default is the voter",
+      "with the most up-to-date log.",
     ],
     run: transfer,
   },
@@ -69,7 +69,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     operands: "",
     operandsMin: 0,
     operandsMax: 0,
-    help: ["Has the node that is asked take a snapshot now, and drop the log behind it."],
+    help: ["Takes a snapshot on the connected node, and compacts its log."],
     run: snapshot,
   },
 };
@@ -126,7 +126,7 @@ function usage(name: TaskName): string {
 
 async function add(client: ClusterClient, [address]: readonly string[]): Promise<Outcome> {
   if (parseAddress(address) === undefined) {
-    throw new UsageError(`${JSON.stringify(address)} is no HOST:PEERPORT`);
+    throw new UsageError(`${JSON.stringify(address)} is not a HOST:PEERPORT`);
   }
   const reply = await client.call("RAFT.NODE", "ADD", "0", utf8Encode(address));
   const id = Array.isArray(reply) ? Number(reply[0]) : 0;

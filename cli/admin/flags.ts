@@ -13,7 +13,7 @@ export const ADMIN_FLAGS = {
   json: {
     kind: kinds.toggle(),
     default: false,
-    help: "answer in JSON",
+    help: "print JSON",
     notInEnvironment: true,
   },
 } as const satisfies FlagTable;
@@ -24,7 +24,7 @@ export const REMOVE_FLAGS = {
   force: {
     kind: kinds.toggle(),
     default: false,
-    help: "remove it even if no reachable majority is left",
+    help: "remove the node even if no reachable majority remains",
     notInEnvironment: true,
   },
 } as const satisfies FlagTable;

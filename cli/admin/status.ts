@@ -30,7 +30,7 @@ export async function status(args: readonly string[]): Promise<number> {
   const others = positionals.map((text) => {
     const address = parseAddress(text);
     if (address !== undefined) return { ...settings, ...address };
-    throw new UsageError(`${JSON.stringify(text)} is no HOST:PORT of a node`);
+    throw new UsageError(`${JSON.stringify(text)} is not a HOST:PORT of a node`);
   });
   try {
     const asked = await ask(settings);
@@ -54,9 +54,9 @@ export function statusHelp(): string {
   return [
     "Usage: balsa status [FLAGS] [HOST:PORT…]",
     "",
-    "Shows a cluster as a node sees it: members, who leads, how far each one is. More nodes may be",
-    "named, by their RESP addresses, to be asked too: what each has applied, with a digest of its",
-    "data (equal where the applied index is). Without a password, members need not be named.",
+    "Shows the members, the leader and the replication lag, as one node sees them. For each",
+    "additional RESP address, it shows the applied index and a digest of the data, which is equal",
+    "at equal indexes. Without a password, all members are queried automatically.",
     "The last lines are the cluster's problems, each with its code and a remedy.",
     "",
     flagHelp(STATUS_FLAGS),
@@ -95,12 +95,12 @@ async function askOthers(
   for (const answer of answers) {
     if (answer === undefined || answer.nodeId === asked.nodeId) continue;
     if (answer.clusterId === asked.clusterId) found.set(answer.nodeId, answer);
-    else console.error(`node ${answer.nodeId} is of another cluster: ${answer.clusterId}`);
+    else console.error(`node ${answer.nodeId} belongs to another cluster: ${answer.clusterId}`);
   }
   return [...found.values()];
 }
 
-/** The addresses of the other members, by the ports that they have told or else by convention. */
+/** The addresses of the other members, from their reported ports or else the default offset. */
 function guess(settings: NodeAddress, { members, nodeId }: ClusterStatus): NodeAddress[] {
   return members.flatMap(({ id, address, clientPort, clientTlsPort }) => {
     const peer = parseAddress(address);

@@ -26,8 +26,8 @@ function backupHelp(): string {
   return [
     "Usage: balsa backup FILE [FLAGS]",
     "",
-    "Copies the data of a running node to a file: all that was written before, as of one moment.",
-    "The node goes on meanwhile. balsa restore FILE makes a new cluster of it.",
+    "Writes a consistent copy of a running node's data to a file, including all earlier writes.",
+    "The node keeps serving. balsa restore FILE creates a new cluster from the file.",
     "",
     flagHelp(BACKUP_FLAGS),
   ].join("\n");
@@ -40,7 +40,7 @@ async function copy(
 ): Promise<{ readonly index: number; readonly bytes: number }> {
   const why = await awaitWrites(client);
   if (why !== undefined) {
-    console.error(`The latest writes may be missing: the node has no leader that answers (${why})`);
+    console.error(`The latest writes may be missing: the node cannot reach a leader (${why})`);
   }
   const opened = await client.call("RAFT.BACKUP");
   if (!Array.isArray(opened)) throw copyRefusal(opened);

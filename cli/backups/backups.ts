@@ -20,7 +20,7 @@ export async function backups(args: readonly string[]): Promise<number> {
   }
   const [from] = positionals;
   if (positionals.length !== 1) {
-    throw new UsageError("backups takes the place that --backup-to names: balsa backups FROM");
+    throw new UsageError("backups takes a backup location: balsa backups FROM");
   }
   const source = sourceOf(from, settings);
   if ("file" in source) throw new UsageError(`${from} is a file: balsa backup-check reads it`);
@@ -47,8 +47,8 @@ function backupsHelp(): string {
   return [
     "Usage: balsa backups FROM [FLAGS]",
     "",
-    "Shows what can be restored from the place that --backup-to names: from when to when, by which",
-    "indexes, and how large it is.",
+    "Lists the time ranges, log indexes and sizes that can be restored from a backup location",
+    "(the value of --backup-to).",
     "",
     flagHelp(BACKUPS_FLAGS),
   ].join("\n");

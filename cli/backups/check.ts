@@ -39,7 +39,7 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
   }, `${from} cannot be restored`);
 }
 
-/** Restores each selected cluster, and reads all its other objects. Returns whether all is well. */
+/** Restores each selected cluster, and reads all its other objects. Returns whether all passed. */
 async function checkLocation(from: string, place: BackupPlace, choice: Choice): Promise<boolean> {
   const { listChains } = await import("../../src/node/backups/layout.ts");
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
@@ -98,8 +98,8 @@ function checkHelp(): string {
   return [
     "Usage: balsa backup-check FROM [FLAGS]",
     "",
-    "Proves a backup by restoring it into a temporary directory (in TMPDIR), which is then deleted.",
-    "The log must give the same data as in the cluster. Without --at, the hashes of all other objects",
+    "Verifies a backup by restoring it into a temporary directory in TMPDIR.",
+    "Replaying the log must give the cluster's data. Without --at, the hashes of all other objects",
     "are checked too, for each cluster in FROM.",
     "",
     flagHelp(CHECK_FLAGS),

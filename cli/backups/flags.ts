@@ -4,14 +4,14 @@ import { SERVE_FLAGS } from "../serve/flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { moment } from "./moment.ts";
 
-/** What `balsa backup` takes. */
+/** The flags of `balsa backup`. */
 export const BACKUP_FLAGS = SERVER_FLAGS;
 
-/** How to read a place with backups. */
-export const PLACE_FLAGS = {
+/** The flags for reading a backup location. */
+export const LOCATION_FLAGS = {
   "backup-key-file": {
     ...SERVE_FLAGS["backup-key-file"],
-    help: "the keys of encrypted backups, one on each line",
+    help: "keys for encrypted backups, one per line",
   },
   "backup-endpoint": SERVE_FLAGS["backup-endpoint"],
   "backup-region": SERVE_FLAGS["backup-region"],
@@ -20,57 +20,57 @@ export const PLACE_FLAGS = {
 
 const CLUSTER = {
   kind: kinds.name("ID"),
-  help: "the cluster, if there are backups of several; the first digits will do",
+  help: "cluster ID or a prefix of it, if the location has several",
   notInEnvironment: true,
 } as const;
 
 const CHAIN = {
   kind: kinds.integer("N", 0, Number.MAX_SAFE_INTEGER),
-  help: "the cluster's chain of backups, as balsa backups numbers them",
-  defaultText: "the newest that has the moment",
+  help: "backup chain, as listed by balsa backups",
+  defaultText: "the newest with the restore point",
   notInEnvironment: true,
 } as const;
 
-/** What `balsa backups` takes. */
+/** The flags of `balsa backups`. */
 export const BACKUPS_FLAGS = {
   json: { kind: kinds.toggle(), default: false, help: "print JSON", notInEnvironment: true },
-  ...PLACE_FLAGS,
+  ...LOCATION_FLAGS,
 } as const satisfies FlagTable;
 
 const AT = {
   kind: moment(),
-  help: "the moment: 2026-05-04T13:07:09Z, 15m (ago), @UNIXSECONDS, or an index of the log",
+  help: "restore point: 2026-05-04T13:07:09Z, 15m (ago), @UNIXSECONDS or a log index",
   defaultText: "the latest",
   notInEnvironment: true,
 } as const;
 
-/** What `balsa backup-check` takes. */
+/** The flags of `balsa backup-check`. */
 export const CHECK_FLAGS = {
   at: AT,
   cluster: CLUSTER,
   chain: CHAIN,
-  ...PLACE_FLAGS,
+  ...LOCATION_FLAGS,
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
 
-/** What `balsa restore` takes. */
+/** The flags of `balsa restore`. */
 export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
   at: AT,
   cluster: CLUSTER,
   chain: CHAIN,
-  ...PLACE_FLAGS,
+  ...LOCATION_FLAGS,
   ...SERVER_FLAGS,
   "cert-key": { ...SERVER_FLAGS.key, help: "key of --cert (PEM)" },
   key: {
     kind: kinds.name("PATTERN"),
-    help: "bring only keys that match back into a running cluster, and overwrite them there",
+    help: "restore matching keys into a running cluster, overwriting existing ones",
     notInEnvironment: true,
   },
   db: {
     kind: kinds.integer("N", 0, 15),
     short: "n",
-    help: "with --key: only of this database",
+    help: "with --key: only this database",
     notInEnvironment: true,
   },
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],

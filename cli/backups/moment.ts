@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { type GivenMoment, MOMENT_RULE, parseMoment } from "../../src/node/backups/given_moment.ts";
 import type { ValueKind } from "../value_kinds.ts";
 
-/** A moment to which data are restored. */
+/** A restore point. */
 export function moment(): ValueKind<GivenMoment> {
   return {
     placeholder: "TIME|INDEX",

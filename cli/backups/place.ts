@@ -32,7 +32,7 @@ export function backupConfig(settings: ServeSettings): BackupConfig | undefined 
   };
 }
 
-/** A place with the settings to read and write there. Throws UsageError. */
+/** A backup location with its access settings. Throws UsageError. */
 export function backupPlace(
   url: string,
   settings: Pick<
@@ -62,7 +62,7 @@ function readKeys(path: string): Uint8Array[] {
   }
   const noKey = (where: string) =>
     new UsageError(
-      `--backup-key-file: ${where} holds no key of 32 bytes: make one with openssl rand -hex 32`,
+      `--backup-key-file: ${where} has no 32-byte key: create one with openssl rand -hex 32`,
     );
   const keys = text.split(/\r\n?|\n/).flatMap((raw, at) => {
     const line = raw.trim();

@@ -10,8 +10,8 @@ export class CopyError extends Error {
 }
 
 /**
- * Waits for all that was written before on any node. Returns the server's reason if it has no
- * leader that answers: the latest writes may be missing then.
+ * Waits until the node has applied all earlier writes. Returns the server's error if no leader
+ * responds, in which case the latest writes may be missing.
  */
 export async function awaitWrites(client: RespClient): Promise<string | undefined> {
   const read = await client.call("EXISTS", "");
@@ -19,8 +19,8 @@ export async function awaitWrites(client: RespClient): Promise<string | undefine
 }
 
 /**
- * The pieces of a copy that RAFT.BACKUP has made, `bytes` in all. After each of them it rests as long
- * as that took. Throws CopyError.
+ * Yields the chunks of a RAFT.BACKUP copy, `bytes` in total. After each chunk it pauses for as long
+ * as the chunk took. Throws CopyError.
  */
 export async function* copyPieces(
   client: RespClient,
@@ -35,7 +35,7 @@ export async function* copyPieces(
     offset += piece.length;
     if (piece === "") break;
     yield piece;
-    // The node's other clients have the same loop, and often the same machine.
+    // Leave time for the node's other clients, which share its event loop.
     await setTimeout(performance.now() - beganMs);
   }
   if (offset !== bytes) throw new CopyError("the node sent less than it has");

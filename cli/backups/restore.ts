@@ -52,12 +52,12 @@ function restoreHelp(): string {
   return [
     "Usage: balsa restore FROM [FLAGS]",
     "",
-    "Makes a new data directory with the data of a backup. FROM is a file of balsa backup, or the",
-    "place that --backup-to names, which has the data of any moment: see balsa backups. balsa serve",
+    "Restores a backup to a new data directory. FROM is a file from balsa backup, or a location of",
+    "continuous backups, which allows point-in-time restore (see balsa backups). balsa serve",
     "--data DIR then runs a new cluster of one node; others may join it. The directory must be new",
     "or empty.",
     "",
-    "With --key, only the keys that match go back into the running cluster at --host and --port.",
+    "With --key, only matching keys are restored, into the running cluster at --host and --port.",
     "",
     flagHelp(RESTORE_FLAGS),
   ].join("\n");

@@ -13,7 +13,7 @@ import { backupUrl } from "../value_kinds.ts";
 import { sizeText } from "./format.ts";
 import { backupPlace } from "./place.ts";
 
-/** The text of `--at` and what else chooses the data. */
+/** The flags that select the data to restore, such as `--at`. */
 export interface Choice {
   readonly at: GivenMoment | undefined;
   readonly cluster: string | undefined;
@@ -26,8 +26,8 @@ export interface Choice {
 type PlaceSettings = Parameters<typeof backupPlace>[1];
 
 /**
- * What a user names as FROM: a file of `balsa backup`, or the place of `--backup-to`, which may be
- * the path of its directory. Throws UsageError if there is none.
+ * Resolves FROM: a file from `balsa backup`, or a backup location, given as a URL or a directory
+ * path. Throws UsageError if there is none.
  */
 export function sourceOf(from: string, settings: PlaceSettings): BackupPlace | { file: string } {
   if (/^s3:|^file:/.test(from)) {
@@ -56,7 +56,7 @@ export async function restoreSource(
   look?: RestoreOptions["look"],
 ): Promise<Result> {
   if ("file" in source) {
-    if (at !== undefined) throw new UsageError("--at: a file has the data of one moment only");
+    if (at !== undefined) throw new UsageError("--at: a backup file has only one restore point");
     if (chain !== undefined) throw new UsageError("--chain: a file has no chains");
     const { restoreFile } = await import("../../src/node/backups/restore_file.ts");
     const { info, clusterId }: Restored = await restoreFile({

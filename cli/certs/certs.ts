@@ -7,28 +7,28 @@ import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 import { CertificateFolder, type Owner } from "./folder.ts";
 
-/** No client takes a certificate of a longer time. */
+/** Some clients reject certificates with a longer validity. */
 const DAYS_DEFAULT = 825;
 const DAYS_MAX = 3650;
 /** The certificate for clients that need one. */
 const CLIENT: Owner = { name: "client", hosts: [] };
-/** So that a client on the node's own machine finds the name that it asks for. */
+/** Added to each node certificate, so that local clients can verify it. */
 const OWN_MACHINE = ["localhost", "127.0.0.1", "::1"];
 const NAME =
   /^(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?)*$/i;
 
 const CERTS_FLAGS = {
-  out: { kind: kinds.name("DIR"), help: "where the files go", notInEnvironment: true },
+  out: { kind: kinds.name("DIR"), help: "output directory", notInEnvironment: true },
   host: {
     kind: hosts(),
-    help: "names and addresses of a node; again for each further node",
+    help: "names and addresses of one node; repeat for each node",
     isRepeatable: true,
     notInEnvironment: true,
   },
   days: {
     kind: kinds.integer("N", 1, DAYS_MAX),
     default: DAYS_DEFAULT,
-    help: "how long the certificates are valid",
+    help: "validity of the certificates, in days",
     notInEnvironment: true,
   },
   renew: {
@@ -72,10 +72,10 @@ export function certsHelp(): string {
   return [
     "Usage: balsa certs --out DIR --host NAME,ADDRESS [--host NAME,ADDRESS …]",
     "",
-    "Makes an authority (ca.pem, ca.key), a certificate with its key for each node (named after",
-    "its first NAME) and one for clients (client.pem, client.key). With an authority in DIR, it",
-    "signs the new ones. Nothing is replaced without --renew, which keeps the names of a node",
-    "unless several are given; running nodes take new files by themselves.",
+    "Creates a CA (ca.pem, ca.key), a certificate and key for each node (named after its first",
+    "NAME), and a pair for clients (client.pem, client.key). An existing CA in DIR is reused.",
+    "Files are replaced only with --renew, which keeps a node's names unless several are given.",
+    "Running nodes reload changed files automatically.",
     "",
     flagHelp(CERTS_FLAGS),
   ].join("\n");
@@ -97,7 +97,7 @@ function toMake(folder: CertificateFolder, named: readonly Owner[]): readonly Ow
   if (twice !== undefined) throw new UsageError(`two nodes have the name ${twice}`);
   const present = names.find((name) => folder.has(name));
   if (present !== undefined) {
-    throw new UsageError(`${folder.pathOf(present)} is there already: --renew replaces it`);
+    throw new UsageError(`${folder.pathOf(present)} already exists: --renew replaces it`);
   }
   return folder.has(CLIENT.name) || names.includes(CLIENT.name) ? named : [...named, CLIENT];
 }
@@ -122,9 +122,9 @@ function ownerOf(text: string): Owner {
   const names = text.split(",").map((name) => name.trim().replace(/^\[(.*)\]$/, "$1"));
   const wrong = names.find((name) => isIP(name) === 0 && !(NAME.test(name) && name.length < 254));
   if (wrong !== undefined) {
-    throw new UsageError(`--host: ${JSON.stringify(wrong)} is no host name and no IP address`);
+    throw new UsageError(`--host: ${JSON.stringify(wrong)} is not a host name or an IP address`);
   }
-  // File names of Windows have no colon, and none of a star.
+  // Windows does not allow ":" or "*" in file names.
   const name = names[0].replaceAll(":", "-").replace("*", "any");
   if (name === "ca") {
     throw new UsageError("--host: ca.pem is the authority's: give another name first");

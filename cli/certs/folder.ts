@@ -10,7 +10,7 @@ import { readPemFile } from "../../src/runtime/text_file.ts";
 const AUTHORITY = "ca";
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
-/** Certificates are valid from a while ago, as clocks differ. */
+/** Certificates are backdated to allow for clock skew. */
 const EARLIER_MS = DAY_MS;
 
 /** The owner of a certificate: a node, or a client, which has no hosts. */
@@ -104,7 +104,7 @@ export class CertificateFolder {
       [this.pathOf(name, "key"), pem("PRIVATE KEY", secret), 0o600],
       [this.pathOf(name), pem("CERTIFICATE", certificate), 0o644],
     ] as const;
-    // A node may read the files at any time: it gets whole ones.
+    // Replace the files atomically, as a node may read them at any time.
     for (const [path, text, mode] of files) writeFileSync(`${path}.new`, text, { mode });
     for (const [path] of files) renameSync(`${path}.new`, path);
   }

@@ -8,7 +8,7 @@ import { AnswerError } from "../admin/cluster_client.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
-import { toldToStop } from "../serve/stop_signals.ts";
+import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 
 const PROGRESS_MS = 1000;
@@ -32,7 +32,7 @@ export async function check(args: readonly string[]): Promise<number> {
   }
   if (positionals.length > 0) throw new UsageError(`check takes flags only: ${positionals[0]}`);
   const endpoints = settings.addr.map((text) => endpointOf(text, settings));
-  const stop = toldToStop(["SIGHUP"]);
+  const stop = stopRequested(["SIGHUP"]);
   let lists: boolean;
   try {
     lists = await Promise.race([hasLists(endpoints, settings.timeout), stop.then(neverBegun)]);
@@ -55,7 +55,7 @@ export function checkHelp(): string {
     "",
     "Checks whether a store is linearizable: sends commands to all its addresses from many",
     "clients at once, and looks for one order of them that explains all replies. Kill, stop and",
-    "cut off nodes meanwhile. The store may be Balsa or any other that speaks RESP. A node that",
+    "partition nodes during the run. The store may be any RESP server. A node that",
     "refuses writes is only read. Keys begin with balsa-check: and are removed at the end.",
     "",
     "Exit code 0: linearizable. Exit code 1: not linearizable, with the smallest part of the",
@@ -72,7 +72,7 @@ function endpointOf(text: string, settings: Settings<typeof CHECK_FLAGS>): Endpo
 }
 
 function neverBegun(): never {
-  throw new AnswerError("told to stop before an address answered");
+  throw new AnswerError("interrupted before any address answered");
 }
 
 /**

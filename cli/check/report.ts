@@ -47,7 +47,7 @@ export function checkSummary(
     `verdict           ${word}`,
   ];
   if (why !== undefined) lines.push("", why);
-  if (complaints.length > 0) pushAll(lines, ["", "errors that were not expected:", ...complaints]);
+  if (complaints.length > 0) pushAll(lines, ["", "unexpected errors:", ...complaints]);
   return { text: lines.join("\n"), isGood };
 }
 
@@ -58,7 +58,7 @@ function wordFor({ counts, verdict, unread, complaints }: CheckResult): string {
   if (counts.reads === 0) return "none: nothing could be read";
   if (verdict.kind === "undecided") return verdict.kind;
   if (unread > 0) return `undecided: ${unread} keys could not be read in the end`;
-  return complaints.length > 0 ? "undecided: errors came that were not expected" : GOOD;
+  return complaints.length > 0 ? "undecided: there were unexpected errors" : GOOD;
 }
 
 function mostFrequent(refusals: ReadonlyMap<string, number>): [string, number][] {

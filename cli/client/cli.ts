@@ -70,7 +70,7 @@ export function cliHelp(): string {
     "Usage: balsa cli [FLAGS] [COMMAND [ARGUMENT…]]",
     "",
     "Sends one command and exits (code 1 after an error reply), runs the lines of standard input",
-    "when that is no terminal, or opens a prompt.",
+    "if it is not a terminal, or opens a prompt.",
     "",
     flagHelp(CLI_FLAGS),
     "",

@@ -7,7 +7,12 @@ export const CLI_FLAGS = {
   host: { kind: kinds.name("ADDRESS"), short: "h", default: "127.0.0.1", help: "server address" },
   port: { kind: kinds.integer("PORT", 1, 65_535), short: "p", default: 6379, help: "RESP port" },
   password: { kind: kinds.text("TEXT"), short: "a", help: "server password", secret: true },
-  pass: { kind: kinds.text("TEXT"), help: "the same", secret: true, notInEnvironment: true },
+  pass: {
+    kind: kinds.text("TEXT"),
+    help: "alias of --password",
+    secret: true,
+    notInEnvironment: true,
+  },
   user: { kind: kinds.name("NAME"), help: "user name, with --password", notInEnvironment: true },
   uri: {
     kind: kinds.text("URI"),
@@ -28,28 +33,28 @@ export const CLI_FLAGS = {
     kind: kinds.toggle(),
     short: "3",
     default: false,
-    help: "speak RESP3",
+    help: "use RESP3",
     notInEnvironment: true,
   },
   resp2: {
     kind: kinds.toggle(),
     short: "2",
     default: false,
-    help: "speak RESP2, also with --json",
+    help: "use RESP2, also with --json",
     notInEnvironment: true,
   },
   repeat: {
     kind: kinds.integer("N", -1, 2 ** 31 - 1),
     short: "r",
     default: 1,
-    help: "run the command so many times; -1 = for ever",
+    help: "run the command N times; -1 = forever",
     notInEnvironment: true,
   },
   interval: {
     kind: kinds.duration(),
     short: "i",
     default: 0,
-    help: "wait so long in between",
+    help: "delay between repetitions",
     notInEnvironment: true,
   },
   stdin: {
@@ -62,7 +67,7 @@ export const CLI_FLAGS = {
   "quoted-input": {
     kind: kinds.toggle(),
     default: false,
-    help: "read arguments in quotes with their escapes: '\"caf\\xe9\"'",
+    help: "parse quotes and escapes in arguments: '\"caf\\xe9\"'",
     notInEnvironment: true,
   },
   raw: {
@@ -92,13 +97,13 @@ export const CLI_FLAGS = {
   scan: {
     kind: kinds.toggle(),
     default: false,
-    help: "list all keys, in steps",
+    help: "list keys with SCAN",
     notInEnvironment: true,
   },
   pattern: {
     kind: kinds.text("PATTERN"),
     default: "*",
-    help: "which keys --scan lists",
+    help: "key pattern for --scan",
     notInEnvironment: true,
   },
   eval: {
@@ -109,7 +114,7 @@ export const CLI_FLAGS = {
   pipe: {
     kind: kinds.toggle(),
     default: false,
-    help: "send requests in Redis's wire format from standard input",
+    help: "send raw RESP requests from standard input",
     notInEnvironment: true,
   },
   "exit-code": {
@@ -122,12 +127,12 @@ export const CLI_FLAGS = {
   "no-auth-warning": {
     kind: kinds.toggle(),
     default: false,
-    help: "taken, for scripts written for redis-cli",
+    help: "ignored; accepted for redis-cli compatibility",
     notInEnvironment: true,
   },
   history: {
     kind: kinds.text("FILE"),
     defaultText: "~/.balsa_history",
-    help: 'where the prompt keeps its lines; "" = nowhere',
+    help: 'history file of the prompt; "" = none',
   },
 } as const satisfies FlagTable;

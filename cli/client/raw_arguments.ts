@@ -16,8 +16,8 @@ export function rawArguments(words: readonly string[]): Bytes[] {
     return raw;
   }
   throw new UsageError(
-    "an argument is not UTF-8, and this system does not tell its bytes: give it on standard input " +
-      "with -x, or in quotes with --quoted-input: '\"caf\\xe9\"'",
+    "an argument is not UTF-8, and this system does not provide its raw bytes: " +
+      "give it on standard input with -x, or in quotes with --quoted-input: '\"caf\\xe9\"'",
   );
 }
 
@@ -31,7 +31,9 @@ export function rawValue(flag: string, value: string): Bytes {
     const isFlag = word.startsWith(start) || word === `--${flag}`;
     if (isFlag && utf8Decode(raw) === value) return raw;
   }
-  throw new UsageError(`--${flag}: it is not UTF-8, and this system does not tell its bytes`);
+  throw new UsageError(
+    `--${flag}: it is not UTF-8, and this system does not provide its raw bytes`,
+  );
 }
 
 /**

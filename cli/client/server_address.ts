@@ -11,7 +11,7 @@ import { parseServerUri } from "./server_uri.ts";
 
 type CliSettings = Settings<typeof CLI_FLAGS>;
 
-/** Where a server is, and who asks. */
+/** The address of a server, and the credentials for it. */
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;

@@ -6,13 +6,13 @@ import * as kinds from "../value_kinds.ts";
 import { UsageError } from "../usage_error.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
 
-/** How a client speaks TLS, in redis-cli's words. */
+/** The TLS flags of a client, named as in redis-cli. */
 export const TLS_FLAGS = {
-  tls: { kind: kinds.toggle(), default: false, help: "speak TLS", notInEnvironment: true },
+  tls: { kind: kinds.toggle(), default: false, help: "connect with TLS", notInEnvironment: true },
   cacert: {
     kind: kinds.text("FILE"),
-    help: "authorities that sign the server's certificate (PEM)",
-    defaultText: "those of the system",
+    help: "CA certificates to verify the server (PEM)",
+    defaultText: "the system's",
     notInEnvironment: true,
   },
   cert: {
@@ -20,7 +20,11 @@ export const TLS_FLAGS = {
     help: "certificate of this client (PEM)",
     notInEnvironment: true,
   },
-  key: { kind: kinds.text("FILE"), help: "its key (PEM)", notInEnvironment: true },
+  key: {
+    kind: kinds.text("FILE"),
+    help: "private key of the certificate (PEM)",
+    notInEnvironment: true,
+  },
   insecure: {
     kind: kinds.toggle(),
     default: false,
@@ -31,7 +35,7 @@ export const TLS_FLAGS = {
 
 export type TlsSettings = Settings<typeof TLS_FLAGS>;
 
-/** What a TLS connection needs; undefined without TLS. Throws UsageError. */
+/** Returns the options of a TLS connection; undefined without TLS. Throws UsageError. */
 export function tlsOptions(
   settings: Partial<TlsSettings>,
   isAsked = settings.tls,

@@ -12,19 +12,19 @@ export interface DumpedKey {
   readonly expireAtMs: number | undefined;
 }
 
-/** The server refused a command without which nothing can be whole. */
+/** The server refused a command that the export requires. */
 export class RefusedError extends Error {
   override name = "RefusedError";
 }
 
 const SCAN_COUNT = "1000";
-/** Values that are asked for together come to about so much, if they are like those before. */
+/** The target size of a batch of values, estimated from the previous batch. */
 const BATCH_BYTES = 4 * 2 ** 20;
 const BATCH_KEYS_MAX = 500;
 const BATCH_KEYS_FIRST = 10;
 const TRANSACTION_KEYS = 50;
 
-/** Databases that hold keys, with how many. Throws RefusedError. */
+/** Returns the number of keys in each non-empty database. Throws RefusedError. */
 export async function databases(client: RespClient): Promise<Map<number, number>> {
   const info = textOf(await client.call("INFO", "keyspace"), "INFO");
   const found = info.matchAll(/^db(\d+):keys=(\d+)/gm);

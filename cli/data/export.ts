@@ -45,13 +45,13 @@ function tell(
   seconds: string,
 ): void {
   if (why !== undefined) {
-    console.error(`The file is not of one moment, if clients wrote meanwhile: ${why}`);
+    console.error(`The file may be inconsistent if clients wrote during the export: ${why}`);
   }
   console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
   console.log(loadedBy(counts, target));
   for (const line of limitsOf(counts, target)) console.error(line);
   if (isOfEarlierRelease) {
-    console.error("The node is of an earlier release, which does not report what streams need");
+    console.error("The node runs an earlier release, which does not report what streams need");
   }
 }
 
@@ -61,7 +61,7 @@ function exportHelp(): string {
     "Usage: balsa export FILE [FLAGS]",
     "",
     "Writes the keys of all databases and the functions of a running node or cluster to an RDB file:",
-    "all that was written before, as of one moment. Says which versions of Redis and Valkey load it.",
+    "a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.",
     "",
     flagHelp(EXPORT_FLAGS),
   ].join("\n");
@@ -70,12 +70,12 @@ function exportHelp(): string {
 interface Summary {
   readonly counts: WrittenCounts;
   readonly target: RdbTarget;
-  /** Why the file may not be of one moment. */
+  /** Why the file may not be a consistent snapshot. */
   readonly why?: string;
   readonly isOfEarlierRelease?: boolean;
 }
 
-/** Lets the server make the file, or makes it of single values if it cannot. */
+/** Has the server create the file, or falls back to dumping keys one by one. */
 async function writeData(
   client: RespClient,
   file: GrowingFile,
@@ -107,12 +107,12 @@ async function writeData(
   return {
     counts: { keys, newer, documents, streams86, streams88, ambiguous },
     target,
-    why: why && `the node has no leader that answers (${why})`,
+    why: why && `the node cannot reach a leader (${why})`,
     isOfEarlierRelease: made.length === 6,
   };
 }
 
-/** Shows how far the node is with its file until `making` ends. INFO on a second connection tells. */
+/** Shows the node's progress until `making` settles, by polling INFO on a second connection. */
 async function withProgress<T>(
   making: Promise<T>,
   address: ServerAddress,

@@ -5,7 +5,7 @@ import type { FlagTable } from "../flag.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
-/** Which server the data go to or come from. */
+/** The flags that select a server. */
 export const SERVER_FLAGS = {
   host: { ...CLI_FLAGS.host, help: "address of any node" },
   port: CLI_FLAGS.port,
@@ -16,12 +16,12 @@ export const SERVER_FLAGS = {
   ...TLS_FLAGS,
 } as const satisfies FlagTable;
 
-/** What `balsa import` takes. */
+/** The flags of `balsa import`. */
 export const IMPORT_FLAGS = {
   ...SERVER_FLAGS,
   data: {
     kind: kinds.name("DIR"),
-    help: "make this new data directory, without a server",
+    help: "import offline into this new data directory",
     notInEnvironment: true,
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
@@ -45,7 +45,7 @@ export const IMPORT_FLAGS = {
   "skip-modules": {
     kind: kinds.toggle(),
     default: false,
-    help: "it is no error that data of modules, and arrays, are left out",
+    help: "skip module data and arrays without an error",
     notInEnvironment: true,
   },
   "dry-run": {
@@ -56,12 +56,12 @@ export const IMPORT_FLAGS = {
   },
 } as const satisfies FlagTable;
 
-/** What `balsa export` takes. */
+/** The flags of `balsa export`. */
 export const EXPORT_FLAGS = {
   ...SERVER_FLAGS,
   for: {
     kind: kinds.choice(...RDB_TARGETS),
-    help: "the server that is to load the file; only needed when the command says so",
+    help: "server that will load the file; the output says when this is needed",
     notInEnvironment: true,
   },
 } as const satisfies FlagTable;

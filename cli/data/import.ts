@@ -47,7 +47,7 @@ export async function importData(args: readonly string[]): Promise<number> {
   }, what);
 }
 
-/** The server, unless none is asked for. Then the modules for it are not loaded. */
+/** The target server, if any. Without one, the client modules are not loaded. */
 async function addressOf(settings: ImportSettings): Promise<ServerAddress | undefined> {
   if (settings.data !== undefined && settings.uri === undefined) return undefined;
   return (await import("../client/server_address.ts")).serverAddress(settings);
@@ -58,9 +58,9 @@ function importHelp(): string {
   return [
     "Usage: balsa import FILE|DIR [FLAGS]",
     "",
-    "Brings the keys and functions of Redis or Valkey into a running node or cluster, or with --data",
+    "Imports keys and functions from Redis or Valkey into a running node or cluster, or with --data",
     "into a new data directory: from an RDB file, an append-only file, or the directory with the",
-    "data of a redis-server. - reads standard input. Exits with code 1 when something was left out.",
+    "data of a redis-server. - reads standard input. Exits with code 1 if anything was skipped.",
     "",
     flagHelp(IMPORT_FLAGS),
   ].join("\n");
@@ -120,7 +120,7 @@ class Import {
     return code;
   }
 
-  /** Imports an append-only log: an RDB file is made of what its commands lead to. */
+  /** Imports an append-only log by replaying it into a temporary RDB file. */
   async convert(source: Source, driver: Driver): Promise<number> {
     const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
     const directory = mkdtempSync(join(tmpdir(), "balsa-import-"));

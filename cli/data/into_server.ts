@@ -18,7 +18,7 @@ export interface ServerImport {
 }
 
 /**
- * Imports an RDB file into a running server. Returns what has ended it too early. Throws
+ * Imports an RDB file into a running server. Returns any error that stopped it. Throws
  * ConnectionError if there is no server.
  */
 export async function importIntoServer(task: ServerImport): Promise<string | undefined> {

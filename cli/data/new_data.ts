@@ -43,7 +43,7 @@ class Loading implements Destination {
     for (const library of this.#libraries) {
       const problem = replay.run(libraryCommand(library));
       if (problem === undefined) this.#tally.add(LIBRARY);
-      else this.#tally.omit("refused", "a library of functions", problem);
+      else this.#tally.omit("refused", "a function library", problem);
     }
     replay.finish();
     await storage.close();
@@ -55,8 +55,8 @@ class Loading implements Destination {
 }
 
 /**
- * Makes a data directory of what `fill` puts into it. If `fill` resolves to what is wrong with the
- * source, returns that, and there is no directory.
+ * Creates a data directory with the data that `fill` writes. If `fill` resolves to an error text,
+ * returns it and leaves no directory.
  */
 export async function makeData(
   path: string,

@@ -6,7 +6,7 @@ import { UsageError } from "../usage_error.ts";
 
 const CHUNK_BYTES = 2 ** 20;
 
-/** The programs that pack files, by the first bytes of what they write, in hex. */
+/** Compression formats, with their magic bytes in hex. */
 const PACKERS = [
   { name: "gzip", start: "1f8b", unpacker: () => zlib.createGunzip({ chunkSize: CHUNK_BYTES }) },
   {
@@ -24,14 +24,14 @@ const PACKERS = [
   readonly start: string;
   readonly unpacker?: () => Transform | undefined;
 }[];
-/** Where an archive of tar has these letters. */
+/** The offset of the magic string in a tar archive. */
 const TAR_AT = 257;
 const TAR = "ustar";
 const BACKUP = "balsa backup ";
 
 /**
- * The content of a file, which is unpacked if need be. `start`: its first bytes. `open` is told
- * whether it is packed. Throws UsageError if it is packed in a way that is not known.
+ * Returns the content of a file, decompressed if necessary. `start`: its first bytes. `open` is
+ * told whether it is compressed. Throws UsageError for an unsupported format.
  */
 export function unpacked(
   start: Buffer,
@@ -53,10 +53,10 @@ export function unpacked(
 /** Throws UsageError if this is the start of an archive, or of a file of `balsa backup`. */
 export function refuseOthers(start: Buffer, name: string): void {
   if (start.toString("latin1", TAR_AT, TAR_AT + TAR.length) === TAR) {
-    throw new UsageError(`${name} is an archive of tar: unpack it first`);
+    throw new UsageError(`${name} is a tar archive: unpack it first`);
   }
   if (start.toString("latin1", 0, BACKUP.length) === BACKUP) {
-    throw new UsageError(`${name} is a backup of Balsa: balsa restore reads it`);
+    throw new UsageError(`${name} is a Balsa backup: use balsa restore`);
   }
 }
 
@@ -69,7 +69,7 @@ export async function peek(
   async function* all() {
     for (let next = await first; !next.done; next = await pieces.next()) yield next.value;
   }
-  // Whoever reads on gets the error.
+  // The next read throws the error.
   const result = await first.catch(() => undefined);
   const start = result === undefined || result.done ? new Uint8Array() : result.value;
   return { start, chunks: all() };

@@ -1,11 +1,11 @@
 import process from "node:process";
 
 const INTERVAL_MS = 200;
-/** An estimate from less would jump about. */
+/** An earlier estimate would be unstable. */
 const ESTIMATE_AFTER_MS = 1_000;
 const LOG_INTERVAL_MS = 10_000;
 
-/** A line on the terminal that says how far a long command is. */
+/** The progress line of a long command. */
 export class Progress {
   readonly #isLogged: boolean;
   readonly #startedAtMs = performance.now();
@@ -19,7 +19,7 @@ export class Progress {
     this.#isLogged = isLogged;
   }
 
-  /** Shares count from 0 again, and so does the estimate. */
+  /** Resets the progress and the time estimate. */
   beginPhase(): void {
     this.#phaseAtMs = performance.now();
   }

@@ -15,22 +15,22 @@ import { keyName, LIBRARY, type Tally } from "./tally.ts";
 /** A library of functions, or a key with its value. */
 export type Restorable = RdbKey | Extract<RdbItem, { kind: "function" }>;
 
-/** Takes what a file holds. */
+/** Receives the items of a file. */
 export interface Destination {
-  /** It takes a collection that needs more memory in parts. */
+  /** Collections above this size are passed in parts. */
   readonly wholeBytesMax?: number;
   put(item: Restorable): Promise<void> | undefined;
-  /** Resolves when all is where it belongs, and counted. */
+  /** Resolves when all items are stored and counted. */
   finish(): Promise<void>;
 }
 
-/** Requests that are sent together: so many, or fewer when they are large. */
+/** The maximum number of requests in a batch. Large requests make smaller batches. */
 const BATCH_REQUESTS = 500;
 const BATCH_BYTES = 2 ** 20;
 /** Batches sent before the first is answered. */
 const BATCHES_UNDERWAY = 4;
 
-/** Errors of a cluster that elects a leader, or a server that starts: nothing has happened. */
+/** Transient errors during an election or startup. The command had no effect. */
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
 const RETRY_MS = 250;
 const RETRIES_MAX = 240;
@@ -41,7 +41,7 @@ const PARTS_SUFFIX = ":balsa-import-incomplete";
 
 interface Task {
   readonly request: readonly Bytes[];
-  /** What it brings, for messages. */
+  /** A description of the item, for messages. */
   readonly name: string;
   readonly type: string;
 }
@@ -142,7 +142,7 @@ export class Restorer implements Destination {
     this.#incomplete = undefined;
   }
 
-  /** Sends one request, and again while it is refused for a passing reason. */
+  /** Sends one request, and retries it after transient errors. */
   async #call(request: readonly Bytes[]): Promise<Reply> {
     for (let retry = 0;; retry++) {
       const [reply] = await this.#client.callAll([request]);
@@ -152,7 +152,7 @@ export class Restorer implements Destination {
     }
   }
 
-  /** All requests before go to the old database, also those that are sent again. */
+  /** All earlier requests, including retries, go to the previous database. */
   async #select(db: number): Promise<void> {
     await this.finish();
     const reply = await this.#client.call("SELECT", String(db));
@@ -163,7 +163,7 @@ export class Restorer implements Destination {
   async #send(): Promise<void> {
     if (this.#batch.length === 0) return;
     const sent = this.#settle(this.#batch);
-    // Who awaits it later gets its failure.
+    // The error is thrown where the promise is awaited.
     sent.catch(() => {});
     this.#underway.push(sent);
     this.#batch = [];
@@ -171,7 +171,7 @@ export class Restorer implements Destination {
     if (this.#underway.length >= BATCHES_UNDERWAY) await this.#underway.shift();
   }
 
-  /** Sends requests, and again those that came in a bad moment, until all have an answer. */
+  /** Sends requests, and retries those with transient errors until all are answered. */
   async #settle(tasks: readonly Task[]): Promise<void> {
     let left = tasks;
     for (let retry = 0; left.length > 0; retry++) {
@@ -205,7 +205,7 @@ function taskOf(item: Restorable, replaces: boolean): Task {
   if (item.kind === "function") {
     const policy = replaces ? "REPLACE" : "APPEND";
     const request = ["FUNCTION", "RESTORE", withFooter(item.content), policy];
-    return { request, name: "a library of functions", type: LIBRARY };
+    return { request, name: "a function library", type: LIBRARY };
   }
   const { key, db, type, content, version, expireAtMs = 0 } = item;
   const request = ["RESTORE", key, String(expireAtMs), withFooter(content, version), "ABSTTL"];

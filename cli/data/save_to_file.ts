@@ -28,11 +28,11 @@ export interface SaveCommand<Summary> {
     progress: Progress,
     settings: SaveSettings,
   ) => Promise<Summary>;
-  /** Tells what was saved. */
+  /** Reports what was saved. */
   readonly tell: (summary: Summary, path: string, seconds: string) => void;
 }
 
-/** Runs such a command. Returns the exit code. The file is there when it is whole, or not at all. */
+/** Runs such a command. Returns the exit code. The file is created atomically. */
 export async function saveToFile<Summary>(
   { name, operand, help: helpText, flags = SERVER_FLAGS, allDatabases, write, tell }: SaveCommand<
     Summary

@@ -44,7 +44,7 @@ export async function openSource(path: string): Promise<Source> {
   return ofFiles([path], isAof(fromUint8Array(start)));
 }
 
-/** A source of one file, which may have been made meanwhile. */
+/** A source with a single file, which may be a temporary one. */
 export function ofFiles(paths: readonly string[], isLog: boolean, note?: string): Source {
   let bytes: number | undefined = 0;
   for (const path of paths) {
@@ -105,7 +105,7 @@ async function contentStart(path: string): Promise<Buffer> {
     // The end of the loop closes the file.
     for await (const chunk of chunks) return startOf(chunk);
   } catch {
-    // Whoever reads the file tells what is wrong with it.
+    // The file's reader reports the error.
   }
   return Buffer.alloc(0);
 }
@@ -145,7 +145,7 @@ function ofDirectory(path: string): Source {
   const dump = dumps.includes("dump.rdb") ? "dump.rdb" : dumps[0];
   if (logs.length > 1 || (dump !== "dump.rdb" && dumps.length > 1)) {
     const found = [...logs, ...dumps.map((name) => join(path, name))];
-    throw new UsageError(`${path} has several files of data, name one: ${found.join(", ")}`);
+    throw new UsageError(`${path} has several data files, name one: ${found.join(", ")}`);
   }
   const [log] = logs;
   if (log === undefined && dump === undefined) {
@@ -207,7 +207,7 @@ function lineOf(line: string, manifest: string): ManifestLine {
   const words = splitArguments(line) ?? [];
   const fields = new Map(words.flatMap((word, i) => i % 2 === 0 ? [[word, words[i + 1]]] : []));
   const file = fields.get("file");
-  // The files stand beside the manifest.
+  // The files are in the manifest's directory.
   if (file === undefined || basename(file) !== file || !/^[bih]$/.test(fields.get("type") ?? "")) {
     throw new UsageError(`${manifest} has a line that cannot be read: ${utf8Decode(line)}`);
   }

@@ -2,8 +2,8 @@ import { maxOf } from "../../src/base/arrays.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { quoteBytes } from "../client/format_reply.ts";
 
-/** So many of each kind are told one by one. */
-const TOLD_MAX = 10;
+/** This many omissions of each kind are reported individually. */
+const REPORTED_MAX = 10;
 
 /** Why something in the file did not get into the server. */
 export type Omission = "exists" | "refused" | "module";
@@ -18,17 +18,17 @@ const OMISSIONS: Readonly<Record<Omission, string>> = {
 export class Tally {
   readonly #imported = new Map<string, number>();
   readonly #omitted = new Map<Omission, number>();
-  readonly #tell: (line: string) => void;
+  readonly #report: (line: string) => void;
   /** Keys whose time to live had ended. */
   expired = 0;
   keys = 0;
 
-  /** `tell` takes a line for each of the first omissions. */
-  constructor(tell: (line: string) => void) {
-    this.#tell = tell;
+  /** `report` receives a line for each of the first omissions. */
+  constructor(report: (line: string) => void) {
+    this.#report = report;
   }
 
-  /** Forgets all, for another attempt. */
+  /** Resets the counts for another attempt. */
   clear(): void {
     this.#imported.clear();
     this.#omitted.clear();
@@ -44,8 +44,8 @@ export class Tally {
   omit(why: Omission, what: string, reason: string): void {
     const count = (this.#omitted.get(why) ?? 0) + 1;
     this.#omitted.set(why, count);
-    if (count <= TOLD_MAX) this.#tell(`${what}: ${reason}`);
-    if (count === TOLD_MAX + 1) this.#tell("… (the others are only counted)");
+    if (count <= REPORTED_MAX) this.#report(`${what}: ${reason}`);
+    if (count === REPORTED_MAX + 1) this.#report("… (the others are only counted)");
   }
 
   omitted(why: Omission): number {

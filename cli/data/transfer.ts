@@ -10,7 +10,7 @@ import type { Destination, Restorable } from "./restorer.ts";
 import type { Source } from "./source.ts";
 import { keyCount, keyName, type Tally } from "./tally.ts";
 
-/** Picks what is asked for, and counts what cannot be imported. */
+/** Selects the requested items, and counts those that cannot be imported. */
 export class Selection {
   readonly #db: number | undefined;
   readonly #pattern: Bytes | undefined;
@@ -56,7 +56,7 @@ export class Selection {
   }
 }
 
-/** Reads an RDB file to its end. Returns what is wrong with it; all before that is restored. */
+/** Reads an RDB file to its end. Returns any error; items before the error are restored. */
 export async function transfer(
   source: Source,
   selection: Selection,

@@ -4,12 +4,12 @@ import process from "node:process";
 
 const INTERRUPTED = 130;
 /**
- * A file is synced after so many bytes. A long fsync at its end would delay those of a server on
+ * The bytes written between two syncs. One long fsync at the end would delay those of a server on
  * the same disk: by 300 ms for 100 MB.
  */
 const SYNC_BYTES = 256 * 1024;
 
-/** A file that grows at its end. */
+/** An append-only output file. */
 export class GrowingFile {
   readonly #file: FileHandle;
   #unsyncedBytes = 0;
@@ -25,7 +25,7 @@ export class GrowingFile {
     this.#unsyncedBytes += bytes.length;
     if (this.#unsyncedBytes < SYNC_BYTES) return;
     this.#unsyncedBytes = 0;
-    // The next bytes arrive meanwhile.
+    // The next bytes are received during the sync.
     this.#syncing = this.#file.sync();
     this.#syncing.catch(() => {}); // It is awaited above, or below.
   }
@@ -37,7 +37,7 @@ export class GrowingFile {
   }
 }
 
-/** Writes a file under another name, which it loses when it is whole and on disk. */
+/** Writes a temporary file, and renames it when it is complete and synced. */
 export async function writeWhole<T>(
   path: string,
   write: (file: GrowingFile) => Promise<T>,

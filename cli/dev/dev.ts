@@ -5,7 +5,7 @@ import { DevNode } from "./node.ts";
 import { type DevPlan, planDev } from "./plan.ts";
 import { LeaderWatch } from "./watch.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
-import { toldToStop } from "../serve/stop_signals.ts";
+import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 
 const HOST = "127.0.0.1";
@@ -35,8 +35,8 @@ export function devHelp(): string {
   return [
     "Usage: balsa dev [FLAGS]",
     "",
-    "Runs a cluster on this machine: each node a process, each on the next ports. Says who leads,",
-    "and stops all nodes at Ctrl-C. The next start with the same directory goes on with its data.",
+    "Runs a local cluster, with one process per node on consecutive ports, and reports leader",
+    "changes. Ctrl-C stops all nodes. Starting again with the same directory keeps the data.",
     "",
     flagHelp(DEV_FLAGS),
     "",
@@ -86,12 +86,12 @@ class DevCluster {
       const address = hostPort(HOST, respPort);
       console.log(`${name} leads (${address}, node ${leader.id}, term ${leader.term})`);
       this.#hasLeader = true;
-      this.#tellReady();
+      this.#reportReady();
     });
   }
 
   async run(): Promise<number> {
-    const told = toldToStop();
+    const told = stopRequested();
     // When the output is closed, there is no terminal left to press Ctrl-C in.
     process.stderr.on("error", () => {});
     process.stdout.on("error", () => this.#failed.resolve("the output was closed"));
@@ -128,10 +128,10 @@ class DevCluster {
   #ready(node: DevNode): void {
     this.#unready.delete(node);
     if (this.#unready.size === 0) this.#isFounded = true;
-    this.#tellReady();
+    this.#reportReady();
   }
 
-  #tellReady(): void {
+  #reportReady(): void {
     if (this.#isReadyTold || !this.#hasLeader || this.#unready.size > 0) return;
     this.#isReadyTold = true;
     console.log(`ready: redis-cli -p ${this.#plan.nodes[0].respPort} SET hello world`);

@@ -7,7 +7,7 @@ export const DEV_NODES_MAX = 9;
 export const DEV_FLAGS = {
   nodes: {
     kind: kinds.integer("N", 1, DEV_NODES_MAX),
-    help: "how many nodes",
+    help: "number of nodes",
     defaultText: "3, or as many as the directory holds",
     notInEnvironment: true,
   },
@@ -20,14 +20,14 @@ export const DEV_FLAGS = {
   port: {
     kind: kinds.integer("PORT", 1, 65_535 - DEV_NODES_MAX),
     default: 6379,
-    help: "RESP port of the first node; the others follow",
+    help: "RESP port of the first node; the others use the next ports",
   },
   "http-port": {
     kind: kinds.integer("PORT", 0, 65_535 - DEV_NODES_MAX),
     default: 8080,
     help: "HTTP port of the first node; 0 = off",
   },
-  password: { kind: kinds.text("TEXT"), help: "ask RESP clients for this password", secret: true },
+  password: { kind: kinds.text("TEXT"), help: "password for RESP clients", secret: true },
   "log-level": {
     kind: kinds.choice("debug", "info", "warn", "error"),
     default: "warn",

@@ -16,7 +16,7 @@ const LEADER_WAIT_MS = 15_000;
 export const startCluster: StartCluster = async (options = {}) => {
   const count = options.nodes ?? NODES_DEFAULT;
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
-    throw new RangeError(`nodes: ${count} is no whole number from 1 to ${NODES_MAX}`);
+    throw new RangeError(`nodes: ${count} is not a whole number from 1 to ${NODES_MAX}`);
   }
   const data = await dataDirectory(options.data);
   const token = options.token ?? randomToken();

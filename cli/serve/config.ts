@@ -20,7 +20,7 @@ const MIB = 1024 * 1024;
 const CACHE_SHARE = 1 / 16;
 const CACHE_MB_MIN = 8;
 const CACHE_MB_MAX = 128;
-/** What a busy node takes without large commands. */
+/** The memory that a busy node uses without large commands. */
 const PROGRAM_MB = 128;
 const COMMAND_MB_MIN = 4;
 const REPLIES_SHARE = 1 / 8;
@@ -85,8 +85,8 @@ export function defaultCacheMb(bytes: number): number {
 }
 
 /**
- * What a node can give a command, by its memory and the runtime's limit for values. Data take up to
- * eight times their size on the way to the disk.
+ * The node's memory limit for one command, from its memory and the runtime's heap limit. Data take
+ * up to eight times their size on the way to disk.
  */
 export function commandMemoryMb(bytes: number, heapBytes: number): number {
   const share = Math.min((bytes / MIB - PROGRAM_MB) / 8, heapBytes / MIB / 4);
@@ -149,7 +149,7 @@ function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefine
   };
 }
 
-/** Whether a server that is followed is reached by TLS from the start. */
+/** Whether replication from a Redis server uses TLS at startup. */
 function followsByTls(settings: Settings<typeof SERVE_FLAGS>): boolean {
   return givenParameters(settings)["tls-replication"] === "yes";
 }
@@ -187,7 +187,7 @@ function clusterSecrets(settings: Settings<typeof SERVE_FLAGS>): readonly string
   }
   if (old === "" && !isLoopback(settings.host)) {
     throw new UsageError(
-      `--old-cluster-secret is empty: whoever reaches ${settings.host} could join`,
+      `--old-cluster-secret is empty: anyone who can reach ${settings.host} could join`,
     );
   }
   return [secret, old];
@@ -199,7 +199,7 @@ function feedFrom(settings: Settings<typeof SERVE_FLAGS>): string {
   if (address === undefined) return "";
   if (!settings.replica) throw new UsageError("--feed-from is for replicas: add --replica");
   if (parseAddress(address) !== undefined) return address;
-  throw new UsageError(`--feed-from: ${JSON.stringify(address)} is no HOST:PORT`);
+  throw new UsageError(`--feed-from: ${JSON.stringify(address)} is not a HOST:PORT`);
 }
 
 function refuseWrongCluster(config: ServeConfig): void {
@@ -242,8 +242,8 @@ function refuseWildcards(config: ServeConfig, hasPeers: boolean): void {
       const name = hostOf(address);
       if (!isWildcard(name)) continue;
       throw new UsageError(
-        `${flag}: ${name} is no address that other nodes can connect to: ` +
-          "give the one of this machine in their network",
+        `${flag}: ${name} is not an address that other nodes can connect to: ` +
+          "use this machine's address in their network",
       );
     }
   }

@@ -13,7 +13,7 @@ const VOTERS_MAX = 9;
 export const SERVE_FLAGS = {
   config: {
     kind: kinds.name("FILE"),
-    help: "read settings from a redis.conf, or JSON with these names",
+    help: "configuration file: a redis.conf, or JSON with flag names",
     notInFile: true,
   },
   data: {
@@ -31,26 +31,26 @@ export const SERVE_FLAGS = {
   port: {
     kind: kinds.port(),
     default: 6379,
-    help: "RESP port; 0 picks a free one, or with --tls-port: off",
+    help: "RESP port; 0 = any free port, or off with --tls-port",
   },
   "http-port": {
     kind: kinds.portOrAuto(),
     default: 8080,
-    help: "HTTP port; 0 = off, auto picks a free one",
+    help: "HTTP port; 0 = off, auto = any free port",
   },
   "peer-port": {
     kind: kinds.port(),
-    help: "port for other nodes; 0 picks a free one",
+    help: "port for other nodes; 0 = any free port",
     defaultText: "port + 10000",
   },
   join: {
     kind: kinds.joinTargets(),
-    help: "nodes of the cluster, to join it or to find it where it moved",
+    help: "peer addresses used to join or rediscover the cluster",
   },
   replica: {
     kind: kinds.toggle(),
     default: false,
-    help: "join as a replica: it has all data and never votes",
+    help: "join as a read replica, which never votes",
   },
   "dns-server": {
     kind: kinds.addresses("ADDRESS[:PORT]", 53),
@@ -59,21 +59,21 @@ export const SERVE_FLAGS = {
   },
   "feed-from": {
     kind: kinds.text("HOST:PORT"),
-    help: "replica that sends this one its log",
+    help: "read replica to receive the log from",
     defaultText: "the leader",
   },
   "prefer-leader": {
     kind: kinds.toggle(),
     default: false,
-    help: "have this node lead when it is healthy",
+    help: "make this node the leader whenever it is healthy",
   },
   "bootstrap-expect": {
     kind: kinds.integer("N", 1, VOTERS_MAX),
-    help: "found a cluster of the N nodes that --join names",
+    help: "bootstrap a cluster of the N nodes in --join",
   },
   advertise: {
     kind: kinds.advertisedAddress(),
-    help: "where other nodes reach this one",
+    help: "address that other nodes connect to",
     defaultText: "host:peer-port",
   },
   "cluster-secret": {
@@ -83,7 +83,7 @@ export const SERVE_FLAGS = {
   },
   "old-cluster-secret": {
     kind: kinds.text("TEXT"),
-    help: "former secret, accepted too while it is being changed",
+    help: "previous secret, also accepted during a rotation",
     secret: true,
   },
   "request-timeout": {
@@ -94,76 +94,76 @@ export const SERVE_FLAGS = {
   },
   password: {
     kind: kinds.text("TEXT"),
-    help: "ask RESP clients for this password",
+    help: "password for RESP clients",
     aliases: ["requirepass"],
     secret: true,
   },
   token: {
     kind: kinds.text("TEXT"),
-    help: "ask HTTP clients for this token",
+    help: "token for HTTP clients",
     defaultText: "the password",
     secret: true,
   },
   "readonly-token": {
     kind: kinds.text("TEXT"),
-    help: "let HTTP clients with this token read only",
+    help: "token for read-only HTTP access",
     secret: true,
   },
   "cors-origin": {
     kind: kinds.text("ORIGINS"),
-    help: "origins (with commas) whose web pages may use HTTP; * = any",
+    help: "allowed CORS origins, comma-separated; * = any",
   },
   "http-host-names": {
     kind: kinds.text("NAMES"),
-    help: "public names that HTTP is served under without a token; * = any",
+    help: "public host names allowed when no token is set; * = any",
   },
   console: {
     kind: kinds.choice("on", "off"),
     default: "on",
-    help: "the console, a web page at /console of the HTTP port",
+    help: "web console at /console on the HTTP port",
   },
   replicaof: {
-    kind: kinds.serverPlace(),
-    help: "follow this Redis or Valkey, if the cluster has had no REPLICAOF",
+    kind: kinds.hostAndPort(),
+    help: "replicate this Redis or Valkey, until the first REPLICAOF",
     aliases: ["slaveof"],
   },
   "sentinel-name": {
     kind: kinds.text("NAME"),
-    help: "the one name of the master for clients of Redis Sentinel",
+    help: "master name for Redis Sentinel clients",
     defaultText: "any",
   },
   "tls-port": { kind: kinds.port(), help: "RESP port with TLS", defaultText: "off" },
   "https-port": { kind: kinds.port(), help: "HTTPS port", defaultText: "off" },
-  "tls-cert-file": { kind: kinds.text("FILE"), help: "certificate for TLS (PEM)" },
-  "tls-key-file": { kind: kinds.text("FILE"), help: "its key (PEM)" },
+  "tls-cert-file": { kind: kinds.text("FILE"), help: "TLS certificate (PEM)" },
+  "tls-key-file": { kind: kinds.text("FILE"), help: "private key of the certificate (PEM)" },
   "tls-ca-cert-file": {
     kind: kinds.text("FILE"),
-    help: "authorities for certificates of clients and nodes (PEM)",
+    help: "CA certificates to verify clients and nodes (PEM)",
   },
   "tls-auth-clients": {
     kind: kinds.choice("yes", "no", "optional"),
-    help: "if clients need a certificate",
-    defaultText: "yes with authorities, else no",
+    help: "require client certificates",
+    defaultText: "yes with a CA file, else no",
   },
   "tls-peers": {
     kind: kinds.choice("off", "optional", "required"),
     default: "off",
-    help: "TLS between nodes; optional: with those that can",
+    help: "TLS between nodes; optional allows plaintext",
   },
   insecure: {
     kind: kinds.toggle(),
     default: false,
-    help: "allow a --host that others reach without a password",
+    help: "allow a non-loopback --host without a password",
   },
   "cache-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
-    help: "memory for values in use",
-    defaultText: "a sixteenth of the machine's, 8 to 128",
+    help: "cache for keys and pages",
+    defaultText: "1/16 of memory, from 8 to 128",
   },
   "replies-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
-    help: "memory for long replies on their way",
-    defaultText: "an eighth of the machine's",
+    help: "memory for large replies being sent",
+    defaultText: "1/8 of memory",
   },
   "changes-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
@@ -173,42 +173,42 @@ export const SERVE_FLAGS = {
   maxclients: {
     kind: kinds.integer("N", 1, 1_000_000),
     default: MAXCLIENTS_DEFAULT,
-    help: "RESP connections at a time",
+    help: "maximum number of RESP connections",
   },
   timeout: {
     kind: kinds.duration(),
     default: 0,
-    help: "disconnect a client that is silent this long; 0 = never",
+    help: "disconnect clients that are idle this long; 0 = never",
   },
   "backup-to": {
     kind: kinds.backupUrl(),
-    help: "back up the cluster all the time, to a directory or a bucket",
+    help: "location for continuous backups: file:///DIR or s3://BUCKET",
   },
   "backup-keep": {
     kind: kinds.keepRules(),
     defaultText: "7d,4w",
-    help: "how long to keep any moment, then periodic snapshots",
+    help: "retention of point-in-time restore, then of snapshots",
   },
   "backup-every": {
     kind: kinds.duration(1000),
     default: 6 * 3_600_000,
     defaultText: "6h",
-    help: "time between two snapshots of a backup",
+    help: "interval between backup snapshots",
   },
   "backup-log-every": {
     kind: kinds.duration(100),
     default: 1000,
     defaultText: "1s",
-    help: "time between two uploads of the log to a backup",
+    help: "interval between log uploads",
   },
   "backup-endpoint": {
     kind: kinds.httpUrl(),
-    help: "for s3://: the server, if it is not Amazon's",
+    help: "S3 endpoint, if not Amazon's",
   },
-  "backup-region": { kind: kinds.name("REGION"), help: "for s3://: the region of the bucket" },
+  "backup-region": { kind: kinds.name("REGION"), help: "S3 region" },
   "backup-url-style": {
     kind: kinds.choice("host", "path"),
-    help: "S3: where URLs name the bucket",
+    help: "S3 addressing style",
     defaultText: "path with an endpoint, else host",
   },
   "backup-key-file": {
@@ -219,7 +219,7 @@ export const SERVE_FLAGS = {
   "log-writer": {
     kind: kinds.choice("auto", "inline", "worker"),
     default: "auto",
-    help: "where fsyncs run; auto: in a thread if they are slow",
+    help: "thread for log fsyncs; auto = a worker if they are slow",
   },
   "log-level": {
     kind: kinds.alsoNamed(kinds.choice("debug", "info", "warn", "error", "none"), {
@@ -232,7 +232,7 @@ export const SERVE_FLAGS = {
     help: "lowest level to log",
     aliases: ["loglevel"],
   },
-  "log-format": { kind: kinds.choice("text", "json"), default: "text", help: "form of log lines" },
+  "log-format": { kind: kinds.choice("text", "json"), default: "text", help: "log format" },
 } as const satisfies FlagTable & Record<string, Flag<unknown>>;
 
 /** The sections of `balsa serve --help`, by heading. Each flag is in exactly one. */

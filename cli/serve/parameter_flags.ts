@@ -31,8 +31,8 @@ export const CHANGEABLE: readonly string[] = CONFIG_PARAMETERS
   .filter((parameter) => !ACCEPTED_PARAMETERS.includes(parameter)).map(({ name }) => name);
 
 /**
- * Returns the parameters given at the start, with values as CONFIG GET shows them. What cannot be
- * changed keeps the value that holds.
+ * Returns the parameters given at the start, with values as CONFIG GET shows them. Immutable
+ * parameters keep their built-in value.
  */
 export function givenParameters(
   settings: Readonly<Record<string, unknown>>,

@@ -13,11 +13,11 @@ import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.
 import { settingsWithoutEffect } from "./without_effect.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
-import { toldToStop } from "./stop_signals.ts";
+import { stopRequested } from "./stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 
 const HELP_WIDTH = 92;
-const READY_LOOK_MS = 100;
+const READY_POLL_MS = 100;
 
 /** `balsa serve`: runs a node until it is stopped. Returns the exit code. */
 export async function serve(args: readonly string[]): Promise<number> {
@@ -89,12 +89,12 @@ export function serveHelp(): string {
     "Redis's parameters are flags too, with values as CONFIG SET takes them:",
     ...wrapped(CHANGEABLE.map((name) => `--${name}`)),
     "",
-    "These are accepted, but have no effect. A warning at the start gives the reason:",
+    "These are accepted, but have no effect. A warning at startup gives the reason:",
     ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
     "",
-    "Each flag is also an environment name (--http-port: BALSA_HTTP_PORT) and a key of the file",
-    'given with --config (JSON: {"http-port": 8080}, or a redis.conf). A flag wins over the',
-    "environment, the environment over the file.",
+    "Each flag is also an environment variable (--http-port: BALSA_HTTP_PORT) and a key in the",
+    '--config file (JSON: {"http-port": 8080}, or a redis.conf). Flags override the environment,',
+    "which overrides the file.",
   ].join("\n");
 }
 
@@ -126,7 +126,7 @@ async function run(
   process.on("uncaughtException", crash);
   process.on("unhandledRejection", crash);
 
-  const signalled = toldToStop();
+  const signalled = stopRequested();
   try {
     let server = await startServer(config, logger);
     process.on("SIGHUP", () => {
@@ -140,13 +140,17 @@ async function run(
     const stopped = Promise.race([server.stopped, stopping]);
     for (const line of listenerLines(config, server)) console.log(line);
     const serves = await Promise.race([server.ready.then(() => true), stopped.then(() => false)]);
-    if (serves) void tellReady(server);
+    if (serves) void reportReady(server);
     await stopped;
     while (server.joins.length > 0) {
       if (server.isUnused) {
-        logger.info("beginning anew, to join a cluster", { join: server.joins.join(",") });
+        logger.info("resetting the unused node to join a cluster", {
+          join: server.joins.join(","),
+        });
       } else {
-        logger.warn("it has data of its own and does not join another cluster");
+        logger.warn(
+          "this node has data and will not join another cluster: to join, use an empty --data",
+        );
       }
       server = await startServer(configToJoin(config, server), logger);
       await Promise.race([server.stopped, signalled.then(() => server.stop())]);
@@ -173,10 +177,10 @@ async function run(
  * Prints that the node is ready, once GET /ready says so too. A node that was told to join others,
  * but is alone in a cluster of its own, is not ready until it has met another node.
  */
-async function tellReady(server: RunningServer): Promise<void> {
+async function reportReady(server: RunningServer): Promise<void> {
   if (server.apart !== undefined) console.log(`balsa is ${server.apart}`);
   while (!await server.answers()) {
-    await new Promise((resolve) => setTimeout(resolve, READY_LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
   }
   console.log(READY_TEXT);
 }

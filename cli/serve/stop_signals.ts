@@ -14,7 +14,7 @@ export const STOP_AT_STDIN_END = "BALSA_STOP_AT_STDIN_END";
  * Resolves at the first SIGTERM, SIGINT or one of `more`, with the name of the signal. A second
  * signal exits the process at once.
  */
-export function toldToStop(more: readonly NodeJS.Signals[] = []): Promise<string> {
+export function stopRequested(more: readonly NodeJS.Signals[] = []): Promise<string> {
   return new Promise((resolve) => {
     let firstMs: number | undefined;
     for (const signal of ["SIGTERM", "SIGINT", ...more] as const) {

@@ -72,10 +72,10 @@ describe("commands that manage a cluster", () => {
 
   const MISUSED: [string[], string][] = [
     [["add"], "balsa: usage: balsa add [FLAGS] HOST:PEERPORT\n"],
-    [["add", "x"], 'balsa: "x" is no HOST:PEERPORT\n'],
+    [["add", "x"], 'balsa: "x" is not a HOST:PEERPORT\n'],
     [["remove", "1", "2"], "balsa: usage: balsa remove [FLAGS] NODE\n"],
     [["snapshot", "1"], "balsa: usage: balsa snapshot [FLAGS]\n"],
-    [["status", "x"], 'balsa: "x" is no HOST:PORT of a node\n'],
+    [["status", "x"], 'balsa: "x" is not a HOST:PORT of a node\n'],
     [["status", "--jsn"], "balsa: unknown flag --jsn (did you mean --json?)\n"],
   ];
   for (const [args, message] of MISUSED) {

@@ -89,7 +89,7 @@ test("a file that is packed in another way is told how, also in a pipe", async (
   const piped = await runBalsa(["import", "-", "--data", data], {}, "BZh91AY&SY");
   expect(piped.stderr).toContain("standard input is packed with bzip2: unpack it first");
   const backup = await runBalsa(["import", "-", "--data", data], {}, "balsa backup 1\n{}\n");
-  expect(backup.stderr).toContain("is a backup of Balsa: balsa restore reads it");
+  expect(backup.stderr).toContain("is a Balsa backup: use balsa restore");
   expect(existsSync(data)).toBe(false);
 });
 

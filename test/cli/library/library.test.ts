@@ -56,7 +56,7 @@ test("startBalsa takes 0 for a free port, and says which port is taken", async (
 test("startCluster refuses numbers of nodes that make no cluster", async () => {
   for (const nodes of [0, -1, 2.5, 10, NaN]) {
     await expect(startCluster({ nodes })).rejects.toThrow(
-      `nodes: ${nodes} is no whole number from 1 to 9`,
+      `nodes: ${nodes} is not a whole number from 1 to 9`,
     );
   }
 });
