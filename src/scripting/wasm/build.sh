@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# Makes lua_wasm.json out of the Lua in a source tree of Redis 7.0.15, and the C files beside this.
+# Builds lua_wasm.json from the Lua in a source tree of Redis 7.0.15 and the C files in this folder.
+# With --check it writes nothing, and exits with 1 unless the build equals the committed module.
 #
-#   apt-get source redis                               # or the release of redis.io
+#   apt-get source redis        # Debian 12: its patches fix CVEs in Lua, and are required
 #   apt-get install clang-14 lld-14 wasi-libc libclang-rt-14-dev-wasm32
-#   src/scripting/wasm/build.sh redis-7.0.15
+#   src/scripting/wasm/build.sh [--check] redis-7.0.15
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-lua=$(cd "${1:?usage: build.sh REDIS-SOURCE}/deps/lua/src" && pwd)
+mode=write
+if [[ ${1:-} == --check ]]; then mode=check && shift; fi
+lua=$(cd "${1:?usage: build.sh [--check] REDIS-SOURCE}/deps/lua/src" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp "$lua"/*.[ch] "$work"
@@ -107,13 +110,21 @@ clang-14 --target=wasm32-wasi -O2 -std=gnu11 -DNDEBUG -DLUA_USELONGLONG -DSTRUCT
   -ffunction-sections -Wl,--no-entry,--gc-sections,--strip-all,--stack-first,-z,stack-size=4194304 \
   -Wl,--export-table,--export=__stack_pointer,--export=__heap_base,--allow-undefined \
   -o lua.wasm "${core[@]/%/.c}" "$here"/{memory,values,redis_api,main}.c -lm
-node - lua.wasm "$here/lua_wasm.json" <<'JS'
+node - lua.wasm "$here/lua_wasm.json" "$mode" <<'JS'
 const { readFileSync, writeFileSync } = require("node:fs");
-const { deflateRawSync } = require("node:zlib");
+const { deflateRawSync, inflateRawSync } = require("node:zlib");
 const { createHash } = require("node:crypto");
-const [wasm, out] = process.argv.slice(2);
+const [wasm, out, mode] = process.argv.slice(2);
 const bytes = readFileSync(wasm);
 const sha256 = createHash("sha256").update(bytes).digest("hex");
+if (mode === "check") {
+  // Compare the modules, since the compressed bytes depend on the version of zlib.
+  const committed = JSON.parse(readFileSync(out, "utf8"));
+  const isSame = committed.sha256 === sha256 && committed.bytes === bytes.length &&
+    inflateRawSync(Buffer.from(committed.data, "base64")).equals(bytes);
+  console.log(`lua_wasm.json ${isSame ? "matches" : "differs from"} its sources (sha256 ${sha256})`);
+  process.exit(isSame ? 0 : 1);
+}
 const data = deflateRawSync(bytes, { level: 9 }).toString("base64");
 writeFileSync(out, JSON.stringify({ bytes: bytes.length, sha256, data }) + "\n");
 console.log(`${bytes.length} bytes, ${data.length} in base64, sha256 ${sha256}`);
