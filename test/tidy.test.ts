@@ -300,6 +300,7 @@ describe("the repository", () => {
     const visible = [...top].filter((name) => !name.startsWith(".")).sort();
     const allowed = ["LICENSE", "README.md", "cli", "compile.sh", "deno.json", "package-lock.json"];
     allowed.push("package.json", "src", "test", "console", "deploy", "docs");
+    allowed.push("CONTRIBUTING.md", "SECURITY.md");
     expect(visible.filter((name) => !allowed.includes(name))).toEqual([]);
     expect([...top].filter((name) => name.startsWith(".")).sort()).toEqual([".ci", ".gitignore"]);
   });

@@ -1,10 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe as describeFlag } from "../../cli/flags.ts";
-import { SERVE_FLAGS } from "../../cli/serve/flags.ts";
+import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "../../cli/serve/flags.ts";
+import { FAMILIES } from "../../src/node/metric_families.ts";
 
 function page(path: string): string {
   return readFileSync(fileURLToPath(new URL(`../../${path}`, import.meta.url).href), "utf8");
@@ -17,9 +18,16 @@ function rowsOf(path: string): string[][] {
     .map((line) => line.split(/(?<!\\)\|/).slice(1, -1).map((cell) => cell.trim()));
 }
 
+/** Returns the anchors of a page's headings. */
+function anchorsOf(path: string): string[] {
+  return [...page(path).matchAll(/^#+ (.*)$/gm)]
+    .map(([, heading]) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-"));
+}
+
 describe("the documentation", () => {
   test("its table of flags is that of the program", () => {
-    const expected = Object.entries(SERVE_FLAGS).map(([name, flag]) => {
+    const expected = Object.values(SERVE_FLAG_GROUPS).flat().map((name) => {
+      const flag = SERVE_FLAGS[name];
       const placeholder = flag.kind.placeholder.replaceAll("|", "\\|");
       return [`\`--${name}${placeholder ? " " + placeholder : ""}\``, describeFlag(flag)];
     });
@@ -43,6 +51,31 @@ describe("the documentation", () => {
         /^`[@a-z]/.test(first) && page("package.json").includes(first.replaceAll("`", '"') + ":")
       );
     expect(listed.sort()).toEqual(names.map((name) => `\`${name}\``).sort());
+  });
+
+  test("its table of metrics is that of the program", () => {
+    const listed = rowsOf("docs/metrics.md").filter(([first]) => /^`balsa_\w+`$/.test(first))
+      .map(([name, type]) => `${name} ${type}`);
+    expect(listed.sort()).toEqual(FAMILIES.map(({ name, type }) => `\`${name}\` ${type}`).sort());
+  });
+
+  test("its alerts use only metrics that exist", () => {
+    const names = new Set(FAMILIES.map(({ name }) => name));
+    const used = page("docs/metrics.md").match(/\bbalsa_\w+/g) ?? [];
+    expect(used.filter((name) => !names.has(name.replace(/_(bucket|count|sum)$/, "")))).toEqual([]);
+  });
+
+  test("its links lead to headings", () => {
+    const names = readdirSync(fileURLToPath(new URL("../../docs", import.meta.url).href));
+    const pages = names.filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`);
+    const broken = ["README.md", ...pages].flatMap((path) =>
+      [...page(path).matchAll(/\]\(([^)#:]*)#([^)]+)\)/g)]
+        .filter(([, target, anchor]) =>
+          !anchorsOf(target === "" ? path : join(dirname(path), target)).includes(anchor)
+        )
+        .map(([link]) => `${path}: ${link}`)
+    );
+    expect(broken).toEqual([]);
   });
 
   test("its links lead to files", () => {
