@@ -29,7 +29,7 @@ export function readConfigFile(
     if (!isSetting(table, name)) throw unknownName(table, name, `${path}: unknown key`);
     const where = `${path}: "${name}"`;
     if (!table[name].secret && typeof value === "string" && hasControlCharacter(value)) {
-      throw new UsageError(`${where}: holds a control character: write a backslash as \\\\`);
+      throw new UsageError(`${where}: contains a control character: write a backslash as \\\\`);
     }
     settings[name] = checkedValue(table[name], value, where);
   }

@@ -92,9 +92,9 @@ function consequences(facts: RecoveryFacts): string[] {
     "What this means:",
     "- Lost: every write that never reached this node, even if it was acknowledged.",
     unconfirmed === 0
-      ? "- Kept: all that this node has."
-      : `- Kept: all that this node has. Of its last ${unconfirmed} entries it is not known whether ` +
-        "their\n  clients were told OK: they take effect in any case.",
+      ? "- Kept: all data on this node."
+      : `- Kept: all data on this node. Its last ${unconfirmed} entries are applied, although ` +
+        "they\n  may not have been acknowledged.",
     "- The other members belong to the old cluster and are refused from now on: wipe their data",
     "  directories, then let them join with --join.",
     "",

@@ -135,8 +135,8 @@ async function add(client: ClusterClient, [address]: readonly string[]): Promise
   return {
     fields: { id },
     lines: [
-      `node ${id} at ${address} is admitted as a learner`,
-      `it is started with: balsa serve --join ${others.join(",")} (and its other flags)`,
+      `node ${id} at ${address} was added as a learner`,
+      `start it with: balsa serve --join ${others.join(",")} (and its other flags)`,
     ],
   };
 }

@@ -86,7 +86,7 @@ const HEADINGS = ["node", "address", "role", "link", "log", "match", "lag", "app
 /** Formats the report as text. */
 export function reportText(report: StatusReport, askedAt: string): string {
   const { clusterId, nodeId, role, term, leader, commit, applied, lastIndex } = report;
-  const leads = leader === 0 ? "nobody leads" : `node ${leader} leads`;
+  const leads = leader === 0 ? "no leader" : `node ${leader} leads`;
   const rows = report.members.map((member) => [
     `${member.id}`,
     member.address,
@@ -108,7 +108,7 @@ export function reportText(report: StatusReport, askedAt: string): string {
   ];
   if (report.backup !== undefined) lines.push("", backupLine(report.backup));
   if (role !== "leader" && !report.members.some(({ match }) => match !== undefined)) {
-    lines.push("", "Only the leader knows the columns log, match and lag: ask it (-h, -p).");
+    lines.push("", "Only the leader reports log, match and lag: connect to it with -h and -p.");
   }
   lines.push("");
   if (report.problems.length === 0) lines.push("no problems");

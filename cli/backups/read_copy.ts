@@ -38,7 +38,7 @@ export async function* copyPieces(
     // Leave time for the node's other clients, which share its event loop.
     await setTimeout(performance.now() - beganMs);
   }
-  if (offset !== bytes) throw new CopyError("the node sent less than it has");
+  if (offset !== bytes) throw new CopyError("the node sent an incomplete copy");
 }
 
 export function copyRefusal(reply: Reply): CopyError {

@@ -54,7 +54,7 @@ export async function certs(args: readonly string[]): Promise<number> {
   const isNew = !folder.hasAuthority;
   const authority = isNew ? await folder.makeAuthority() : await folder.readAuthority();
   if (isNew) {
-    console.log(`${folder.pathOf("ca")}  the authority; ca.key signs: keep it off the nodes`);
+    console.log(`${folder.pathOf("ca")}  the CA certificate; keep its key, ca.key, off the nodes`);
   }
   for (const owner of owners) {
     const until = (await folder.certify(authority, owner, days)).toISOString().slice(0, 10);
@@ -127,7 +127,7 @@ function ownerOf(text: string): Owner {
   // Windows does not allow ":" or "*" in file names.
   const name = names[0].replaceAll(":", "-").replace("*", "any");
   if (name === "ca") {
-    throw new UsageError("--host: ca.pem is the authority's: give another name first");
+    throw new UsageError("--host: the name ca is reserved for the CA: put another name first");
   }
   return { name, hosts: [...new Set([...names, ...OWN_MACHINE])] };
 }

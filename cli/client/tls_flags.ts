@@ -42,7 +42,7 @@ export function tlsOptions(
 ): ConnectionOptions | undefined {
   if (isAsked !== true) return undefined;
   if ((settings.cert === undefined) !== (settings.key === undefined)) {
-    throw new UsageError("--cert and --key go together");
+    throw new UsageError("--cert and --key must be given together");
   }
   return {
     ca: fileAt("cacert", settings),

@@ -112,7 +112,7 @@ class Import {
     );
     if (failure !== undefined) {
       this.#progress.clear();
-      console.error(`balsa: ${failure}; ${data} is not made`);
+      console.error(`balsa: ${failure}; ${data} was not created`);
       return 1;
     }
     const code = this.#report(undefined);
@@ -148,7 +148,7 @@ class Import {
     } catch (error) {
       if (!(error instanceof RdbFileError)) throw error;
       this.#progress.clear();
-      console.error(`balsa: ${error.message}; nothing is imported`);
+      console.error(`balsa: ${error.message}; nothing was imported`);
       return 1;
     } finally {
       process.off("exit", remove);

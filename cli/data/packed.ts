@@ -42,7 +42,7 @@ export function unpacked(
   if (packer === undefined) return { isPacked: false, chunks: open(false) };
   const unpacker = "unpacker" in packer ? packer.unpacker() : undefined;
   if (unpacker === undefined) {
-    throw new UsageError(`${name} is packed with ${packer.name}: unpack it first`);
+    throw new UsageError(`${name} is compressed with ${packer.name}: decompress it first`);
   }
   const chunks = open(true);
   const stream = chunks instanceof Readable ? chunks : Readable.from(chunks);

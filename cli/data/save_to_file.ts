@@ -68,7 +68,7 @@ export async function saveToFile<Summary>(
     const isKnown = error instanceof ConnectionError || error instanceof RefusedError ||
       error instanceof CopyError || (error instanceof Error && "code" in error);
     if (!isKnown) throw error;
-    console.error(`balsa: ${error.message}; ${path} is not written`);
+    console.error(`balsa: ${error.message}; ${path} was not written`);
     return 1;
   } finally {
     client?.close();

@@ -81,7 +81,7 @@ class DevCluster {
     this.#unready = new Set(this.#nodes);
     const watched = plan.nodes.map(({ respPort }) => ({ host: HOST, port: respPort }));
     this.#watch = new LeaderWatch(watched, password, (leader) => {
-      if (leader === undefined) return console.log("nobody leads");
+      if (leader === undefined) return console.log("no leader");
       const { name, respPort } = plan.nodes[leader.node];
       const address = hostPort(HOST, respPort);
       console.log(`${name} leads (${address}, node ${leader.id}, term ${leader.term})`);
@@ -116,7 +116,7 @@ class DevCluster {
     const timer = setTimeout(() => {
       for (const node of this.#nodes) {
         if (!node.isRunning) continue;
-        console.error(`${node.plan.name} does not stop: killed`);
+        console.error(`${node.plan.name} did not stop in time and was killed`);
         node.kill();
       }
     }, STOP_MS);

@@ -88,7 +88,7 @@ async function leaderOf(
     if (latest > 0) return terms.indexOf(latest);
     await sleep(clock, LOOK_MS);
   }
-  throw new Error("No node leads: a majority of the nodes must run");
+  throw new Error("There is no leader: a majority of the nodes must be running");
 }
 
 /** The term in which the node leads; 0 when it does not lead. */

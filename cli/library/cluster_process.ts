@@ -61,7 +61,7 @@ export class ClusterProcess {
         const end = (reason: string) => {
           if (this.#child === child) this.#child = undefined;
           ended();
-          reject(new Error(`A node ended before it served (${reason}): ${lines.join(" / ")}`));
+          reject(new Error(`A node exited before it was ready (${reason}): ${lines.join(" / ")}`));
         };
         child.on("error", (error) => end(error.message));
         child.on("exit", (code, signal) => end(signal ?? `exit code ${code}`));

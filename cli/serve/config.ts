@@ -158,7 +158,7 @@ function sourceTls(settings: Settings<typeof SERVE_FLAGS>): SourceTls {
   const certFile = settings["tls-cert-file"] ?? "";
   const keyFile = settings["tls-key-file"] ?? "";
   if ((certFile === "") !== (keyFile === "")) {
-    throw new UsageError("--tls-cert-file and --tls-key-file need each other");
+    throw new UsageError("--tls-cert-file and --tls-key-file must be given together");
   }
   return { certFile, keyFile, caFile: settings["tls-ca-cert-file"] ?? "" };
 }

@@ -59,7 +59,7 @@ export const SERVE_FLAGS = {
   },
   "feed-from": {
     kind: kinds.text("HOST:PORT"),
-    help: "read replica to receive the log from",
+    help: "read replica that supplies the log",
     defaultText: "the leader",
   },
   "prefer-leader": {

@@ -134,7 +134,7 @@ describe("parseCommandLine", () => {
     [{ file: '{"data": 5}' }, 'balsa.json: "data": 5 must be text: put it in quotes'],
     [
       { file: '{"data": "C:\\new"}' },
-      'balsa.json: "data": holds a control character: write a backslash as \\\\',
+      'balsa.json: "data": contains a control character: write a backslash as \\\\',
     ],
     [{ file: '{"port": null}' }, `balsa.json: "port": null ${PORTS}: or leave it out`],
     [{ file: '{"prot": 1}' }, 'balsa.json: unknown key "prot" (did you mean "port"?)'],

@@ -62,7 +62,7 @@ describe("commands that manage a cluster", () => {
   test("balsa add admits a learner, balsa remove takes it out again by its address", async () => {
     const added = await run("add", "127.0.0.1:1");
     expect(added).toMatchObject({ code: 0, stderr: "" });
-    expect(added.stdout).toMatch(/^node \d+ at 127\.0\.0\.1:1 is admitted as a learner\n.*--join /);
+    expect(added.stdout).toMatch(/^node \d+ at 127\.0\.0\.1:1 was added as a learner\n.*--join /);
     const shown = await run("status");
     expect(shown.stdout).toMatch(/ 127\.0\.0\.1:1 +learner +down /);
     expect(shown.stdout).toContain("(127.0.0.1:1) is not connected");

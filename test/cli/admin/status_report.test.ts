@@ -142,7 +142,7 @@ node  address         role    link   log  match  lag  applied  digest
    1  10.0.0.1:16379  leader  up       -      -    -        -  -
    2  10.0.0.2:16379  voter   asked    -      -    -       12  00c0ffee
 
-Only the leader knows the columns log, match and lag: ask it (-h, -p).
+Only the leader reports log, match and lag: connect to it with -h and -p.
 
 warning: two voters: losing either one stops writes
   [two_voters] Add a third voter.`,

@@ -70,7 +70,9 @@ test("a cluster is backed up all the time, and restored to any moment", async ()
   const listed = await runBalsa(["backups", place, "--json", ...secret]);
   const [archive] = JSON.parse(listed.stdout);
   expect(archive.to.index).toBeGreaterThan(indexes[3][0]);
-  expect((await runBalsa(["backups", place, ...secret])).stdout).toContain("any moment from 20");
+  expect((await runBalsa(["backups", place, ...secret])).stdout).toContain(
+    "restore points from 20",
+  );
 
   const restored = async (name: string, at: string) => {
     const into = ["--data", join(directory, name), "--at", at];

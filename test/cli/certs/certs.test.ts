@@ -32,7 +32,7 @@ test("certs makes an authority and a pair for each node, replaces only by --rene
   const before = certificate(at("a.internal.pem")).serialNumber;
   const again = await runBalsa(["certs", "--out", out, "--host", "a.internal"]);
   expect(again.code).toBe(2);
-  expect(again.stderr).toContain("a.internal.pem is there already");
+  expect(again.stderr).toContain("a.internal.pem already exists");
   expect(certificate(at("a.internal.pem")).serialNumber).toBe(before);
 
   expect((await runBalsa(["certs", "--out", out, "--renew"])).code).toBe(0);
@@ -68,8 +68,8 @@ test("certs says what is wrong with its flags", async () => {
   const cases: [string[], string][] = [
     [["--host", "a"], "--out DIR"],
     [["--out", out], "--host NAME,ADDRESS"],
-    [["--out", out, "--host", "a b/c"], '"b/c" is no host name'],
-    [["--out", out, "--host", "a,", "--host", "b"], '"" is no host name'],
+    [["--out", out, "--host", "a b/c"], '"b/c" is not a host name'],
+    [["--out", out, "--host", "a,", "--host", "b"], '"" is not a host name'],
     [["--out", out, "--host", "a", "--host", "a"], "two nodes have the name a"],
     [["--out", out, "--renew"], "nothing to renew"],
   ];

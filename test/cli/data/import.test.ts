@@ -141,7 +141,7 @@ describe("balsa import", () => {
     expect(await run("import", path, ...port)).toMatch(/^1 balsa: The server refuses: NOAUTH/);
     expect(await run("export", "-")).toMatch(/^2 balsa: export takes the name of one file/);
     expect(await run("export", directory, ...port, ...password)).toBe(
-      `1 balsa: it is a directory; ${directory} is not written\n`,
+      `1 balsa: it is a directory; ${directory} was not written\n`,
     );
   });
 
@@ -158,7 +158,10 @@ describe("balsa import", () => {
     await cli("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-raft.backup");
     const reader = ["--user", "reader", "-a", "pw"];
     const byKey = await runBalsa(["export", join(directory, "by-key.rdb"), ...port, ...reader]);
-    expect(byKey).toMatchObject({ code: 0, stderr: expect.stringContaining("not of one moment") });
+    expect(byKey).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("may be inconsistent"),
+    });
     expect(byKey.stdout).toStartWith("3 keys exported");
     rmSync(join(directory, "by-key.rdb"));
     await cli("FLUSHALL");

@@ -77,17 +77,19 @@ test("a file that is packed in another way is told how, also in a pipe", async (
   tar.write("dump.rdb");
   tar.write("ustar", 257);
   const starts = { bzip2: "425a683931", xz: "fd377a585a000004", zip: "504b03041400" };
-  const files: [string, Buffer][] = [["an archive of tar", tar], ["tar", gzipSync(tar)]];
+  const files: [string, Buffer][] = [["a tar archive", tar], ["tar archive", gzipSync(tar)]];
   for (const [name, hex] of Object.entries(starts)) files.push([name, Buffer.from(hex, "hex")]);
   for (const [name, bytes] of files) {
     const path = join(directory, "dump.packed");
     writeFileSync(path, bytes);
     const told = await runBalsa(["import", path, "--data", data]);
     expect(told).toMatchObject({ code: 2, stdout: "" });
-    expect(told.stderr).toMatch(new RegExp(`^balsa: ${path} is .*${name}: unpack it first`));
+    expect(told.stderr).toMatch(
+      new RegExp(`^balsa: ${path} is .*${name}: (unpack|decompress) it first`),
+    );
   }
   const piped = await runBalsa(["import", "-", "--data", data], {}, "BZh91AY&SY");
-  expect(piped.stderr).toContain("standard input is packed with bzip2: unpack it first");
+  expect(piped.stderr).toContain("standard input is compressed with bzip2: decompress it first");
   const backup = await runBalsa(["import", "-", "--data", data], {}, "balsa backup 1\n{}\n");
   expect(backup.stderr).toContain("is a Balsa backup: use balsa restore");
   expect(existsSync(data)).toBe(false);
@@ -126,11 +128,11 @@ test("a damaged file makes no directory", async () => {
   expect(await importFile(file.slice(0, -12))).toEqual({
     code: 1,
     stdout: "",
-    stderr: `balsa: the file is cut off at byte ${file.length - 12}; ${data} is not made\n`,
+    stderr: `balsa: the file is cut off at byte ${file.length - 12}; ${data} was not created\n`,
   });
   expect(await importFile(fileOf([[0, "a", TEXT], [0, "a", TEXT]]))).toMatchObject({
     code: 1,
-    stderr: `balsa: the file has two keys of the same name; ${data} is not made\n`,
+    stderr: `balsa: the file has two keys of the same name; ${data} was not created\n`,
   });
   expect(existsSync(data)).toBe(false);
 });

@@ -174,18 +174,20 @@ describe("serveConfig of a cluster node", () => {
     ]
   ) {
     test(`--advertise ${host} is refused`, () => {
-      expect(() => configOf("--advertise", host)).toThrow(/^--advertise: .*no address that other/);
+      expect(() => configOf("--advertise", host)).toThrow(
+        /^--advertise: .*not an address that other/,
+      );
     });
   }
   for (const host of ["fd00::1]", "[fd00::x]", "", "a:", "a:b", "http://a"]) {
-    test(`--advertise=${host} is no address`, () => {
+    test(`--advertise=${host} is not an address`, () => {
       expect(() => configOf(`--advertise=${host}`)).toThrow(
         /^--advertise: .*must be HOST or HOST:/,
       );
     });
   }
   test("a wildcard among the addresses to join is refused", () => {
-    expect(() => configOf("--join", "a:1,0.0.0.0:2")).toThrow(/^--join: 0.0.0.0 is no address/);
+    expect(() => configOf("--join", "a:1,0.0.0.0:2")).toThrow(/^--join: 0.0.0.0 is not an address/);
   });
 
   const open = ["--host", "0.0.0.0", "--password", "p"];

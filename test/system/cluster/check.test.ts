@@ -49,7 +49,7 @@ for (const runtime of ["bun", "deno"] as const) {
     expect(text).toMatch(
       /\noperations +\d{3,} .*\noutcomes unknown +\d+\n.*\nverdict +linearizable/,
     );
-    expect(text).not.toContain("not expected");
+    expect(text).not.toContain("unexpected");
     expect(code).toBe(0);
     const client = await RespClient.open(killed.port);
     expect(await client.command("DBSIZE")).toBe(0);
