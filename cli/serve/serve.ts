@@ -113,9 +113,10 @@ async function run(
   args: readonly string[],
   warnings: readonly string[],
 ): Promise<number> {
-  const [{ createLogger }, { configToJoin, startServer }] = await Promise.all([
+  const [{ createLogger }, { configToJoin, startServer }, { limitGarbage }] = await Promise.all([
     import("../../src/server/log.ts"),
     import("../../src/node/start.ts"),
+    import("../../src/runtime/garbage.ts"),
   ]);
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
@@ -129,6 +130,7 @@ async function run(
   const signalled = stopRequested();
   try {
     let server = await startServer(config, logger);
+    limitGarbage(config.cacheBytes);
     process.on("SIGHUP", () => {
       logger.info("received SIGHUP");
       server.reloadCertificates();

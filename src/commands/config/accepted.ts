@@ -209,7 +209,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["tls-session-cache-timeout", "300", integer(0n, INT_MAX)],
     ["tls-session-caching", "yes", yesNo()],
   ]),
-  ...because("the log goes to standard output, and only loglevel and --log-format change it", [
+  ...because("the log goes to standard error, and only loglevel and --log-format change it", [
     ["always-show-logo", "no", yesNo(), FIXED],
     ["crash-log-enabled", "yes", yesNo()],
     ["crash-memcheck-enabled", "yes", yesNo(), { alsoHonored: "no" }],

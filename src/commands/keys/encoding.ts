@@ -21,7 +21,7 @@ const COUNTED_LISTPACK_BYTES_MAX = 8192;
  * alone: what became small again is a listpack at once, while Redis waits.
  */
 export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
-  const { encoding, type, value } = record;
+  const { encoding, type } = record;
   // In version 1 of the data, lists and sets have the names of Redis 7.0.
   const hasNewNames = context.version >= 2;
   if (hasNewNames && type === "list") {
@@ -31,6 +31,7 @@ export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord):
     return isSmallSet(context, key, record) ? "listpack" : "hashtable";
   }
   if (encoding !== undefined) return encoding;
+  const { value } = record;
   if (parseInt64(value) !== undefined) return "int";
   return value.length <= EMBEDDED_BYTES_MAX ? "embstr" : "raw";
 }

@@ -67,7 +67,7 @@ function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return null;
   // Policies that compare the use of keys need an object for each of them.
   if (context.isLocal && context.ops.usage?.use.isKept) return 1;
-  const value = record.type === "string" ? parseInt64(record.value) : undefined;
+  const value = record.type === "string" && record.long === undefined ? parseInt64(record.value) : undefined;
   return value !== undefined && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFCOUNT : 1;
 }
 
@@ -88,6 +88,8 @@ function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
     const json = context.ops.collection(context.db, argv[2], "ReJSON-RL");
     return keyBytes + (json?.heldBytes ?? 0);
   }
+  // A sparse bitmap takes only its stored parts.
+  if (record.long !== undefined) return record.dataBytes ?? 0;
   if (record.type === "string") return keyBytes + stringMemoryBytes(record.value);
   return keyBytes + elementsMemoryBytes(context, argv[2], record, samples);
 }

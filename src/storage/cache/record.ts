@@ -193,7 +193,7 @@ export class CacheRecord {
     this.segment.view.setFloat64(this.detailsAt, value, true);
   }
 
-  /** The number of elements. */
+  /** The number of elements, or the length of a string. */
   get size(): number {
     return this.segment.view.getFloat64(this.detailsAt + 8, true);
   }

@@ -13,14 +13,14 @@ export const STRING_PARTS = 0;
 const ZEROS = "\0".repeat(PART_BYTES);
 
 /**
- * A long string. A part of zeros is not stored, and a stored one may be shorter than the others.
+ * A long string. A part of zeros is not stored, and a stored one may be shorter than the others. The size of the key is the length, and maxmemory counts the stored parts.
  */
 export class PagedString extends PagedValue implements LongString {
   readonly type = "string";
   protected readonly firstEncoding = "raw";
 
   get length(): number {
-    return this.record?.elementBytes ?? 0;
+    return this.size;
   }
 
   read(start: number, end: number): Bytes {
@@ -57,22 +57,24 @@ export class PagedString extends PagedValue implements LongString {
   assign(value: Bytes): void {
     this.edit();
     const first = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
-    this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
+    let bytes = -this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
     for (let at = 0; at < value.length; at += PART_BYTES) {
-      this.#setPart(at / PART_BYTES, value.slice(at, at + PART_BYTES));
+      bytes += this.#setPart(at / PART_BYTES, value.slice(at, at + PART_BYTES));
     }
-    this.changed(0, value.length - this.length);
+    this.changed(value.length - this.length, bytes);
   }
 
   /** Writes `patch` from byte `offset` on. A new string begins as `start`. */
   write(offset: number, patch: Bytes, start: Bytes = ""): void {
-    this.#patch(0, start);
-    this.#patch(offset, patch);
-    this.changed(0, Math.max(0, Math.max(start.length, offset + patch.length) - this.length));
+    const bytes = this.#patch(0, start) + this.#patch(offset, patch);
+    const length = Math.max(this.length, start.length, offset + patch.length);
+    this.changed(length - this.length, bytes);
   }
 
-  #patch(offset: number, patch: Bytes): void {
+  /** Returns by how much the stored parts have grown, as `#setPart` does. */
+  #patch(offset: number, patch: Bytes): number {
     const { owner } = this.edit();
+    let bytes = 0;
     for (let done = 0; done < patch.length;) {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = offset + done - number * PART_BYTES;
@@ -80,23 +82,28 @@ export class PagedString extends PagedValue implements LongString {
       const before = this.valueAt(STRING_PARTS, number, "") ?? "";
       this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
       const head = before.slice(0, from).padEnd(from, "\0");
-      this.#setPart(number, head + piece + before.slice(from + piece.length));
+      bytes += this.#setPart(number, head + piece + before.slice(from + piece.length));
       done += piece.length;
     }
+    return bytes;
   }
 
-  #setPart(number: number, part: Bytes): void {
-    if (ZEROS.startsWith(part)) this.delete(STRING_PARTS, number, "");
-    else this.put(STRING_PARTS, number, "", 0, part);
+  #setPart(number: number, part: Bytes): number {
+    const { cursor } = this;
+    const exists = this.seekToEdit(STRING_PARTS, number, "");
+    const oldBytes = exists ? cursor.leaf.valueLength(cursor.index) : 0;
+    const isZero = ZEROS.startsWith(part);
+    if (!isZero) cursor.put(0, part);
+    else if (exists) cursor.remove(1);
     this.work.step();
+    return (isZero ? 0 : part.length) - oldBytes;
   }
 
   protected override get copyVersions(): number {
     return 1;
   }
 
-  /** The bytes of the stored parts. */
   override get countedBytes(): number {
-    return this.rankOf(STRING_PARTS + 1) * PART_BYTES;
+    return this.record?.elementBytes ?? 0;
   }
 }

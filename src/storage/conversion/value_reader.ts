@@ -157,12 +157,14 @@ export class ValueReader {
     const end = text.length - text.length % PART_BYTES;
     for (let at = 0; at < end; at += PART_BYTES) this.#addPart(text.slice(at, at + PART_BYTES));
     this.#totals.rest = text.slice(end);
-    this.#totals.elementBytes += data.length;
+    this.#totals.size += data.length;
   }
 
   #addPart(part: Bytes): void {
     const number = this.#totals.parts++;
-    if (!ZEROS.startsWith(part)) this.#add(STRING_PARTS, number, "", 0, part);
+    if (ZEROS.startsWith(part)) return;
+    this.#add(STRING_PARTS, number, "", 0, part);
+    this.#totals.elementBytes += part.length;
   }
 
   #json(data: Bytes, isChange: boolean): void {

@@ -57,6 +57,6 @@ function sampleOf(row: SqlRow, base: number): StoredSample {
     expireAtMs: timeFromSql(row.expire_at_ms),
     dataBytes: KEY_BYTES + key.length + valueBytes,
     type: row.type as KeyType,
-    size: row.type === "string" ? valueBytes : details?.size ?? 0,
+    size: details?.size ?? valueBytes,
   };
 }

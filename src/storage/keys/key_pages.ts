@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { CacheRecord } from "../cache/record.ts";
+import { type CacheRecord, TREE } from "../cache/record.ts";
 import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
 import type { KeyType, Page, PageRequest } from "../types.ts";
@@ -16,7 +16,7 @@ export interface KeySize {
 
 function sizeOf(record: CacheRecord): KeySize {
   const { type } = record;
-  return { type, size: type === "string" ? record.valueBytes : record.size };
+  return { type, size: record.has(TREE) ? record.size : record.valueBytes };
 }
 
 /** The keys of one slot by place. Records in memory override the rows in SQL. */

@@ -277,7 +277,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#cache.attach(record, undefined);
     if (!purges || !record.has(TREE)) return;
     const { ledger } = this.context;
-    if (record.size > LAZY_ELEMENTS_MIN) ledger.freedObjects++;
+    if (record.size > LAZY_ELEMENTS_MIN && record.type !== "string") ledger.freedObjects++;
     if (hasChildren(record)) ledger.purges.add(record.owner);
   }
 

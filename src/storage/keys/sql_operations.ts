@@ -226,11 +226,11 @@ export class SqlRedisOperations implements RedisOperations {
     const record = keyspace.use(key);
     if (record === undefined || (db === toDb && key === toKey)) return record !== undefined;
     if (!record.has(TREE)) return this.#copyString(record, toDb, toKey);
-    const { type, expireAtMs, size, elementBytes } = record;
+    const { type, expireAtMs, size } = record;
     const source = valueOf(keyspace, key, type);
     this.del(toDb, toKey);
     const target = this.#keyspace(toDb);
-    this.work.spend(type === "string" ? elementBytes / 4 / 4096 : size / 8);
+    this.work.spend(type === "string" ? size / 4 / 4096 : size / 8);
     this.work.memory.keep(ITEM_BYTES + toKey.length + source.countedBytes);
     // A long string takes its expiry without a further version.
     if (type === "string") target.putTree(toKey, type, "raw", expireAtMs);

@@ -44,7 +44,7 @@ export class FoundKey implements KeyRecord {
     this.expireAtMs = record.expireAtMs;
     this.version = record.version;
     this.encoding = record.encoding;
-    this.size = isTree ? record.size : 0;
+    this.size = isTree && this.type !== "string" ? record.size : 0;
     this.dataBytes = record.dataBytes;
     this.long = isTree && this.type === "string" ? new PagedString(host, key) : undefined;
     this.#value = this.long !== undefined ? undefined : isTree ? "" : record.text;

@@ -227,5 +227,7 @@ test("a sparse bitmap takes memory and space for its used parts only", async () 
   const exec = (...argv: string[]) => new LocalRunner(1, store.ops).exec(argv, 2);
   expect([exec("STRLEN", "s"), exec("BITCOUNT", "s"), exec("BITPOS", "s", "1", "1")])
     .toEqual([`:${2 ** 28}\r\n`, ":3\r\n", `:${2 ** 30}\r\n`]);
+  expect(store.ops.usage.bytes(0)).toBeLessThan(4 * PART_BYTES);
+  expect(exec("MEMORY", "USAGE", "s")).toBe(`:${store.ops.usage.bytes(0)}\r\n`);
   await store.ops.close();
 });
