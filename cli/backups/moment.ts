@@ -6,7 +6,7 @@ import {
 } from "../../src/node/restores/given_moment.ts";
 import type { ValueKind } from "../value_kinds.ts";
 
-/** A moment to which data are restored. */
+/** A restore point. */
 export function moment(): ValueKind<GivenMoment> {
   return {
     placeholder: "TIME|INDEX",

@@ -16,7 +16,7 @@ const LEADER_WAIT_MS = 15_000;
 export const startCluster: StartCluster = async (options = {}) => {
   const count = options.nodes ?? NODES_DEFAULT;
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
-    throw new RangeError(`nodes: ${count} is no whole number from 1 to ${NODES_MAX}`);
+    throw new RangeError(`nodes: ${count} is not a whole number from 1 to ${NODES_MAX}`);
   }
   const data = await dataDirectory(options.data);
   const token = options.token ?? randomToken();
@@ -88,7 +88,7 @@ async function leaderOf(
     if (latest > 0) return terms.indexOf(latest);
     await sleep(clock, LOOK_MS);
   }
-  throw new Error("No node leads: a majority of the nodes must run");
+  throw new Error("There is no leader: a majority of the nodes must be running");
 }
 
 /** The term in which the node leads; 0 when it does not lead. */

@@ -67,7 +67,9 @@ function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return null;
   // Policies that compare the use of keys need an object for each of them.
   if (context.isLocal && context.ops.usage?.use.isKept) return 1;
-  const value = record.type === "string" ? parseInt64(record.value) : undefined;
+  const value = record.type === "string" && record.long === undefined
+    ? parseInt64(record.value)
+    : undefined;
   return value !== undefined && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFCOUNT : 1;
 }
 
@@ -84,6 +86,8 @@ function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return null;
   const keyBytes = keyMemoryBytes(argv[2]);
+  // A sparse bitmap takes only its stored parts.
+  if (record.long !== undefined) return record.dataBytes ?? 0;
   const { type } = record;
   if (type === "string") return keyBytes + stringMemoryBytes(record.value);
   const collection = context.ops.collection(context.db, argv[2], type);
