@@ -91,6 +91,10 @@ export class ChangesTable implements SideTable {
     return this.#trimmedIndex;
   }
 
+  get dirtyBytes(): number {
+    return this.#dirty.length === 0 ? 0 : this.#endBytes - this.#dirty[0].endBytes;
+  }
+
   /** Stores the changes recorded since the last call as those of this entry. */
   endEntry(index: number, timeMs: number): void {
     const data = this.recorder.take();

@@ -16,6 +16,8 @@ export interface SideTable {
    * not committed.
    */
   freeze(): void;
+  /** The memory of changes that are not frozen yet, in a table that grows with every write. */
+  readonly dirtyBytes?: number;
   /** The size of the frozen values in bytes. Only tables with large values have it. */
   readonly frozenBytes?: number;
   /** Whether it has a part of a command whose other parts come soon, and that then needs no rows. */

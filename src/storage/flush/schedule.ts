@@ -1,5 +1,3 @@
-import type { Cache } from "../cache/cache.ts";
-
 /** While a large command arrives in pieces, changes may be this many times as old. */
 const UNFINISHED_AGES = 4;
 
@@ -14,6 +12,21 @@ const DIRTY_SHARE = 0.55;
  */
 const WRITTEN_SHARE = 0.25;
 const WRITTEN_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Rows of the change feed are written when they take this much memory, or WRITTEN_SHARE. */
+const FEED_BYTES_MAX = 6 * 1024 * 1024;
+
+/** The changes since the last flush began. */
+export interface PendingChanges {
+  /** The size and number of the changed keys and pages. */
+  readonly dirtyBytes: number;
+  readonly dirtyCount: number;
+  /** The size of the added strings and elements, and of the rows of the change feed. */
+  readonly addedBytes: number;
+  readonly feedBytes: number;
+  /** A command has arrived in part. Its pieces need no rows if the rest comes first. */
+  readonly isUnfinished: boolean;
+}
 
 export interface FlushScheduleOptions {
   readonly cacheBytes: number;
@@ -42,22 +55,15 @@ export class FlushSchedule {
     this.#seenIndex = appliedIndex;
   }
 
-  /**
-   * Milliseconds until the next flush must start. Call this only if there are changes.
-   * `isUnfinished`: a command has arrived in part. Its pieces need no rows if the rest comes first.
-   */
-  waitMs(
-    cache: Pick<Cache, "dirtyBytes" | "dirtyCount">,
-    addedBytes: number,
-    appliedIndex: number,
-    isUnfinished = false,
-  ): number {
+  /** Milliseconds until the next flush must start. Call this only if there are changes. */
+  waitMs(pending: PendingChanges, appliedIndex: number): number {
     const { cacheBytes, flushIdleMs, flushAgeMs, flushKeys, now } = this.#options;
-    const { dirtyBytes, dirtyCount } = cache;
+    const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished } = pending;
     if (this.isUrgent) return 0;
     if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
     const writtenBytes = Math.min(addedBytes, dirtyBytes);
     if (writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX)) return 0;
+    if (feedBytes > Math.min(cacheBytes * WRITTEN_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
     this.#firstChangeMs ??= nowMs;
     if (appliedIndex !== this.#seenIndex) {

@@ -6,7 +6,11 @@ import type { SideTable } from "../beside_keys/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import { isLive, StateFlusher } from "../flush/flusher.ts";
-import { FlushSchedule, type FlushScheduleOptions } from "../flush/schedule.ts";
+import {
+  FlushSchedule,
+  type FlushScheduleOptions,
+  type PendingChanges,
+} from "../flush/schedule.ts";
 import { SLOT_COUNT } from "../flush/schema.ts";
 import { EMPTY_DATABASE, freeSlot, StateTables, type StoredDatabase } from "../flush/tables.ts";
 import { UnwrittenData } from "../flush/unwritten_data.ts";
@@ -134,6 +138,13 @@ export class OpenState implements KeyspaceContext {
   /** Whether a command has arrived in part. */
   get isUnfinished(): boolean {
     return this.#options.sideTables.some((table) => table.isUnfinished === true);
+  }
+
+  get pending(): PendingChanges {
+    const { cache: { dirtyBytes, dirtyCount }, ledger: { addedBytes }, isUnfinished } = this;
+    let feedBytes = 0;
+    for (const table of this.#options.sideTables) feedBytes += table.dirtyBytes ?? 0;
+    return { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished };
   }
 
   /** Hands all changes up to the last applied entry to the flusher. */

@@ -496,10 +496,10 @@ export class SqlRedisOperations implements RedisOperations {
 
   /** The time until a flush must start, in milliseconds. */
   #dueWaitMs(): number {
-    const { isChanged, isBetween, cache, ledger, applied } = this.#state;
+    const { isChanged, isBetween, applied } = this.#state;
     if (isBetween) return Infinity;
     if (this.flusher.hasFailed) return 0;
     if (!isChanged) return Infinity;
-    return this.schedule.waitMs(cache, ledger.addedBytes, applied.index, this.isUnfinished);
+    return this.schedule.waitMs(this.#state.pending, applied.index);
   }
 }
