@@ -122,7 +122,7 @@ function importsOf(path: string): string[] {
 
 function layerOf(path: string): string {
   const [first, second, third] = path.split("/");
-  if (first === "cli") return first;
+  if (first !== "src") return first;
   return third === undefined ? second.replace(/\.ts$/, "") : second;
 }
 

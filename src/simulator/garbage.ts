@@ -5,7 +5,7 @@ import {
   GROUPS,
   PENDING,
 } from "../../src/storage/streams/layout.ts";
-import { type StoredEntry, storedTrees } from "../../test/storage/pages/stored_trees.ts";
+import { type StoredEntry, storedTrees } from "./stored_trees.ts";
 import {
   type SqlDatabase,
   SqliteError,

@@ -19,7 +19,7 @@ import { DataLoader } from "../../../src/node/imports/data_loader.ts";
 import { DataContext } from "../../../src/commands/data_context.ts";
 import { valueOf } from "../../../src/commands/keys/dump.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
-import { storedTrees } from "../../storage/pages/stored_trees.ts";
+import { storedTrees } from "../../../src/simulator/stored_trees.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";

@@ -8,7 +8,7 @@ import { writeJson } from "../../../src/storage/json/write.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { JSON_CHANGES } from "../../../src/storage/json/document.ts";
-import { type StoredEntry, storedTrees } from "../pages/stored_trees.ts";
+import { type StoredEntry, storedTrees } from "../../../src/simulator/stored_trees.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-document-"));

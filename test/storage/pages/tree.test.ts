@@ -10,7 +10,11 @@ import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts"
 import type { PagedValue } from "../../../src/storage/pages/paged_value.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import { compareEntries, type StoredEntry, storedTrees } from "./stored_trees.ts";
+import {
+  compareEntries,
+  type StoredEntry,
+  storedTrees,
+} from "../../../src/simulator/stored_trees.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-tree-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -17,7 +17,7 @@ import {
 } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
-import { storedTrees } from "../../storage/pages/stored_trees.ts";
+import { storedTrees } from "../../../src/simulator/stored_trees.ts";
 import type { TestClock } from "../test_clock.ts";
 
 export interface ClusterOptions {

@@ -1,7 +1,7 @@
-import { CacheRecord, HEADER_BYTES } from "../../../src/storage/cache/record.ts";
-import { aligned, Segment } from "../../../src/storage/cache/segment.ts";
-import { isWholePage, PackedPage } from "../../../src/storage/pages/page.ts";
-import { ENTRIES } from "../../../src/storage/streams/layout.ts";
+import { CacheRecord, HEADER_BYTES } from "../storage/cache/record.ts";
+import { aligned, Segment } from "../storage/cache/segment.ts";
+import { isWholePage, PackedPage } from "../storage/pages/page.ts";
+import { ENTRIES } from "../storage/streams/layout.ts";
 
 export interface StoredEntry {
   readonly section: number;
