@@ -10,8 +10,8 @@ import { loadSqlite } from "../storage/sqlite/load.ts";
 import { Node } from "./node.ts";
 
 /**
- * Memory for recent log entries, as a share of the cache for values and in addition to it. Followers
- * that are further behind are served from the log's files.
+ * Memory for recent log entries, as a share of the cache for values and in addition to it.
+ * Followers that are further behind are served from the log's files.
  */
 const LOG_CACHE_SHARE = 1 / 64;
 

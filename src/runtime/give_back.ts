@@ -26,15 +26,18 @@ export function giveBackMemory(): void {
   for (const ms of TRIMS_MS) setTimeout(() => callC("malloc_trim", ["u64"], [[0]]), ms).unref();
 }
 
-/** Deno has no way to ask for it. V8 shrinks the heap of an idle process by itself, but later. */
 function shrinkHeap(): void {
   const { Bun } = globalThis as { Bun?: { shrink(): void } };
-  Bun?.shrink();
-  if (RUNTIME_NAME !== "node") return;
+  if (Bun !== undefined) Bun.shrink();
+  else v8Collector()?.({ type: "major", execution: "sync", flavor: "last-resort" });
+}
+
+/** V8's `gc` function. Undefined in a release of Deno that ignores flags after its start. */
+export function v8Collector(): ((options: Record<string, string>) => void) | undefined {
   setFlagsFromString("--expose-gc");
   const gc = process.getBuiltinModule("node:vm").runInNewContext("globalThis.gc");
   setFlagsFromString("--no-expose-gc");
-  gc?.({ type: "major", execution: "sync", flavor: "last-resort" });
+  return gc;
 }
 
 /** Linux's MADV_DONTNEED: a page of a file is read from the file again when it is next used. */

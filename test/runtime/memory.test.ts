@@ -43,7 +43,16 @@ for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
     const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8" });
     expect(stderr).toBe("");
     const { before, after } = JSON.parse(stdout);
+    // Deno trims the C library's heap only later.
     if (runtime !== "deno") expect(after.heap).toBeLessThan(before.heap - 10);
     if (runtime !== "node") expect(after.files).toBeLessThan(before.files - 3);
+  });
+}
+
+for (const { script, isMissing, title } of SCRIPT_TURNS) {
+  test.skipIf(isMissing)(`limitGarbage collects old garbage on ${title}`, () => {
+    const words = [...script.slice(1), join(ROOT, "test/runtime/garbage_run.ts")];
+    const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8" });
+    expect({ stdout, stderr }).toEqual({ stdout: "collected 72\n", stderr: "" });
   });
 }

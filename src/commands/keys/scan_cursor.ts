@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 
 /*
- * An iteration goes from the newest element to the oldest. It does not visit newer elements, so
- * every iteration ends. The cursor holds the whole state of the iteration and works on every node:
+ * An iteration goes through descending places: the numbers of keys, or the hashes of the names of
+ * elements. So every iteration ends. The cursor holds the whole state of the iteration and works on every node:
  *
  *   2^51 + restarts * 2^48 + lineage * 2^32 + place      3, 16 and 32 bits
  *   2^52 + restarts * 2^49 + lineage * 2^44 + place      3, 5 and 44 bits, for a larger place

@@ -13,7 +13,8 @@ export const STRING_PARTS = 0;
 const ZEROS = "\0".repeat(PART_BYTES);
 
 /**
- * A long string. A part of zeros is not stored, and a stored one may be shorter than the others. The size of the key is the length, and maxmemory counts the stored parts.
+ * A long string. A part of zeros is not stored, and a stored one may be shorter than the others.
+ * The size of the key is the length, and maxmemory counts the stored parts.
  */
 export class PagedString extends PagedValue implements LongString {
   readonly type = "string";

@@ -1,0 +1,27 @@
+// Drops 16 MB of old buffers beside 64 MB of live ones, and then makes only short-lived garbage.
+// Prints whether the buffers were collected.
+import { setTimeout } from "node:timers/promises";
+import { limitGarbage } from "../../src/runtime/garbage.ts";
+
+const MB = 1024 * 1024;
+const buffers = (count: number): Uint8Array[] =>
+  Array.from({ length: count }, () => new Uint8Array(MB).fill(1));
+
+/** Makes the engine collect its young generation. */
+async function work(rounds: number): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
+    Array.from({ length: 100_000 }, (_, at) => [at]);
+    await setTimeout(50);
+  }
+}
+
+const live = buffers(64);
+limitGarbage(64 * MB);
+await work(10);
+const dropped = buffers(16);
+const first = new WeakRef(dropped[0]);
+await work(10);
+dropped.length = 0;
+live.push(...buffers(8));
+await work(40);
+console.log(first.deref() === undefined ? "collected" : "kept", live.length);
