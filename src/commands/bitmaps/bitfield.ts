@@ -8,6 +8,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { LONG_STRING_BYTES_MIN } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseBitOffset } from "./bitmap.ts";
 import type { Command } from "../command.ts";
@@ -51,6 +52,12 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (lengthBytes > STRING_BYTES_MAX) return TOO_LONG;
   if (record?.long !== undefined) return inParts(context, argv[1], record, operations);
   const value = record?.value ?? "";
+  const becomesLong = lengthBytes >= LONG_STRING_BYTES_MIN && lengthBytes > value.length;
+  // Before version 6, the whole string is built first, with all its zeros.
+  if (becomesLong && context.version >= 6) {
+    writePart(context, argv[1], record, lengthBytes - 1, "\0");
+    return inParts(context, argv[1], context.find(argv[1]) as KeyRecord, operations);
+  }
   context.ops.work?.copyBytes(Math.max(value.length, lengthBytes));
   context.ops.work?.memory.need(lengthBytes);
   const bytes = toBuffer(value.padEnd(lengthBytes, "\0"));
