@@ -24,8 +24,6 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly hashSeed: number;
   readonly flushWriter: FlushWriter | undefined;
   readonly spill: SpillFile | undefined;
-  /** The previous state, whose counts and clock are kept. */
-  readonly former: OpenState | undefined;
   readonly work: WorkMeter;
   readonly sideTables: readonly SideTable[];
   readonly changes: ChangeRecorder | undefined;
@@ -57,8 +55,9 @@ export class OpenState implements KeyspaceContext {
   /** Slots with rows that were flushed since the last freeze. */
   #pendingPurges: number[] = [];
 
-  constructor(sql: SqlDatabase, options: OpenStateOptions) {
-    const { flushWriter: writer, former, cacheBytes, spill, sideTables } = this.#options = options;
+  /** Takes the counts and the clock of the `former` state. No reference to it may remain. */
+  constructor(sql: SqlDatabase, options: OpenStateOptions, former?: OpenState) {
+    const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
     if (remote !== undefined) sql = remote.recorder;
     this.tables = new StateTables(sql);

@@ -82,9 +82,8 @@ export class SqlRedisOperations implements RedisOperations {
       hashSeed,
       sideTables,
       flushWriter,
-      former,
       work: this.work,
-    });
+    }, former);
   }
 
   /** The changes that wait to be written. The caller should slow down clients with many writes. */
