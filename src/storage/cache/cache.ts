@@ -16,7 +16,7 @@ import type { Attachment, Segment } from "./segment.ts";
 import { addressOf, Slabs } from "./slabs.ts";
 import type { SpillFile } from "./spill_file.ts";
 
-/** The most records that the hand passes in one call of `trim`. */
+/** The records that the hand may pass in one call of `trim`, however little was added before. */
 const TRIM_STEPS = 64;
 /** Free records are reclaimed when they take this many bytes, and half as many as the others. */
 const FREE_BYTES_MIN = 1024 * 1024;
@@ -72,6 +72,8 @@ export class Cache {
   dirtyPageBytes = 0;
   #frozenPageBytes = 0;
   #attachedBytes = 0;
+  /** The size of the records and values that were added since the last `trim`. */
+  #addedBytes = 0;
   /** Records of earlier generations are clean. */
   #cleanBelow = 2;
   #freeze: Freeze | undefined;
@@ -165,6 +167,7 @@ export class Cache {
     writeBytes(record.segment.bytes, name, record.at + HEADER_BYTES);
     this.#table.add(hash, addressOf(record));
     this.heldBytes += record.capacity;
+    this.#addedBytes += record.capacity;
     return record;
   }
 
@@ -210,6 +213,7 @@ export class Cache {
     } else {
       (record.segment.attachments ??= new Map()).set(record.at, attachment);
       record.flags |= ATTACHED;
+      if (!record.has(TREE)) this.#addedBytes += attachment.bytes;
     }
     this.#count(record, 1);
   }
@@ -292,7 +296,12 @@ export class Cache {
    * invalidates all pointers.
    */
   trim(stepsMax = TRIM_STEPS): void {
-    for (let steps = 0; steps < stepsMax && this.#needsTrim; steps++) this.#pass(false);
+    // One large record displaces many small ones, and the hand may have to pass each of them twice.
+    let bytes = 2 * this.#addedBytes;
+    this.#addedBytes = 0;
+    for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
+      bytes -= this.#pass(false);
+    }
   }
 
   /** Evicts all clean records. */
@@ -306,11 +315,13 @@ export class Cache {
     this.#segmentsToPass = this.#slabs.queue.length;
   }
 
-  #pass(evictsAll: boolean): void {
+  /** Passes one record, and returns its capacity. */
+  #pass(evictsAll: boolean): number {
     const record = this.#slabs.oldest as CacheRecord;
     const { capacity } = record;
     if (!record.has(FREE)) this.#evictOrMove(record, evictsAll);
     if (this.#slabs.passed(capacity) && this.#segmentsToPass > 0) this.#segmentsToPass--;
+    return capacity;
   }
 
   #evictOrMove(record: CacheRecord, evictsAll: boolean): void {

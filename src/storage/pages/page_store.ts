@@ -1,3 +1,4 @@
+import { freeMemory } from "../../base/bytes.ts";
 import type { Cache } from "../cache/cache.ts";
 import { type CacheRecord, PAGE, SPILLED, STORED } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
@@ -57,6 +58,7 @@ export class PageStore {
     const page = this.#add(root, id, PAGE | STORED, data.length);
     page.segment.bytes.set(data, page.valueAt);
     page.valueLength = data.length;
+    freeMemory(data);
     // A page that only one scan reads is evicted when the hand first passes it.
     page.usedAtS = -1;
     if (!isWholePage(page)) {
