@@ -176,7 +176,7 @@ export class SourceSession {
       const { words, offset, db } = portion;
       const position = [id, String(this.#offset), String(offset), String(db)];
       const count = Number(words[1] ?? 0);
-      const what = describeWrite(words.slice(2, 2 + Math.min(count, 2))) +
+      const what = describeWrite(words.slice(2, 2 + count)) +
         (words.length > 2 + count ? ", with the writes behind it," : "");
       await this.#submit("commands", [...position, ...words], what);
       this.#offset = offset;

@@ -2,7 +2,7 @@ import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { quoted } from "../../commands/help.ts";
 import { tooLargeToCopy } from "../../commands/memory_limit.ts";
-import { resolve } from "../../commands/table.ts";
+import { keysOf, resolve } from "../../commands/table.ts";
 import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
 import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 import { ErrorReply } from "../../resp/reply.ts";
@@ -108,9 +108,12 @@ export class SourceStream {
   }
 }
 
-/** Names a command of the source by its first two words. */
-export function describeWrite([name, key]: readonly Bytes[]): string {
+/** Names a command of the source by its name and its first key. */
+export function describeWrite(argv: readonly Bytes[]): string {
+  const [name] = argv;
   if (name === undefined) return "a write of the source";
+  const command = resolve(argv);
+  const key = command instanceof ErrorReply ? argv[1] : keysOf(command, argv)[0];
   const target = key === undefined ? "" : ` of key '${quoted(key, 128)}'`;
   return `the source's ${quoted(name, 32)}${target}`;
 }

@@ -38,8 +38,12 @@ REDIS_7.describe("values beyond command-memory-limit", () => {
     await caughtUp(source.port, balsa.port);
     expect(await contentsOf(balsa.port)).toEqual(await contentsOf(source.port));
 
+    // A sparse bitmap takes little memory, but its inverse does not.
     await from.command("SETBIT", "huge", "80000000", "1");
-    expect(await problem()).toMatch(/SETBIT of key 'huge'.*2097152 bytes.*import --data/);
+    await caughtUp(source.port, balsa.port);
+    expect(await to.command("GETBIT", "huge", "80000000")).toBe(1);
+    await from.command("BITOP", "NOT", "huge", "huge");
+    expect(await problem()).toMatch(/BITOP of key 'huge'.*2097152 bytes.*import --data/);
     await follow();
     expect(await problem()).toMatch(/source's key 'huge'.*2097152 bytes.*import --data/);
     await from.command("FLUSHALL");
