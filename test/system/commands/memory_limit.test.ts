@@ -64,9 +64,7 @@ async function fill(client: RespClient): Promise<void> {
 }
 
 const REFUSED: readonly (readonly string[])[] = [
-  ["SETBIT", "new", "1000000000", "1"],
-  ["SETRANGE", "new", "500000000", "x"],
-  ["BITFIELD", "new", "SET", "u8", "4000000000", "1"],
+  loop(100_000, "redis.call('SETBIT', 'new', i * 40000, 1)"),
   ["SET", "new", "x".repeat(24 * MIB)],
   ["BITOP", "NOT", "new", "string"],
   ...["string", "few", "stream"].map((key) => ["COPY", key, "new"]),
@@ -85,7 +83,6 @@ const REFUSED: readonly (readonly string[])[] = [
   ["SORT", "list", "ALPHA", "STORE", "new"],
   ["SORT", "set", "ALPHA", "LIMIT", "0", "1"],
   ["SORT_RO", "zset", "ALPHA", "LIMIT", "0", "1"],
-  ["HEXPIRE", "hash", "1000", "FIELDS", "1", "0:1"],
   ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">"],
   ["JSON.SET", "json", "$[*]", JSON.stringify("x".repeat(50_000))],
   ["JSON.SET", "new", "$", `[${"{},".repeat(2_000_000)}1]`],
@@ -102,6 +99,12 @@ const REFUSED: readonly (readonly string[])[] = [
 ];
 
 const SERVED: readonly (readonly [readonly string[], string])[] = [
+  // Parts of a long string that are all zeros are not stored.
+  [["SETBIT", "sparse", "1000000000", "1"], "0"],
+  [["SETRANGE", "sparse", "500000000", "x"], "500000001"],
+  [["BITCOUNT", "sparse"], "5"],
+  [["BITFIELD", "sparse field", "INCRBY", "u8", "4000000000", "7"], "7"],
+  [["HEXPIRE", "hash", "1000", "FIELDS", "1", "0:1"], "1"],
   [["SETBIT", "string", "7", "1"], "1"],
   [["BITCOUNT", "string"], "500000000"],
   [["HSET", "few", "a", "b"], "1"],
@@ -182,11 +185,13 @@ testInGroup("the limit follows the smallest member, also while that is down", as
   const [node] = cluster.nodes;
   const client = await node.client();
   expect(await run(client, ...script("return #string.rep('z', 24000000)"))).toBe("24000000");
+  // It sets a bit in each part of a string of 30 MB.
+  const setBits = loop(7500, "redis.call('SETBIT', 'k', i * 32000, 1)");
   const args = ["--join", node.address, "--replica"];
   const small = await startBalsa({ args, http: false, wrapper: group.wrapper });
   try {
     await until(async () => await limitOf(client) === 16, "the limit of the smallest member");
-    expect(await run(client, "SETBIT", "k", "1000000000", "1")).toStartWith(OOM);
+    expect(await run(client, ...setBits)).toStartWith(OOM);
   } finally {
     await small.kill9();
     rmdirSync(group.path);
@@ -198,14 +203,15 @@ testInGroup("the limit follows the smallest member, also while that is down", as
   expect(await limitOf(other)).toBe(16);
   expect(await run(other, "CONFIG", "SET", "command-memory-limit", "40mb")).toBe("OK");
   await until(async () => await limitOf(other) === 40, "the configured limit");
-  expect(await run(other, "SETBIT", "k", String(30 * MIB * 8), "1")).toBe("0");
+  expect(await run(other, ...setBits)).toBe("1");
   await cluster.kill();
 }, LONG);
 
 test("a node that was killed while it applied an entry says so at its next start", async () => {
   let server = await startBalsa({ http: false });
   const client = await RespClient.open(server.port);
-  const busy = "redis.call('SETBIT', 'k', 80000000, 1) for i = 1, 5e7 do end";
+  const busy =
+    "for i = 1, 2500 do redis.call('SETBIT', 'k', i * 32000, 1) end for i = 1, 5e7 do end";
   const reply = run(client, ...script(busy)).catch(String);
   const marker = join(server.data, "applying");
   await until(() => existsSync(marker), "the note of the entry");
