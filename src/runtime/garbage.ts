@@ -23,7 +23,9 @@ interface Jsc {
 export function limitGarbage(cacheBytes: number): void {
   // A start needs much code that is not used later.
   unmapCode();
-  if (RUNTIME_NAME === "bun") collectRegularly(Math.max(GARBAGE_BYTES_MIN, cacheBytes * CACHE_SHARE));
+  if (RUNTIME_NAME === "bun") {
+    collectRegularly(Math.max(GARBAGE_BYTES_MIN, cacheBytes * CACHE_SHARE));
+  }
 }
 
 function collectRegularly(garbageBytesMax: number): void {
@@ -38,6 +40,11 @@ function collectRegularly(garbageBytesMax: number): void {
     if (bytes - liveBytes < garbageBytesMax || startMs < earliestMs) return;
     liveBytes = jsc.fullGC();
     earliestMs = startMs + (performance.now() - startMs) / TIME_SHARE;
-    if (process.env.GCLOG) process.getBuiltinModule("fs").appendFileSync("/tmp/gc.log", `${bytes>>20}>${liveBytes>>20}:${(performance.now()-startMs)|0}ms `);
+    if (process.env.GCLOG) {
+      process.getBuiltinModule("fs").appendFileSync(
+        "/tmp/gc.log",
+        `${bytes >> 20}>${liveBytes >> 20}:${(performance.now() - startMs) | 0}ms `,
+      );
+    }
   }, CHECK_MS).unref();
 }

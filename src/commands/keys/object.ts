@@ -67,7 +67,9 @@ function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return null;
   // Policies that compare the use of keys need an object for each of them.
   if (context.isLocal && context.ops.usage?.use.isKept) return 1;
-  const value = record.type === "string" && record.long === undefined ? parseInt64(record.value) : undefined;
+  const value = record.type === "string" && record.long === undefined
+    ? parseInt64(record.value)
+    : undefined;
   return value !== undefined && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFCOUNT : 1;
 }
 

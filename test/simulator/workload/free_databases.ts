@@ -3,6 +3,7 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { DEFECT_KEY } from "./commands.ts";
 import { JSON_READS, jsonWords } from "./json_words.ts";
+import { LARGE_LETTERS, largeWords } from "./large_values.ts";
 import { sizedScript } from "./sized_scripts.ts";
 
 /** The letters of keys: list, hash, set, sorted set, stream, bits, HyperLogLog, number, JSON. */
@@ -75,6 +76,7 @@ export function freeWords(random: Prng, db: number, focus: string): Bytes[] {
   if (chance < 0.38) return blockWords(random, key, other);
   if (chance < 0.42) return calledWords(random, key, elementWords(random, letter, key, other));
   if (chance < 0.52) return manyWords(random, letter, key, other);
+  if (chance < 0.72 && LARGE_LETTERS.includes(letter)) return largeWords(random, letter, key);
   return elementWords(random, letter, key, other);
 }
 
