@@ -3,16 +3,19 @@ import { ATTACHED, CacheRecord, HEADER_BYTES, SPILLED, TREE } from "./record.ts"
 import { aligned, Segment } from "./segment.ts";
 import type { SpillFile } from "./spill_file.ts";
 
-/** The usual size of a batch. */
+/** The usual size of a batch, and the largest share of a small cache that one takes. */
 const BATCH_BYTES = 256 * 1024;
+const CACHE_SHARE_MAX = 1 / 16;
 
 /** Copies of changed records on their way to state.db. All their values are in the records. */
 export class RecordBatches {
   readonly #spill: SpillFile | undefined;
+  readonly #batchBytes: number;
   readonly #full: ArrayBuffer[] = [];
   #open: Segment | undefined;
 
-  constructor(spill: SpillFile | undefined) {
+  constructor(spill: SpillFile | undefined, cacheBytes: number) {
+    this.#batchBytes = aligned(Math.min(BATCH_BYTES, cacheBytes * CACHE_SHARE_MAX));
     this.#spill = spill;
   }
 
@@ -27,7 +30,9 @@ export class RecordBatches {
     if (this.#open !== undefined && this.#open.used + capacity > this.#open.bytes.length) {
       this.close();
     }
-    const segment = this.#open ??= new Segment(new ArrayBuffer(Math.max(BATCH_BYTES, capacity)));
+    const segment = this.#open ??= new Segment(
+      new ArrayBuffer(Math.max(this.#batchBytes, capacity)),
+    );
     const copy = new CacheRecord(segment, segment.used);
     record.segment.bytes.copy(segment.bytes, copy.at, record.at, record.at + record.length);
     copy.capacity = capacity;

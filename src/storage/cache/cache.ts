@@ -356,7 +356,7 @@ export class Cache {
   /** Freezes the dirty records, along with those of a flush that failed. */
   freeze(isNeeded: (record: CacheRecord) => boolean): void {
     const segments = this.#slabs.queue.filter(({ generation }) => generation >= this.#cleanBelow);
-    const batches = new RecordBatches(this.#options.spill);
+    const batches = new RecordBatches(this.#options.spill, this.#options.limitBytes);
     this.#freeze = { batches, isNeeded, segments: segments.reverse(), at: 0 };
     this.generation += 2;
     this.frozenBytes += this.dirtyBytes;
