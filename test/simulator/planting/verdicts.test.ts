@@ -11,6 +11,11 @@ test.each(
   [
     ["found", "seed 3: one leader in a term\n  nodes 1 and 2", 1],
     ["found", "seed 3: no unexpected error\n  a: AssertionError: commit is in the log", 1],
+    [
+      "found",
+      'seed 3: no unexpected error\n  a: DamagedStateError: damaged: "a page" is missing',
+      1,
+    ],
     ["inconclusive", "seed 3: no unexpected error\n  a: TypeError: x is not a function", 1],
     ["inconclusive", "seed 3: no command throws\n  a: ReferenceError: x is not defined", 1],
     ["inconclusive", "seed 3: undefined\n  undefined", 1],

@@ -26,7 +26,8 @@ export function simulatorVerdict(run: Run): Verdict {
   const [, seed, invariant, detail] = violation;
   if (invariant === "undefined") return inconclusive(`seed ${seed} failed, but not when repeated`);
   if (!ANY_EXCEPTION.includes(invariant)) return found(`seed ${seed}: ${invariant}`);
-  const assertion = /^[^:]*: AssertionError: (.*)/.exec(detail)?.[1];
+  const assertion = /^[^:]*: AssertionError: (.*)/.exec(detail)?.[1] ??
+    /^[^:]*: DamagedStateError: [^"]*"([^"]*)"/.exec(detail)?.[1];
   if (assertion === undefined) return inconclusive(`seed ${seed}: crash of ${detail}`);
   return found(`seed ${seed}: assertion "${assertion}"`);
 }
