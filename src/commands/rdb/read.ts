@@ -233,8 +233,12 @@ function readOfValkey(reader: Reader, type: number): DumpedValue {
   return { type: "hash", fields };
 }
 
+/** Up to this many names are compared in one step. */
+const SMALL_COUNT_MAX = 1024;
+
 /** Whether no two names are the same. */
 function areDistinct(names: readonly Bytes[], work: WorkMeter | undefined): boolean {
+  if (names.length <= SMALL_COUNT_MAX) return new Set(names).size === names.length;
   const known = new NameMap<true>();
   for (const name of names) {
     const shard = known.shardOf(name);

@@ -1,4 +1,5 @@
-import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
+import { Buffer } from "node:buffer";
+import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
 import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
@@ -206,7 +207,7 @@ function decompress(packed: Bytes, size: number): Bytes {
   // LibLZF compresses by a factor of 264 at most.
   if (size > packed.length * 264) throw new BadDump();
   const { length } = packed;
-  const out = new Uint8Array(size);
+  const out = Buffer.allocUnsafe(size);
   let at = 0;
   for (let i = 0; i < length;) {
     const control = packed.charCodeAt(i++);
@@ -223,5 +224,5 @@ function decompress(packed: Bytes, size: number): Bytes {
     for (; count > 0; count--) out[at++] = out[from++];
   }
   if (at !== size) throw new BadDump();
-  return fromUint8Array(out);
+  return sliceBytes(out, 0, size);
 }

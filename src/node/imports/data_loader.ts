@@ -34,6 +34,8 @@ export interface LoadingTarget {
 const BATCH_BYTES = 16 * 1024 * 1024;
 /** The elements of a large collection come in random order, so its pages should stay in memory. */
 const CACHE_SHARE = 1 / 8;
+/** The largest page cache of SQLite. */
+const INDEX_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Makes a state.db of keys in Redis's format. A crash leaves no usable file. */
 export class DataLoader {
@@ -60,7 +62,8 @@ export class DataLoader {
     this.#sql = target.driver.open(target.statePath, {
       synchronous: "normal",
       unsafe: true,
-      cacheBytes: BATCH_BYTES,
+      // Names come in random order, so their index should stay in memory.
+      cacheBytes: Math.min(this.#cacheBytes / 2, INDEX_BYTES_MAX),
     });
     try {
       this.#ops = new SqlRedisOperations(this.#sql, { cacheBytes: this.#cacheBytes, now: () => 0 });

@@ -8,6 +8,8 @@ export interface Attachment {
 
 /** A buffer of consecutive records: a slab of the cache, or a batch of a flush. */
 export class Segment {
+  /** Reading `bytes.buffer` would be a call into the runtime. */
+  readonly buffer: ArrayBuffer;
   readonly bytes: Buffer;
   readonly view: DataView;
   readonly words: Int32Array;
@@ -23,6 +25,7 @@ export class Segment {
 
   /** The size of `buffer` must be a multiple of 8. */
   constructor(buffer: ArrayBuffer, number = 0) {
+    this.buffer = buffer;
     this.bytes = Buffer.from(buffer);
     this.view = new DataView(buffer);
     this.words = new Int32Array(buffer);

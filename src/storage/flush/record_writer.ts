@@ -10,6 +10,7 @@ import { SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
 
 /** Batches are sorted together until they have this size. */
 const SORTED_BYTES_MAX = 4 * 1024 * 1024;
+const KEY_ROW = "keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
 
 /**
  * Writes batches of records to the tables `keys` and `page`, within the caller's transaction. Rows
@@ -17,6 +18,7 @@ const SORTED_BYTES_MAX = 4 * 1024 * 1024;
  */
 export class RecordWriter {
   readonly #insert: SqlStatement;
+  readonly #replace: SqlStatement;
   readonly #update: SqlStatement;
   /** Like `#update`, for a string without expiry: the most frequent case, with few parameters. */
   readonly #updatePlain: SqlStatement;
@@ -30,8 +32,9 @@ export class RecordWriter {
   /** `progress` is called after each row. */
   constructor(sql: SqlDatabase, progress: () => void = () => {}) {
     this.#progress = progress;
-    // A key that was deleted and created again replaces its old row by name.
-    this.#insert = sql.prepare("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
+    // OR REPLACE needs a statement journal, and takes half as long again.
+    this.#insert = sql.prepare(`INSERT OR IGNORE INTO ${KEY_ROW}`);
+    this.#replace = sql.prepare(`INSERT OR REPLACE INTO ${KEY_ROW}`);
     this.#update = sql.prepare(
       "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
         "owner = ?, details = ? WHERE id = ?",
@@ -98,10 +101,12 @@ export class RecordWriter {
       if (updated === 1) return;
     }
     const key = bytesToSql(record.name);
-    this.#insert.run(id, slot, key, type, version, expiry, value, due, owner, details);
+    const row = [id, slot, key, type, version, expiry, value, due, owner, details];
+    // A key that was deleted and created again replaces its old row by name.
+    if (this.#insert.run(...row) === 0) this.#replace.run(...row);
   }
 }
 
 function blobOf({ segment, valueAt, valueLength }: CacheRecord): Uint8Array {
-  return new Uint8Array(segment.bytes.buffer, valueAt, valueLength);
+  return new Uint8Array(segment.buffer, valueAt, valueLength);
 }

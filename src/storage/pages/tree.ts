@@ -174,7 +174,8 @@ export class TreeCursor {
     const needed = record.length + bytes;
     if (needed <= record.capacity) return;
     // Most roots stay small, so they grow in steps.
-    const usual = record.has(PAGE) ? HEADER_BYTES + PAGE_BYTES : needed + (page.length >> 1);
+    const spare = Math.max(ROOT_SPARE_BYTES_MIN, page.length >> 1);
+    const usual = record.has(PAGE) ? HEADER_BYTES + PAGE_BYTES : needed + spare;
     this.#cache.resize(record, Math.max(needed, usual));
     page.open(record);
   }
@@ -304,3 +305,5 @@ export function countOf(page: PackedPage): number {
   for (let child = 0; child < page.count; child++) count += page.number(child);
   return count;
 }
+/** A root that grows gets space for a few more short entries. */
+const ROOT_SPARE_BYTES_MIN = 96;
