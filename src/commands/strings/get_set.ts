@@ -312,9 +312,18 @@ function getexNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
 /** MGET key [key ...] */
 function mget(context: DataContext, argv: readonly Bytes[]): Reply {
   const values: Reply[] = [];
+  // A long string is assembled from its parts, once however often its key is named.
+  let assembled: Map<Bytes, Bytes> | undefined;
   for (let index = 1; index < argv.length; index++) {
-    const record = context.find(argv[index]);
+    const key = argv[index];
+    const record = context.find(key);
     if (record !== undefined) context.take(lengthOf(record));
+    if (record?.long !== undefined) {
+      assembled ??= new Map();
+      if (!assembled.has(key)) assembled.set(key, record.value);
+      values.push(assembled.get(key) as Bytes);
+      continue;
+    }
     values.push(record !== undefined && record.type === "string" ? record.value : null);
   }
   return values;
