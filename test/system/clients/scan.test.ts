@@ -56,7 +56,10 @@ describe("an iteration with COUNT 10 ends and finds what stays", () => {
       const { pages, found } = await iterate((page) =>
         Array.from({ length: 20 }, (_, i) => add(`new${page * 20 + i}`))
       );
-      expect(pages).toBe(size / 10);
+      // Keys are scanned from the newest on. Elements are in hash order, as in Redis, so new ones
+      // ahead of the cursor are returned too: that takes about size / 20 * (e² - 1) = 192 pages.
+      if (scan[0] === "SCAN") expect(pages).toBe(size / 10);
+      else expect(pages).toBeLessThan(220);
       for (let i = 0; i < size; i++) expect(found).toContain(`old${i}`);
     });
   }
