@@ -28,6 +28,11 @@ export function fromUint8Array(array: Uint8Array): Bytes {
   return asBuffer(array).toString("latin1");
 }
 
+/** A buffer that the caller must fill completely. Small ones come from a pool. */
+export function uninitializedBuffer(size: number): Buffer {
+  return Buffer.allocUnsafe(size);
+}
+
 /** A buffer of the same memory. */
 export function asBuffer(array: Uint8Array): Buffer {
   return Buffer.from(array.buffer, array.byteOffset, array.byteLength);

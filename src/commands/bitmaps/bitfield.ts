@@ -56,7 +56,7 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   // Before version 6, the whole string is built first, with all its zeros.
   if (becomesLong && context.version >= 6) {
     writePart(context, argv[1], record, lengthBytes - 1, "\0");
-    return inParts(context, argv[1], context.find(argv[1]) as KeyRecord, operations);
+    return bitfield(context, argv);
   }
   context.ops.work?.copyBytes(Math.max(value.length, lengthBytes));
   context.ops.work?.memory.need(lengthBytes);

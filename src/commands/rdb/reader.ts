@@ -1,5 +1,4 @@
-import { Buffer } from "node:buffer";
-import { type Bytes, sliceBytes } from "../../base/bytes.ts";
+import { type Bytes, sliceBytes, uninitializedBuffer } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
 import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
@@ -207,7 +206,7 @@ function decompress(packed: Bytes, size: number): Bytes {
   // LibLZF compresses by a factor of 264 at most.
   if (size > packed.length * 264) throw new BadDump();
   const { length } = packed;
-  const out = Buffer.allocUnsafe(size);
+  const out = uninitializedBuffer(size);
   let at = 0;
   for (let i = 0; i < length;) {
     const control = packed.charCodeAt(i++);

@@ -410,7 +410,7 @@ test("what is deleted makes a flush shorter that found no room", () => {
     exec: (text) => sql.exec(text),
     prepare: (text) => {
       const statement = sql.prepare(text);
-      if (!text.startsWith("INSERT OR REPLACE INTO keys")) return statement;
+      if (!text.startsWith("INSERT OR IGNORE INTO keys")) return statement;
       return {
         ...statement,
         get: (...words) => statement.get(...words),
