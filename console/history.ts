@@ -42,7 +42,7 @@ interface Answer {
 
 const HOUR_MS = 3_600_000;
 const SKEW_MS = 30_000;
-/** The nodes have new figures every two seconds. */
+/** The nodes have new metrics every two seconds. */
 const EVERY_MS = 5000;
 /** A node that has missed two rows is down, or cut off. */
 const CURRENT_MS = 5000;
@@ -71,7 +71,7 @@ async function more(signal: AbortSignal): Promise<History> {
   return known;
 }
 
-/** The figures of the last hour, which grow while the page can be seen. */
+/** The metrics of the last hour, which grow while the page can be seen. */
 export function useHistory(): Polled<History> {
   const polled = usePolled(more, EVERY_MS);
   const isOffline = useShared(offlineSince) !== undefined;
@@ -80,7 +80,7 @@ export function useHistory(): Polled<History> {
   return { ...polled, value: known.size > 0 ? stale : undefined };
 }
 
-/** The present figures of a node; undefined if it has not reported lately. */
+/** The present metrics of a node; undefined if it has not reported lately. */
 export function latest(history: History | undefined, node: number): Row | undefined {
   const own = history?.get(node);
   return own?.isCurrent ? own.rows.at(-1) : undefined;

@@ -125,10 +125,10 @@ async function run(
       `${seconds().toFixed(0).padStart(4)} s  ${reads + writes} operations, ${unknown} unknown`,
     );
   }, PROGRESS_MS);
-  let isTold = false;
-  void stop.then(() => isTold = true);
+  let isStopped = false;
+  void stop.then(() => isStopped = true);
   clients.start();
-  while (!isTold && seconds() < settings.seconds && recorder.verdict.kind !== "violation") {
+  while (!isStopped && seconds() < settings.seconds && recorder.verdict.kind !== "violation") {
     await new Promise((wake) => setTimeout(wake, LOOK_MS));
   }
   clearInterval(progress);

@@ -62,7 +62,7 @@ class DevCluster {
   /** Whether the cluster has been created. Before that, the exit of a node ends the start. */
   #isFounded: boolean;
   #hasLeader = false;
-  #isReadyTold = false;
+  #isReadyReported = false;
   #stopping = false;
   readonly #failed = Promise.withResolvers<string>();
 
@@ -132,8 +132,8 @@ class DevCluster {
   }
 
   #reportReady(): void {
-    if (this.#isReadyTold || !this.#hasLeader || this.#unready.size > 0) return;
-    this.#isReadyTold = true;
+    if (this.#isReadyReported || !this.#hasLeader || this.#unready.size > 0) return;
+    this.#isReadyReported = true;
     console.log(`ready: redis-cli -p ${this.#plan.nodes[0].respPort} SET hello world`);
   }
 

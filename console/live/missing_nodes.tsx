@@ -1,7 +1,7 @@
 import { ReplyError } from "../reply.ts";
 import type { NodeReplies } from "../server.ts";
 
-/** Names the nodes whose figures are not included. */
+/** Names the nodes whose metrics are not included. */
 export function MissingNodes({ replies }: { readonly replies: NodeReplies }) {
   const missing = [...replies].filter(([, reply]) =>
     reply === undefined || reply instanceof ReplyError

@@ -111,7 +111,7 @@ export function Cluster() {
   );
 }
 
-/** Tells how one node gets others. Those of other machines cannot reach a loopback address. */
+/** Reports how one node gets others. Those of other machines cannot reach a loopback address. */
 function Alone({ address }: { readonly address: string }) {
   const isReached = !/^(127\.|localhost:|\[::1\])/.test(address);
   const join = isReached ? ` --join ${address}` : "";

@@ -32,7 +32,7 @@ export function Data() {
   const [contents, setContents] = useState<Contents>();
   useEffect(() => {
     let isOver = false;
-    // Without these figures, the tree shows what it finds.
+    // Without these metrics, the tree shows what it finds.
     const show = (next: Contents) => isOver || setContents(next);
     contentsOf(number).then(show, () => show(UNKNOWN));
     return () => {
@@ -101,7 +101,7 @@ export function Data() {
   );
 }
 
-/** Tells what to do with a database without keys. */
+/** Reports what to do with a database without keys. */
 function Empty({ db, contents }: { readonly db: number; readonly contents: Contents }) {
   const [other] = contents.databases.keys();
   return (

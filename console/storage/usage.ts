@@ -73,9 +73,9 @@ export class Usage {
   #child(parent: Group, part: Bytes, isPrefix: boolean, db: number): Group | undefined {
     const children = isPrefix ? parent.prefixes : parent.names;
     let child = children.get(part);
-    const hasRoom = children.size < (isPrefix ? PREFIXES_MAX : NAMES_MAX) &&
+    const hasSpace = children.size < (isPrefix ? PREFIXES_MAX : NAMES_MAX) &&
       (parent === this.root || this.#groups < GROUPS_MAX);
-    if (child === undefined && hasRoom) {
+    if (child === undefined && hasSpace) {
       this.#groups++;
       children.set(part, child = newGroup(parent.pattern + part + (isPrefix ? ":" : ""), db));
     }

@@ -69,7 +69,7 @@ export class ByteWriter {
     this.#buffer = Buffer.allocUnsafeSlow(this.#initialBytes);
   }
 
-  /** Makes room for more bytes. Returns where they begin. */
+  /** Makes space for more bytes. Returns where they begin. */
   #take(count: number): number {
     const at = this.length;
     this.length = at + count;

@@ -49,7 +49,7 @@ const IS_LATIN1_SLOW = "Deno" in globalThis;
 /** Up to this length, a loop copies a string faster than a call of the runtime. */
 const COPIED_LENGTH_MAX = IS_LATIN1_SLOW ? LOOPED_ASCII_MAX : 14;
 
-/** Copies a string into a buffer that has room for it from `at` on. */
+/** Copies a string into a buffer that has space for it from `at` on. */
 export function writeBytes(buffer: Buffer, bytes: Bytes, at: number): void {
   const { length } = bytes;
   if (length <= COPIED_LENGTH_MAX) writeByLoop(buffer, bytes, at);
@@ -69,7 +69,7 @@ export function joinBuffers(parts: readonly Buffer[]): Buffer {
 }
 
 /**
- * Returns a buffer with room for `needed` bytes that starts with the first `used` bytes of
+ * Returns a buffer with space for `needed` bytes that starts with the first `used` bytes of
  * `buffer`: `buffer` itself, or a larger copy (of eight times that size, at most `limit`). So
  * few bytes are copied more than once. The system gives memory only to bytes that are written.
  */

@@ -17,7 +17,7 @@ type DetourBuffer = Buffer & {
   base64Write(text: string, offset: number, length: number): number;
 };
 
-/** Copies the low byte of each character into a buffer that has room from `at` on. */
+/** Copies the low byte of each character into a buffer that has space from `at` on. */
 export function writeByLoop(buffer: Uint8Array, text: string, at: number): void {
   const { length } = text;
   for (let i = 0; i < length; i++) buffer[at + i] = text.charCodeAt(i);

@@ -10,7 +10,7 @@ const GONE_MS = 60_000;
 const LINES_MAX = 200;
 
 interface Line {
-  toldMs: number;
+  reportedMs: number;
   seenMs: number;
   pauseMs: number;
   /** How often the line occurred since it was last logged. */
@@ -43,14 +43,14 @@ export class RepeatedLines {
     const name = `${message} ${key}`;
     const line = this.#lines.get(name);
     const isNews = line === undefined || nowMs - line.seenMs >= GONE_MS;
-    if (!isNews && nowMs - line.toldMs < line.pauseMs) {
+    if (!isNews && nowMs - line.reportedMs < line.pauseMs) {
       line.untold++;
       line.seenMs = nowMs;
       return;
     }
     this.#lines.delete(name);
     const pauseMs = isNews ? PAUSE_MS_MIN : Math.min(line.pauseMs * PAUSE_GROWTH, PAUSE_MS_MAX);
-    this.#lines.set(name, { toldMs: nowMs, seenMs: nowMs, pauseMs, untold: 0 });
+    this.#lines.set(name, { reportedMs: nowMs, seenMs: nowMs, pauseMs, untold: 0 });
     if (this.#lines.size > LINES_MAX) this.#lines.delete(this.#lines.keys().next().value!);
     this.#logger[level](message, isNews ? fields : { ...fields, times: line.untold + 1 });
   }

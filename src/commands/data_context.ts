@@ -87,7 +87,7 @@ export class DataContext {
   notifier: Notifier | undefined;
   /** How many key lookups by reads on this node found a key, and how many did not. */
   readonly lookups = { hits: 0, misses: 0 };
-  /** How many keys were deleted to make room. */
+  /** How many keys were deleted to make space. */
   evictedKeys = 0;
   /** The replies stored by idempotency key. Set in writes only. */
   readonly idempotency: IdempotencyTable | undefined;
@@ -108,7 +108,7 @@ export class DataContext {
   hasSeenExpired = false;
   /** Is told of the effects of commands, while replicas that speak Redis's protocol follow. */
   effects: EffectsView | undefined;
-  /** Whether there was no room for more data when the client called the running script. */
+  /** Whether there was no space for more data when the client called the running script. */
   isFull = false;
   /** Receives the commands that scripts call; undefined when the client is on another node. */
   callObserver: CallObserver | undefined;
@@ -237,7 +237,7 @@ export class DataContext {
   findInDatabase(db: number, key: Bytes): KeyRecord | undefined {
     if (this.isLocal && !this.noTouch) {
       const use = this.ops.usage?.use;
-      if (use?.isTold) use.read(key);
+      if (use?.isReported) use.read(key);
     }
     return this.#told(
       db,

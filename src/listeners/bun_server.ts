@@ -245,7 +245,7 @@ export class BunServer implements StreamServer {
   #closed(client: BunClient): void {
     client.closed();
     this.#connections--;
-    this.#tellIfClosed();
+    this.#reportIfClosed();
   }
 
   /** Accepts nobody any more. `onClosed` is called when the last connection is closed. */
@@ -253,10 +253,10 @@ export class BunServer implements StreamServer {
     this.#onClosed = onClosed;
     this.#listener?.stop(false);
     this.#listener = undefined;
-    queueMicrotask(() => this.#tellIfClosed());
+    queueMicrotask(() => this.#reportIfClosed());
   }
 
-  #tellIfClosed(): void {
+  #reportIfClosed(): void {
     if (this.#connections > 0 || this.#listener !== undefined) return;
     const onClosed = this.#onClosed;
     this.#onClosed = undefined;

@@ -331,7 +331,7 @@ class HttpListener {
     return new HttpResponse(200, lines, body);
   }
 
-  /** Tells what can be restored from the place of the continuous backup. */
+  /** Reports what can be restored from the place of the continuous backup. */
   async #backups(access: Access): Promise<HttpResponse> {
     const refused = this.#backupRefusal(access);
     if (refused !== undefined) return this.responses.reply(refused, "json");

@@ -16,7 +16,7 @@ interface LongReply {
 
 /**
  * A queue for the long output of a socket, which is written in slices. A queued reply shares its
- * strings with the data and is encoded only when the socket has room, so it needs no additional
+ * strings with the data and is encoded only when the socket has space, so it needs no additional
  * memory.
  */
 export class OutputQueue implements Outflow {
@@ -29,22 +29,22 @@ export class OutputQueue implements Outflow {
   replyBytes = 0;
   readonly #socket: ClientSocket;
   readonly #turns: OutputTurns;
-  readonly #hasRoom: () => void;
+  readonly #hasSpace: () => void;
   #parts: (Bytes | LongReply)[] = [];
   /** The number of written bytes of the first part, if it is a text. */
   #at = 0;
   /** Whether the queue waits for its turn. */
   #isWaiting = false;
 
-  /** `hasRoom` is called after a write when the socket accepts more data. */
+  /** `hasSpace` is called after a write when the socket accepts more data. */
   constructor(
     socket: ClientSocket,
     turns: OutputTurns,
-    hasRoom: () => void,
+    hasSpace: () => void,
   ) {
     this.#socket = socket;
     this.#turns = turns;
-    this.#hasRoom = hasRoom;
+    this.#hasSpace = hasSpace;
   }
 
   push(text: Bytes): void {
@@ -90,10 +90,10 @@ export class OutputQueue implements Outflow {
     const slice = this.#nextSlice();
     this.bytes -= slice.length;
     writeParts(this.#socket, [slice], slice.length);
-    const hasRoom = !this.#socket.writableNeedDrain;
-    const goesOn = hasRoom && this.#parts.length > 0;
+    const hasSpace = !this.#socket.writableNeedDrain;
+    const goesOn = hasSpace && this.#parts.length > 0;
     this.#isWaiting = goesOn;
-    if (hasRoom) this.#hasRoom();
+    if (hasSpace) this.#hasSpace();
     return goesOn;
   }
 

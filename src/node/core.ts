@@ -7,7 +7,7 @@ import { LOG_BYTES_HARD_MAX, RAFT_DEFAULTS } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
 import type { ServeConfig } from "../server/config.ts";
-import { DiskGuard, diskReserveBytes, isShort, type Room } from "../server/cluster/disk_guard.ts";
+import { DiskGuard, diskReserveBytes, isShort, type DiskState } from "../server/cluster/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
 import { DivergenceError } from "../server/cluster/digest_check.ts";
@@ -70,11 +70,11 @@ export class NodeCore {
   readonly #guard: DiskGuard;
   /** Undefined without --prefer-leader. */
   readonly #preferred: PreferredLeader | undefined;
-  /** When to ask another voter to lead, on the monotonic clock; Infinity while there is room. */
+  /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
   #handOverAtMs = Infinity;
   #isLogFull = false;
-  /** The room that was known at the last tick. */
-  #room: Room = "ample";
+  /** The space that was known at the last tick. */
+  #diskState: DiskState = "ample";
   #isStopped = false;
 
   constructor(options: NodeCoreOptions) {
@@ -106,7 +106,7 @@ export class NodeCore {
       users: {
         status: () => this.server!.driver.raft.status(),
         snapshotHold: () => Math.min(this.cluster.snapshotHold(), backupHold()),
-        room: () => this.#guard.room,
+        diskState: () => this.#guard.diskState,
       },
       fatal,
       onStep: () => this.server?.stateWritten(),
@@ -138,8 +138,8 @@ export class NodeCore {
     const { server } = this;
     if (server === undefined) return;
     const nowMs = this.#options.outside.clock.monotonicMs();
-    this.#lookForRoom(server, nowMs);
-    server.group.clusterRoom.tick(nowMs);
+    this.#checkFreeSpace(server, nowMs);
+    server.group.clusterSpace.tick(nowMs);
     server.tick();
     this.cluster.tick(nowMs);
     this.#housekeeper.tick(nowMs);
@@ -147,7 +147,7 @@ export class NodeCore {
     if (this.services.isStopped(BACKUPS)) this.backup?.stop();
     this.#health?.tick(nowMs);
     this.#handOverWhenFull(server, nowMs);
-    this.#tellWhenFull(server);
+    this.#reportWhenFull(server);
     this.#preferred?.tick(nowMs, server, this.cluster.view(server));
   }
 
@@ -254,34 +254,34 @@ export class NodeCore {
         fatal(error);
       },
       unwritten: () => ops.unwritten,
-      room: () => {
+      diskState: () => {
         // Fast writes fill a disk within a few ticks. Each request asks, so the clock is not read.
         if (this.#guard.isOutdated) this.#guard.tick(clock.monotonicMs());
-        const { room } = this.#guard;
-        return ops.diskFull && !isShort(room) ? "low" : room;
+        const { diskState } = this.#guard;
+        return ops.diskFull && !isShort(diskState) ? "low" : diskState;
       },
-      diskRoom: this.#guard,
+      diskSpace: this.#guard,
     });
   }
 
-  #lookForRoom(server: Server, nowMs: number): void {
+  #checkFreeSpace(server: Server, nowMs: number): void {
     const { logger, storage } = this.#options;
-    const before = this.#room;
+    const before = this.#diskState;
     this.#guard.tick(nowMs);
-    const { room, freeBytes } = this.#guard;
-    this.#room = room;
-    if (room === "crowded") storage.ops.schedule.isUrgent = true;
+    const { diskState, freeBytes } = this.#guard;
+    this.#diskState = diskState;
+    if (diskState === "crowded") storage.ops.schedule.isUrgent = true;
     else if (before === "crowded") server.stateWritten();
-    if (room !== before) logger.debug("room on the disk", { room, freeBytes });
-    if (isShort(room) === isShort(before)) return;
-    if (isShort(room)) {
+    if (diskState !== before) logger.debug("disk state changed", { diskState, freeBytes });
+    if (isShort(diskState) === isShort(before)) return;
+    if (isShort(diskState)) {
       logger.warn("disk nearly full: writes that add data are refused, deletions are accepted", {
         freeBytes,
       });
-    } else logger.info("disk has room again: all writes are accepted", { freeBytes });
+    } else logger.info("disk has free space again: all writes are accepted", { freeBytes });
   }
 
-  #tellWhenFull({ driver }: Server): void {
+  #reportWhenFull({ driver }: Server): void {
     if (driver.diskFull === this.#isLogFull) return;
     this.#isLogFull = driver.diskFull;
     const { logger } = this.#options;
@@ -296,7 +296,7 @@ export class NodeCore {
       this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_MS;
     } else if (nowMs >= this.#handOverAtMs) {
       this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_RETRY_MS;
-      const target = server.group.clusterRoom.transferTarget(nowMs);
+      const target = server.group.clusterSpace.transferTarget(nowMs);
       if (target === undefined) return;
       this.#options.logger.warn("disk full: another node is asked to lead", { node: target });
       server.transferLeader(target);

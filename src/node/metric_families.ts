@@ -5,7 +5,7 @@ import { BALSA_VERSION, DATABASE_COUNT } from "../constants.ts";
 import type { HttpCounts } from "../listeners/http/counts.ts";
 import type { RaftStatus } from "../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
-import type { CommandFigures } from "../server/metrics/metrics.ts";
+import type { CommandMetrics } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
@@ -58,12 +58,12 @@ const counter = family.bind(undefined, "counter");
 const histogram = family.bind(undefined, "histogram");
 
 function byCommand(
-  value: (figures: CommandFigures) => number | Histogram,
+  value: (counts: CommandMetrics) => number | Histogram,
 ): (sources: MetricSources) => readonly Sample[] {
   return ({ server }) =>
-    [...server.metrics.commands].map(([name, figures]) => ({
+    [...server.metrics.commands].map(([name, counts]) => ({
       labels: { command: name },
-      value: value(figures),
+      value: value(counts),
     }));
 }
 
@@ -257,8 +257,8 @@ const OF_STORAGE: readonly MetricFamily[] = [
   ),
   counter(
     "evicted_keys_total",
-    "Keys deleted to make room, as maxmemory-policy says.",
-    ({ server }) => server.keyFigures.evictedKeys,
+    "Keys evicted, as maxmemory-policy says.",
+    ({ server }) => server.keyMetrics.evictedKeys,
   ),
   gauge(
     "data_bytes",
@@ -277,12 +277,12 @@ const OF_STORAGE: readonly MetricFamily[] = [
   counter(
     "expired_keys_total",
     "Keys deleted as their time had come.",
-    ({ server }) => server.keyFigures.expiredKeys,
+    ({ server }) => server.keyMetrics.expiredKeys,
   ),
   counter(
     "command_defects_total",
     "Commands that failed by a defect of the server, and were undone.",
-    ({ server }) => server.keyFigures.defects,
+    ({ server }) => server.keyMetrics.defects,
   ),
   gauge(
     "remembered_replies",
@@ -296,13 +296,13 @@ const OF_STORAGE: readonly MetricFamily[] = [
   ),
   gauge(
     "disk_full",
-    "1 while there is no room for writes.",
+    "1 while the disk has no space for writes.",
     ({ server }) => server.isDiskFull ? 1 : 0,
   ),
   gauge(
     "cluster_disk_full",
-    "1 while too few voters have room on their disks, and data are refused everywhere.",
-    ({ server }) => server.group.clusterRoom.takesData ? 0 : 1,
+    "1 while too few voters have free disk space, and data are refused everywhere.",
+    ({ server }) => server.group.clusterSpace.takesData ? 0 : 1,
   ),
 ];
 

@@ -23,7 +23,7 @@ export class MetricsPage {
     const { Registry } = (await import("prom-client")).default;
     const registry = new Registry();
     for (const { name, help, type, read } of FAMILIES) {
-      // The server counts the figures itself, so the registry only reads them.
+      // The server counts the metrics itself, so the registry only reads them.
       const metric = {
         name,
         help,

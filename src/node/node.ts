@@ -144,7 +144,7 @@ export class Node implements RunningServer {
     followLogLevel(this.#parameters, config.logLevel, logger);
     this.ready = new Promise((resolve, reject) => this.#settleReady = { resolve, reject });
     this.stopped = new Promise((resolve, reject) => this.#settleStopped = { resolve, reject });
-    this.ready.then(() => this.#settings.tellOverridden(), () => {});
+    this.ready.then(() => this.#settings.reportOverridden(), () => {});
     this.stopped.catch(() => {});
     const fatal = (error: unknown) => this.#fatal(error);
     const beginAnew = (addresses: readonly string[]) => {
@@ -370,7 +370,7 @@ export class Node implements RunningServer {
     if (hasStarted(server.readiness())) this.#settleReady.resolve();
   }
 
-  /** Takes a row of figures for GET /history, and tells it to the other nodes. */
+  /** Takes a row of metrics for GET /history, and tells it to the other nodes. */
   #remember(server: Server, nowMs: number): void {
     const row = this.#history.tick(server.identity.nodeId, nowMs, server.wallMs(), () => {
       const loopLateMs = this.#lateMs;
@@ -378,7 +378,7 @@ export class Node implements RunningServer {
       const { freeBytes } = this.#core;
       return readHistorySource({ server, storage: this.#storage, loopLateMs, freeBytes });
     });
-    if (row !== undefined) server.connections.pubsubPeers.tellFigures(row);
+    if (row !== undefined) server.connections.pubsubPeers.sendMetrics(row);
   }
 
   #fatal(error: unknown): void {
@@ -392,7 +392,7 @@ export class Node implements RunningServer {
   #view(server: Server): NodeView {
     const { access, events, tracking } = server.connections;
     const { services } = this.#core;
-    server.connections.pubsubPeers.onFigures = (from, row) =>
+    server.connections.pubsubPeers.onMetrics = (from, row) =>
       services.run(HISTORY, () => this.#history.received(from, row));
     const peerCommands = this.#peerCommands = new PeerCommands({
       clock,

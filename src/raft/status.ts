@@ -16,7 +16,7 @@ function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
   }));
 }
 
-/** A copy of the figures for operators and the server, as of the last tick. */
+/** A copy of the metrics for operators and the server, as of the last tick. */
 export function statusOf(state: RaftState): RaftStatus {
   const { log, leading } = state;
   return {

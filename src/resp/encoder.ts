@@ -17,19 +17,19 @@ import {
 export type { Protocol } from "./contents.ts";
 
 /** What a function that writes returns instead of the end of its bytes, if they do not fit. */
-export const NO_ROOM = -1;
+export const NO_SPACE = -1;
 
 const [CR, LF, DOLLAR, STAR, PLUS, COLON, ZERO] = [13, 10, 36, 42, 43, 58, 48];
 /** The most bytes of a header, with the line end after a string. */
 const FRAME_BYTES_MAX = 15;
 /** The fewest bytes of a reply. */
 const REPLY_BYTES_MIN = 3;
-/** So many items are measured before they are written, which would be in vain without room. */
+/** So many items are measured before they are written, which would be in vain without space. */
 const MEASURED_ITEMS_MIN = 512;
 
 /**
  * Writes a reply into `out` from `at` on, and nothing from `end` on. Returns where its bytes end,
- * or NO_ROOM, also if they would fit by a few bytes only.
+ * or NO_SPACE, also if they would fit by a few bytes only.
  *
  * Source: the RESP2 and RESP3 specifications (redis.io/docs/reference/protocol-spec).
  */
@@ -42,7 +42,7 @@ export function writeReply(
 ): number {
   if (typeof reply === "string") return writeBulk(out, at, end, reply);
   if (reply instanceof Status) return writeStatus(out, at, end, reply.text);
-  if (at + FRAME_BYTES_MAX > end) return NO_ROOM;
+  if (at + FRAME_BYTES_MAX > end) return NO_SPACE;
   if (typeof reply === "number" && reply >= 0 && (reply | 0) === reply) {
     return writeHead(out, at, COLON, reply);
   }
@@ -62,13 +62,13 @@ function isArray(reply: Reply): reply is readonly Reply[] {
 }
 
 function writeText(out: Buffer, at: number, end: number, text: Bytes): number {
-  if (at + text.length > end) return NO_ROOM;
+  if (at + text.length > end) return NO_SPACE;
   writeBytes(out, text, at);
   return at + text.length;
 }
 
 function writeStatus(out: Buffer, at: number, end: number, text: Bytes): number {
-  if (at + text.length + FRAME_BYTES_MAX > end) return NO_ROOM;
+  if (at + text.length + FRAME_BYTES_MAX > end) return NO_SPACE;
   out[at] = PLUS;
   writeBytes(out, text, at + 1);
   return writeLineEnd(out, at + 1 + text.length);
@@ -76,7 +76,7 @@ function writeStatus(out: Buffer, at: number, end: number, text: Bytes): number 
 
 function writeBulk(out: Buffer, at: number, end: number, text: Bytes): number {
   const { length } = text;
-  if (at + length + FRAME_BYTES_MAX > end) return NO_ROOM;
+  if (at + length + FRAME_BYTES_MAX > end) return NO_SPACE;
   const start = writeHead(out, at, DOLLAR, length);
   writeBytes(out, text, start);
   return writeLineEnd(out, start + length);
@@ -112,8 +112,8 @@ function writeItems(
   items: readonly Reply[],
   protocol: Protocol,
 ): number {
-  if (items.length >= MEASURED_ITEMS_MIN && isLonger(items, end - at)) return NO_ROOM;
-  for (let i = 0; i < items.length && at !== NO_ROOM; i++) {
+  if (items.length >= MEASURED_ITEMS_MIN && isLonger(items, end - at)) return NO_SPACE;
+  for (let i = 0; i < items.length && at !== NO_SPACE; i++) {
     const item = items[i];
     at = typeof item === "string"
       ? writeBulk(out, at, end, item)
@@ -142,10 +142,10 @@ function writeContents(
   const { sigil, items, pairs, protocols, before } = contents;
   if (before !== undefined) at = writeText(out, at, end, encodeAnnouncement(before));
   else if (sigil !== "") at = writeHead(out, at, sigil.charCodeAt(0), countOf(contents));
-  if (at === NO_ROOM) return at;
+  if (at === NO_SPACE) return at;
   if (items === undefined) return writePairs(out, at, end, pairs ?? [], protocol);
   if (protocols === undefined) return writeItems(out, at, end, items, protocol);
-  for (let i = 0; i < items.length && at !== NO_ROOM; i++) {
+  for (let i = 0; i < items.length && at !== NO_SPACE; i++) {
     at = writeReply(out, at, end, items[i], protocols[i]);
   }
   return at;
@@ -158,10 +158,10 @@ function writePairs(
   pairs: readonly (readonly Reply[])[],
   protocol: Protocol,
 ): number {
-  if (at + pairs.length * 2 * REPLY_BYTES_MIN > end) return NO_ROOM;
-  for (let i = 0; i < pairs.length && at !== NO_ROOM; i++) {
+  if (at + pairs.length * 2 * REPLY_BYTES_MIN > end) return NO_SPACE;
+  for (let i = 0; i < pairs.length && at !== NO_SPACE; i++) {
     at = writeReply(out, at, end, pairs[i][0], protocol);
-    if (at !== NO_ROOM) at = writeReply(out, at, end, pairs[i][1], protocol);
+    if (at !== NO_SPACE) at = writeReply(out, at, end, pairs[i][1], protocol);
   }
   return at;
 }
@@ -180,7 +180,7 @@ export function encodeReply(reply: Reply, protocol: Protocol, bytesMax = Infinit
   const endMax = bytesMax + FRAME_BYTES_MAX;
   for (let out = scratch;; out = Buffer.allocUnsafeSlow(Math.min(endMax, out.length * 4))) {
     const end = writeReply(out, 0, Math.min(out.length, endMax), reply, protocol);
-    if (end !== NO_ROOM) return sliceBytes(out, 0, end);
+    if (end !== NO_SPACE) return sliceBytes(out, 0, end);
     if (out.length >= endMax) return "";
   }
 }
@@ -196,7 +196,7 @@ export function encodeFitting(
   let [at, next] = [0, from];
   for (; next < items.length; next++) {
     const after = writeReply(scratch, at, end, items[next], protocol);
-    if (after === NO_ROOM) break;
+    if (after === NO_SPACE) break;
     at = after;
   }
   return { text: sliceBytes(scratch, 0, at), next };
@@ -213,7 +213,7 @@ export function encodeAnnouncement(before: MapReply | PushReply): Bytes {
   for (let bytes = 256;; bytes *= 4) {
     const out = Buffer.allocUnsafe(bytes);
     const end = writeContents(out, 0, bytes, contents, 3);
-    if (end !== NO_ROOM) return sliceBytes(out, 0, end);
+    if (end !== NO_SPACE) return sliceBytes(out, 0, end);
   }
 }
 

@@ -65,7 +65,7 @@ export class LuaEngine {
     return this.#guard((instance) => {
       instance.restore(this.#freshImage(source.kind));
       instance.lua.set_budget(this.#unitsMax, 0);
-      if (!instance.write(source.text)) return NO_ROOM;
+      if (!instance.write(source.text)) return NO_SPACE;
       const { length } = source.text;
       const { lua } = instance;
       const status = source.kind === "script" ? lua.load(length) : lua.load_library(length);
@@ -95,7 +95,7 @@ export class LuaEngine {
       instance.host = host;
       const input = keys.concat(args);
       if (functionName !== undefined) input.unshift(functionName);
-      if (!instance.writeSized(input)) return NO_ROOM;
+      if (!instance.writeSized(input)) return NO_SPACE;
       const { lua } = instance;
       const status = functionName === undefined
         ? lua.run(keys.length, args.length)
@@ -198,7 +198,7 @@ function errorOutcome(text: Bytes): ScriptOutcome {
   return { kind: "error", bytes: "-" + sized(text) };
 }
 
-const NO_ROOM = errorOutcome("not enough memory");
+const NO_SPACE = errorOutcome("not enough memory");
 const STACK_OVERFLOW = errorOutcome("stack overflow");
 
 /** Whether the error means a stack overflow, in the engine or in the WebAssembly module. */

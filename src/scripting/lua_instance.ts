@@ -184,7 +184,7 @@ export class LuaInstance {
       may_grow: (bytes) => Number(this.#mayGrow(bytes >>> 0)),
       call: (at, count, protocol) => {
         const reply = this.#call(this.#arguments(at, count), protocol as 2 | 3);
-        // If there is no room for the reply, return an error instead.
+        // If there is no space for the reply, return an error instead.
         if (!this.write(reply)) this.write("-\x15\0\0\0ERR not enough memory");
       },
       may_call: (at, count) => {

@@ -11,7 +11,7 @@ export const NOT_STARTED = new ErrorReply("LOADING This node has not joined its 
 export const DISK_FULL = new ErrorReply(
   "MISCONF The disk is full: until there is room, only reads are served and what frees some.",
 );
-export const NO_ROOM_FOR_IT = new ErrorReply(
+export const NO_SPACE_FOR_IT = new ErrorReply(
   "MISCONF The disk has no room for a command of this size.",
 );
 export const TOO_LARGE = err(

@@ -11,7 +11,7 @@ import { WaiterDrops } from "./blocked_clients/drops.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep } from "./clients/inner_session.ts";
 import { Touches } from "./clients/touches.ts";
-import { ClusterRoom } from "./cluster/cluster_room.ts";
+import { ClusterSpace } from "./cluster/cluster_space.ts";
 import type { PeerLink } from "./cluster/peer_link.ts";
 import type { PeerRun } from "./cluster/peer_run.ts";
 import { StateVersions } from "./cluster/state_versions.ts";
@@ -22,7 +22,7 @@ import { Backlog } from "./replication/backlog.ts";
 import { Effects } from "./replication/effects.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
-import type { DiskRoom, Room } from "./cluster/disk_guard.ts";
+import type { DiskSpace, DiskState } from "./cluster/disk_guard.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { ReplicaLimit } from "./admission/replica_limit.ts";
@@ -45,8 +45,8 @@ export interface RaftGroupOptions {
   /** The data that is not written to state.db yet. */
   readonly unwritten: () => UnwrittenData;
   /** The free space on the data directory's file system. */
-  readonly room: () => Room;
-  readonly diskRoom: DiskRoom;
+  readonly diskState: () => DiskState;
+  readonly diskSpace: DiskSpace;
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
   readonly runStep: RunStep;
@@ -71,7 +71,7 @@ export class RaftGroup {
   /** The replicated scripts and function libraries. */
   readonly scripting: ScriptSurroundings;
   readonly memoryBudget: MemoryBudget;
-  readonly clusterRoom: ClusterRoom;
+  readonly clusterSpace: ClusterSpace;
   readonly replicaLimit: ReplicaLimit;
   readonly dataLimits: DataLimits;
   readonly evictor: Evictor;
@@ -94,7 +94,7 @@ export class RaftGroup {
 
   constructor(options: RaftGroupOptions) {
     const { raft, identity, link, ops, metadata, writes, clock, prng, logger } = options;
-    const { stateVersion, unwritten, room, diskRoom, schedule, runStep } = options;
+    const { stateVersion, unwritten, diskState, diskSpace, schedule, runStep } = options;
     const versions = new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
     this.versions = versions;
     this.scripting = metadata.scripting;
@@ -107,7 +107,7 @@ export class RaftGroup {
       ownBytes: options.commandMemoryBytes,
       schedule,
     });
-    this.clusterRoom = new ClusterRoom({ raft, link, room, diskRoom });
+    this.clusterSpace = new ClusterSpace({ raft, link, diskState, diskSpace });
     this.replicaLimit = new ReplicaLimit(metadata.scripting);
     this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
 
@@ -137,7 +137,7 @@ export class RaftGroup {
       runStep,
       received: options.countSourceBytes,
       limitBytes: () => this.memoryBudget.bytes,
-      mustWait: () => unwritten().isMuch && this.clusterRoom.takesData,
+      mustWait: () => unwritten().isMuch && this.clusterSpace.takesData,
     });
     const backlog = new Backlog();
     this.effects = new Effects(metadata.stream, backlog, {
@@ -188,7 +188,7 @@ export class RaftGroup {
   peerConnected(peer: PeerRun): void {
     const { nodeId, incarnation, knows } = peer;
     this.versions.connected(nodeId, knows);
-    this.clusterRoom.connected(peer);
+    this.clusterSpace.connected(peer);
     this.replicaLimit.connected(nodeId);
     this.useReports.connected(peer);
     this.#drops.connected(nodeId, incarnation);
@@ -197,7 +197,7 @@ export class RaftGroup {
   peerDisconnected(node: NodeId, isLeader: boolean): void {
     this.#drops.disconnected(node, isLeader);
     this.versions.disconnected(node);
-    this.clusterRoom.disconnected(node);
+    this.clusterSpace.disconnected(node);
     this.replicaLimit.disconnected(node);
     this.useReports.disconnected(node);
   }

@@ -63,7 +63,7 @@ export class Housekeeper {
     this.#options.storage.ops.setClock(nowMs);
     if (nowMs - this.#purgeCheckedMs >= PURGE_CHECK_MS) {
       this.#purgeCheckedMs = nowMs;
-      this.#keepRoom(nowMs).catch((error) => {
+      this.#keepSpace(nowMs).catch((error) => {
         if (this.#stopped) return;
         if (!isDiskFull(error)) return this.#options.fatal(error);
         // No space can be given back now.
@@ -122,18 +122,18 @@ export class Housekeeper {
     onStep();
   }
 
-  async #keepRoom(nowMs: number): Promise<void> {
+  async #keepSpace(nowMs: number): Promise<void> {
     const { purger, users, storage } = this.#options;
     await purger.run(nowMs, users);
     if (this.#stopped) return;
     const { ops } = storage;
-    const room = users.room();
-    const isHurried = room !== "ample" && room !== "tight";
+    const diskState = users.diskState();
+    const isHurried = diskState !== "ample" && diskState !== "tight";
     if (isHurried || nowMs - this.#economyCheckedMs >= ECONOMY_CHECK_MS) {
       this.#economyCheckedMs = nowMs;
-      ops.flusher.economize(room !== "ample", ops.retry);
+      ops.flusher.economize(diskState !== "ample", ops.retry);
       // Take the freed space before others do. But a flush that failed needs it first.
-      if (room === "exhausted" && !ops.diskFull) { while (storage.reserve.restore()); }
+      if (diskState === "exhausted" && !ops.diskFull) { while (storage.reserve.restore()); }
     }
     const isTidy = purger.isTidy && ops.flushWaitMs() === Infinity;
     this.#tidyBytes = isTidy ? storage.log.endBytes : -1;

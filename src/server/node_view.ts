@@ -137,7 +137,7 @@ export class ServerNodeView implements NodeView {
     const { server, infoSources } = this.#options;
     server.metrics.reset();
     server.connections.clientMemory.evicted = 0;
-    server.metrics.keysBefore = server.keyFigures;
+    server.metrics.keysBefore = server.keyMetrics;
     server.metrics.freedBefore = infoSources().cache().freedObjects;
   }
 

@@ -1,4 +1,4 @@
-import type { DiskRoom, Room } from "./cluster/disk_guard.ts";
+import type { DiskSpace, DiskState } from "./cluster/disk_guard.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { SnapshotService } from "./cluster/snapshot_service.ts";
 import type { Server } from "./server.ts";
@@ -44,6 +44,6 @@ export interface ServerOptions {
   /** The data not written to state.db yet: clients that write too much of it must wait. */
   unwritten(): UnwrittenData;
   /** The free space on the data directory's file system. */
-  room(): Room;
-  readonly diskRoom: DiskRoom;
+  diskState(): DiskState;
+  readonly diskSpace: DiskSpace;
 }

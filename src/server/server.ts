@@ -31,7 +31,7 @@ import { RaftGroup } from "./group.ts";
 import { type PeerRun } from "./cluster/peer_run.ts";
 import { DigestHistory, DivergenceError } from "./cluster/digest_check.ts";
 import { DISK_FULL, STOPPING } from "./errors.ts";
-import { type KeyFigures, keyFiguresOf } from "./metrics/key_figures.ts";
+import { type KeyMetrics, keyMetricsOf } from "./metrics/key_metrics.ts";
 import type { Leadership } from "./cluster/leadership.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metrics } from "./metrics/metrics.ts";
@@ -87,7 +87,7 @@ export class Server {
   /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: ServerOptions) {
     const { raft, ops, metadata, clock, time, link, log, logger, snapshots } = options;
-    const { requestTimeoutMs, unwritten, room, diskRoom, fatal } = options;
+    const { requestTimeoutMs, unwritten, diskState, diskSpace, fatal } = options;
     const { identity } = log;
     assert(identity !== undefined, "a node that runs has an identity");
     this.#options = options;
@@ -103,7 +103,7 @@ export class Server {
     const node = () => this.node;
     const runStep: RunStep = (command, argv) => this.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
-    const takesData = () => this.group.clusterRoom.takesData;
+    const takesData = () => this.group.clusterSpace.takesData;
     const { scripting } = metadata;
 
     const answers = this.answers = new Answers({ clock, schedule, fatal, node });
@@ -119,8 +119,8 @@ export class Server {
       schedule,
       pieceBytes: options.pieceBytes,
       advance: () => this.driver.advance(),
-      hasRoomFor: (bytes) => this.group.clusterRoom.freeSpace.hasRoomFor(bytes),
-      isHeldBack: () => room() === "crowded" || (unwritten().reserveBytes < 0 && takesData()),
+      hasSpaceFor: (bytes) => this.group.clusterSpace.freeSpace.hasSpaceFor(bytes),
+      isHeldBack: () => diskState() === "crowded" || (unwritten().reserveBytes < 0 && takesData()),
       stillWaits: (...waiter) => this.connections.blocking.waitsInSnapshot(...waiter),
       giveUp: (pending, reply) => {
         if (!pending.isAbandoned) pending.session.onGiveUp?.();
@@ -140,8 +140,8 @@ export class Server {
       stateVersion: options.stateVersion,
       commandMemoryBytes: options.commandMemoryBytes,
       unwritten,
-      room,
-      diskRoom,
+      diskState,
+      diskSpace,
       schedule,
       runStep,
       isEvictionAwaited: () => this.#memoryLimit.heldCount > 0,
@@ -173,9 +173,9 @@ export class Server {
     });
 
     const resume = (session: Session) => answers.touch(session);
-    const { dataLimits: limits, clusterRoom: cluster } = group;
+    const { dataLimits: limits, clusterSpace: cluster } = group;
     this.#memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
-    this.#diskLimit = new DiskLimit({ room, diskRoom, cluster, writes, resume });
+    this.#diskLimit = new DiskLimit({ diskState, diskSpace, cluster, writes, resume });
     this.#longWrites = new LongWrites({ clock, raft }, resume);
     this.throttle = new WriteThrottle({ ops, unwritten, takesData }, resume);
     this.#admission = new Admission({
@@ -248,7 +248,7 @@ export class Server {
         install: (snapshot) => snapshots?.install(snapshot),
       },
       clock,
-      diskRoom,
+      diskSpace,
     );
     log.onWritten = schedule;
     this.node = options.view(this);
@@ -261,7 +261,7 @@ export class Server {
 
   /** Whether the disk is full, so that writes must be rejected. */
   get isDiskFull(): boolean {
-    return this.driver.diskFull || isShort(this.#options.room());
+    return this.driver.diskFull || isShort(this.#options.diskState());
   }
 
   get metrics(): Metrics {
@@ -311,8 +311,8 @@ export class Server {
     return this.time.wallUs();
   }
 
-  get keyFigures(): KeyFigures {
-    return keyFiguresOf(this.#machine, this.#reads);
+  get keyMetrics(): KeyMetrics {
+    return keyMetricsOf(this.#machine, this.#reads);
   }
 
   /** Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this. */

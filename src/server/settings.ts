@@ -72,7 +72,7 @@ export class Settings {
   }
 
   /** Logs the values from the start that commands have overridden. */
-  tellOverridden(): void {
+  reportOverridden(): void {
     const { config, storage, logger, replicaOf } = this.#options;
     if (replicaOf && storage.metadata.source.isSet && replicaOf.join(" ") !== this.#sourceText) {
       logger.warn(

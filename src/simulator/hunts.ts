@@ -80,7 +80,7 @@ export class Hunts {
    * Several leaders follow one another, each for a moment and with few followers. So entries of
    * many terms are on some disks and not on others (figure 8 of the paper).
    */
-  shortReigns(): boolean {
+  shortTerms(): boolean {
     const { world, random } = this.#options;
     if (this.#isReigning || world.nodes.length < 3) return false;
     this.#isReigning = true;

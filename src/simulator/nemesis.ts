@@ -192,7 +192,7 @@ export class Nemesis {
     "wipe": () => this.#wipe(this.#any()),
     "wipe unseen": () => this.#wipeUnseen(),
     "hunt at an old leader": () => this.#hunts.oldLeader(),
-    "short reigns": () => this.#hunts.shortReigns(),
+    "short terms": () => this.#hunts.shortTerms(),
     "emptied": () => this.#hunts.emptied(),
     "cut off": () => this.#hunts.cutOff(),
     "left behind": () => this.#hunts.leftBehind(),
@@ -283,7 +283,7 @@ export class Nemesis {
   }
 
   #fillDisk(node: SimNode): boolean {
-    // Sometimes a file is deleted, and a write finds room.
+    // Sometimes a file is deleted, and a write finds space.
     node.machine.rules.fullShare = this.#random.next() < 0.5 ? 1 : 0.6;
     this.#world.note(`${node.name}: disk full`);
     this.#after(3000, () => {

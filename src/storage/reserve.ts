@@ -25,7 +25,7 @@ export type ReserveUse = keyof typeof SHARES;
 const USES: readonly ReserveUse[] = ["node", "append", "flush"];
 
 /**
- * A file that only occupies disk space. When other programs have filled the disk, it makes room for
+ * A file that only occupies disk space. When other programs have filled the disk, it makes space for
  * essential writes of the node; see README.md.
  */
 export class DiskReserve {
@@ -67,9 +67,9 @@ export class DiskReserve {
 
   /**
    * Whether a database can take what is in its -wal file, and then have `bytes`. A checkpoint
-   * without room would take all the space that is left before it fails, and deletions need some.
+   * without space would take all the space that is left before it fails, and deletions need some.
    */
-  hasRoomToGrow(path: string, bytes: number): boolean {
+  hasSpaceToGrow(path: string, bytes: number): boolean {
     const growth = this.growthBytes(path, bytes);
     return growth === 0 || growth <= this.#disk.freeBytes(path);
   }

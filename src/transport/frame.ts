@@ -37,7 +37,7 @@ export const FRAME = {
    */
   clientPort: 19,
   /** `said f64`: whether the sender's disk is nearly full. */
-  room: 20,
+  freeSpace: 20,
   /** `hash u32 …`: keys that clients of the sender have read. */
   reads: 21,
   /**

@@ -106,7 +106,7 @@ export class Peers {
       { host, port },
       (socket) => this.#accept(socket),
       (error) => logger.error("peer listener failed", { error: error.message }),
-      (from, reason) => this.#tellRefused(from, 0, reason),
+      (from, reason) => this.#reportRefused(from, 0, reason),
     );
     if (this.#stopped) this.#listener.close();
     else this.#planPing();
@@ -399,11 +399,11 @@ export class Peers {
       this.#options.disconnected(nodeId);
       this.#planDial(member, DIAL_RETRY_MS_MIN);
     } else if (!connection.dialed && reason !== "") {
-      this.#tellRefused(connection.remoteAddress, nodeId, reason);
+      this.#reportRefused(connection.remoteAddress, nodeId, reason);
     }
   }
 
-  #tellRefused(from: string, node: number, reason: string): void {
+  #reportRefused(from: string, node: number, reason: string): void {
     // The peer's port differs each time, so the key leaves it out.
     const key = `${from.replace(/:\d+$/, "")} ${node} ${reason}`;
     this.#tell("peer refused", { from, node, reason }, key);

@@ -78,7 +78,7 @@ function connectSecurely({ host, port }: HostPort, certificate: PeerCertificate)
   return Object.assign(socket, { channel });
 }
 
-/** Tells new connections with TLS from those without, by their first byte. */
+/** Reports new connections with TLS from those without, by their first byte. */
 class Door {
   readonly #certificate: () => PeerCertificate;
   readonly #accept: (socket: PeerSocket) => void;

@@ -81,7 +81,7 @@ class PlainDisk implements Disk {
   }
 }
 
-/** A file system of its own, with little room. */
+/** A file system of its own, with little space. */
 class MountedDisk implements Disk {
   readonly #mount = scratchDirectory();
   /** The file that holds an ext4 file system; undefined: a tmpfs. */

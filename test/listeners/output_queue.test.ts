@@ -7,7 +7,7 @@ import { encodeReply, type Protocol } from "../../src/resp/encoder.ts";
 import { encodedBytes } from "../../src/resp/reply_slices.ts";
 import { UnreadReplies } from "../../src/server/clients/unread_replies.ts";
 
-/** A socket that accepts `room` writes before it must drain. */
+/** A socket that accepts `space` writes before it must drain. */
 class SlowSocket {
   readonly writes: string[] = [];
   room: number;
@@ -35,8 +35,8 @@ let unread: UnreadReplies;
 
 beforeEach(() => unread = new UnreadReplies());
 
-function makeQueue(socket: SlowSocket, turns = new OutputTurns(), hasRoom = () => {}) {
-  return new OutputQueue(socket as unknown as Socket, turns, hasRoom);
+function makeQueue(socket: SlowSocket, turns = new OutputTurns(), hasSpace = () => {}) {
+  return new OutputQueue(socket as unknown as Socket, turns, hasSpace);
 }
 
 function pushLong(queue: OutputQueue, protocol: Protocol = 2): number {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
-import { encodeReply, NO_ROOM, writeReply } from "../../src/resp/encoder.ts";
+import { encodeReply, NO_SPACE, writeReply } from "../../src/resp/encoder.ts";
 import {
   AnnouncedReply,
   BigNumberReply,
@@ -86,7 +86,7 @@ test("integers of each length are written as their digits", () => {
   expect(encodeReply(numbers, 2)).toBe(`*${numbers.length}\r\n${lines.join("")}`);
 });
 
-test("writeReply writes nothing from its end on, and the whole reply or NO_ROOM", () => {
+test("writeReply writes nothing from its end on, and the whole reply or NO_SPACE", () => {
   for (const [, reply, , resp3] of rows) {
     const expected = `*2\r\n${resp3}${resp3}`;
     const fitting: number[] = [];
@@ -94,7 +94,7 @@ test("writeReply writes nothing from its end on, and the whole reply or NO_ROOM"
       const out = Buffer.alloc(expected.length + 40, "?");
       const after = writeReply(out, 2, end, [reply, reply], 3);
       expect(out.toString("latin1", end)).toBe("?".repeat(out.length - end));
-      if (after === NO_ROOM) continue;
+      if (after === NO_SPACE) continue;
       expect(out.toString("latin1", 0, after)).toBe(`??${expected}`);
       fitting.push(end);
     }

@@ -9,15 +9,15 @@ import { SCRIPT_TURNS } from "../machine.ts";
 import { ROOT } from "../system/harness.ts";
 
 const LIMIT_KIB = 1_500_000;
-const isTold = existsSync("/proc/self/limits");
-const reason = isTold ? "" : " (skipped without /proc)";
+const isReported = existsSync("/proc/self/limits");
+const reason = isReported ? "" : " (skipped without /proc)";
 
 test("memoryBytes is at most what the machine has", () => {
   expect(memoryBytes()).toBeGreaterThan(0);
   expect(memoryBytes()).toBeLessThanOrEqual(totalmem());
 });
 
-test.skipIf(!isTold)(`unmapCode: the process has less memory, and goes on${reason}`, () => {
+test.skipIf(!isReported)(`unmapCode: the process has less memory, and goes on${reason}`, () => {
   const mappedKb = () =>
     Number(/^RssFile:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))?.[1]);
   const before = mappedKb();
@@ -29,7 +29,7 @@ test.skipIf(!isTold)(`unmapCode: the process has less memory, and goes on${reaso
 });
 
 for (const { script, isMissing, title } of SCRIPT_TURNS) {
-  test.skipIf(isMissing || !isTold)(`memoryBytes follows ulimit on ${title}${reason}`, () => {
+  test.skipIf(isMissing || !isReported)(`memoryBytes follows ulimit on ${title}${reason}`, () => {
     const limited = `ulimit -d ${LIMIT_KIB}; exec "$@"`;
     const words = ["-c", limited, "sh", ...script, join(ROOT, "test/runtime/memory_run.ts")];
     const { stdout, stderr } = spawnSync("sh", words, { encoding: "utf8" });
@@ -38,7 +38,7 @@ for (const { script, isMissing, title } of SCRIPT_TURNS) {
 }
 
 for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
-  test.skipIf(isMissing || !isTold)(`giveBackMemory on ${title}${reason}`, () => {
+  test.skipIf(isMissing || !isReported)(`giveBackMemory on ${title}${reason}`, () => {
     const words = [...script.slice(1), join(ROOT, "test/runtime/give_back_run.ts")];
     const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8" });
     expect(stderr).toBe("");

@@ -89,8 +89,8 @@ export class FakeLink implements PeerLink {
 
   announceDigest(): void {}
 
-  tellRoom(): void {}
-  tellReads(): void {}
+  reportSpace(): void {}
+  reportReads(): void {}
 
   sendPubSub(): boolean {
     return this.isUp;

@@ -27,7 +27,7 @@ test("memory is given back once nobody has used keys for some time, and after a 
     storage: { ops, log },
     clock: { ...SYSTEM_CLOCK, after },
     purger: { run: () => Promise.resolve(), isTidy: true },
-    users: { room: () => "ample" },
+    users: { diskState: () => "ample" },
     onStep: () => {},
     onRest: () => givenBack.push(nowMs),
   } as unknown as HousekeeperOptions);

@@ -69,8 +69,8 @@ beforeEach(() => {
     },
     requestTimeoutMs: 10_000,
     unwritten: () => unwritten,
-    room: () => "ample",
-    diskRoom: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, tidyUp: () => {} },
+    diskState: () => "ample",
+    diskSpace: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, tidyUp: () => {} },
     view: (server) => ({
       pauseClients: (timeoutMs, mode) =>
         server.connections.pause.set(

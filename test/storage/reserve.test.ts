@@ -15,7 +15,7 @@ const sizeOf = () => statSync(join(directory, "reserve"), { throwIfNoEntry: fals
 afterEach(() => rmSync(join(directory, "reserve"), { force: true }));
 process.on("exit", () => rmSync(directory, { recursive: true }));
 
-/** A disk with room for this number of writes. */
+/** A disk with space for this number of writes. */
 function diskWith(room: { writes: number }): Disk {
   return {
     ...SYSTEM_DISK,
@@ -76,9 +76,9 @@ test("a database has room for a checkpoint if the free space holds what it grows
   const reserve = new DiskReserve(disk, directory);
   const [shorter, fitting, longer] = [900, 1500, 1501].map((bytes) => ({
     growth: reserve.growthBytes(path, bytes),
-    hasRoom: reserve.hasRoomToGrow(path, bytes),
+    hasSpace: reserve.hasSpaceToGrow(path, bytes),
   }));
-  expect(shorter).toEqual({ growth: 0, hasRoom: true });
-  expect(fitting).toEqual({ growth: 500, hasRoom: true });
-  expect(longer).toEqual({ growth: 501, hasRoom: false });
+  expect(shorter).toEqual({ growth: 0, hasSpace: true });
+  expect(fitting).toEqual({ growth: 500, hasSpace: true });
+  expect(longer).toEqual({ growth: 501, hasSpace: false });
 });

@@ -58,7 +58,7 @@ export class ListpackWriter {
   }
 
   integer(value: Int64): void {
-    this.#makeRoom(0);
+    this.#makeSpace(0);
     const [number, at, out] = [Number(value), this.#at, this.#view];
     if (number >= 0 && number < 128) {
       out.setUint8(at, number);
@@ -100,7 +100,7 @@ export class ListpackWriter {
 
   /** Writes what stands before a string. Returns where the string begins. */
   #beginString(length: number): number {
-    this.#makeRoom(length);
+    this.#makeSpace(length);
     const at = this.#at;
     if (length < 64) {
       this.#buffer[at] = 0x80 | length;
@@ -128,7 +128,7 @@ export class ListpackWriter {
     this.#count++;
   }
 
-  #makeRoom(bytes: number): void {
+  #makeSpace(bytes: number): void {
     const needed = this.#at + bytes + FRAME_BYTES;
     if (needed <= this.#buffer.length) return;
     this.#use(growBuffer(this.#buffer, this.#at, needed, needed + this.#at));

@@ -139,7 +139,7 @@ function writeList(
   const out = beginListpack();
   let bytes = 0;
   const endNode = () => nodes.push(writeLength(PACKED_NODE) + writeString(out.take()));
-  const makeRoom = (length: number) => {
+  const makeSpace = (length: number) => {
     if (bytes > 0 && bytes + length + 8 > NODE_BYTES_MAX) {
       endNode();
       bytes = 0;
@@ -159,7 +159,7 @@ function writeList(
       addPlain(item);
       continue;
     }
-    makeRoom(item.length);
+    makeSpace(item.length);
     out.string(item);
   }
   if (bytes > 0) endNode();

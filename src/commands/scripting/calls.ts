@@ -85,7 +85,7 @@ export class ScriptCalls implements ScriptHost {
   readonly unitsMax: number;
   readonly countsAll: boolean;
   /**
-   * Whether the script has called a write command. Then later writes are allowed even without room.
+   * Whether the script has called a write command. Then later writes are allowed even without space.
    */
   #hasWritten = false;
   /** Whether the running call is a write. */

@@ -9,7 +9,7 @@ export interface ScriptHead {
   readonly hasShebang: boolean;
   /** The flag no-writes: the script does not write. */
   readonly isReadOnly: boolean;
-  /** The flag allow-oom: the script also runs when there is no room for more data. */
+  /** The flag allow-oom: the script also runs when there is no space for more data. */
   readonly allowsFull: boolean;
   /** The length of the first line in bytes, without its line end. */
   readonly length: number;

@@ -9,7 +9,7 @@ import { memoryUsage } from "../keys/object.ts";
 const DOCTOR = "Balsa keeps its data in SQLite on disk and has no memory detectors. What the " +
   "process takes is in INFO memory.\n";
 
-/** Fields of MEMORY STATS in Redis's order, with the names of the same figures in INFO. */
+/** Fields of MEMORY STATS in Redis's order, with the names of the same metrics in INFO. */
 const BEFORE_DATABASES: readonly (readonly [name: string, infoName: string])[] = [
   ["peak.allocated", "used_memory_peak"],
   ["total.allocated", "used_memory"],

@@ -3,7 +3,7 @@ import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts"
 import type { Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
-import { type HeldReply, NO_ROOM_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
+import { type HeldReply, NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
 import type { Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
 
@@ -81,7 +81,7 @@ export class BatchSession extends Session {
     const refusal = isLong && lack
       ? unread.insteadOf(reply, bytes, lack, this.#heldBytes)
       : undefined;
-    if (refusal === NO_ROOM_NOW && lack === "wait") return false;
+    if (refusal === NO_SPACE_NOW && lack === "wait") return false;
     this.#readBytes += bytes;
     if (this.#readBytes > OUTPUT_HIGH_WATER_BYTES) this.#pause();
     if (refusal !== undefined) {

@@ -70,7 +70,7 @@ export class HttpOutput {
     this.#goOn();
   }
 
-  /** Writes more if the socket has room, or ends the response. */
+  /** Writes more if the socket has space, or ends the response. */
   #goOn(): void {
     while (this.#onSent !== undefined && !this.#isAsking && !this.#isFull()) {
       if (this.#stream === undefined) return this.#sent();

@@ -15,7 +15,7 @@ import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import type { OutputLimit } from "../../commands/config/types.ts";
 import type { Limits } from "../../server/limits.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
-import { NO_ROOM_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
+import { NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
 import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputTurns } from "../output_turns.ts";
@@ -146,7 +146,7 @@ export class RespSession extends Session {
     const { metrics, answers } = this.#server;
     const heldBytes = memoryBytes(reply);
     const refusal = lack && answers.unread.insteadOf(reply, heldBytes, lack);
-    if (refusal === NO_ROOM_NOW && lack === "wait") return false;
+    if (refusal === NO_SPACE_NOW && lack === "wait") return false;
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
       return this.deliver(refusal);

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
-import { NO_ROOM, type Protocol, writeReply } from "../../resp/encoder.ts";
+import { NO_SPACE, type Protocol, writeReply } from "../../resp/encoder.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
 import {
@@ -40,7 +40,7 @@ export class TurnOutput {
     const { memory, used } = shared;
     const endMax = Math.min(SHARED_BYTES, used + OUTPUT_CHUNK_BYTES);
     const end = writeReply(memory, used, endMax, reply, protocol);
-    if (end === NO_ROOM) return endMax === SHARED_BYTES && this.#addLater(reply, protocol);
+    if (end === NO_SPACE) return endMax === SHARED_BYTES && this.#addLater(reply, protocol);
     if (this.#end !== used) this.#setAside();
     if (this.#end === 0) {
       this.#start = used;

@@ -185,7 +185,7 @@ export class HealthMonitor {
 
   #facts(status: ClusterStatus): HealthFacts {
     const { server, apart } = this.#options;
-    const { clusterRoom, source: { table: { isFollowing, state } } } = server.group;
+    const { clusterSpace, source: { table: { isFollowing, state } } } = server.group;
     const { peers } = server.driver.raft.status();
     const nowMs = server.monotonicMs();
     const factsOf = (id: NodeId): MemberFacts => {
@@ -206,7 +206,7 @@ export class HealthMonitor {
       nowMs: server.wallMs(),
       status,
       members: new Map(status.members.map(({ id }) => [id, factsOf(id)])),
-      isDiskFull: !clusterRoom.takesData,
+      isDiskFull: !clusterSpace.takesData,
       source: isFollowing
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,

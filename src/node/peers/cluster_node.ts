@@ -200,7 +200,7 @@ export class ClusterNode {
     return `alone in a cluster of its own, it has NOT joined ${others.join()}`;
   }
 
-  #tellOfJoin(nowMs: number): void {
+  #reportJoin(nowMs: number): void {
     if (nowMs < this.#apartToldMs + APART_NOTICE_MS) return;
     this.#apartToldMs = nowMs;
     const { apart } = this;
@@ -217,7 +217,7 @@ export class ClusterNode {
     this.#times.tick();
     if (this.#server !== undefined) this.#feed.tick(nowMs, this.#server);
     this.#search.tick(nowMs);
-    this.#tellOfJoin(nowMs);
+    this.#reportJoin(nowMs);
     if (this.#isPeerLost) {
       this.#isPeerLost = false;
       this.#remember(() => this.#memory.lost());

@@ -216,7 +216,7 @@ export class Feed {
       nowMs - (this.#beganMs ?? nowMs) < LOST_MS && isReplica(configuration, id);
   }
 
-  /** Tells another node, which may lead, that this one needs no entries for a time. */
+  /** Reports another node, which may lead, that this one needs no entries for a time. */
   #report(to: NodeId, forMs: number, { driver }: Server): void {
     const { commit, persistedIndex } = driver.raft.status();
     const words = numbers(Math.min(commit, persistedIndex), forMs);

@@ -17,7 +17,7 @@ export interface LinkReceiver {
   receiveDigest(from: NodeId, index: number, digest: number): void;
   receivePubSub(from: NodeId, words: Uint8Array): void;
   readonly group: {
-    readonly clusterRoom: { received(from: NodeId, said: number): void };
+    readonly clusterSpace: { received(from: NodeId, said: number): void };
     readonly useReports: { received(hashes: Iterable<number>): void };
   };
 }
@@ -71,11 +71,11 @@ export class ClusterLink implements PeerLink {
     this.#peers?.send(to, FRAME.digest, numbers(index, digest));
   }
 
-  tellRoom(to: NodeId, said: number): void {
-    this.#peers?.send(to, FRAME.room, numbers(said));
+  reportSpace(to: NodeId, said: number): void {
+    this.#peers?.send(to, FRAME.freeSpace, numbers(said));
   }
 
-  tellReads(to: NodeId, hashes: Uint32Array): void {
+  reportReads(to: NodeId, hashes: Uint32Array): void {
     const payload = Buffer.allocUnsafe(hashes.length * HASH_BYTES);
     for (const [i, hash] of hashes.entries()) payload.writeUInt32BE(hash, i * HASH_BYTES);
     this.#peers?.send(to, FRAME.reads, payload);
@@ -112,8 +112,8 @@ export class ClusterLink implements PeerLink {
         receiver.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
       } else if (type === FRAME.pubsub) {
         receiver.receivePubSub(from, payload);
-      } else if (type === FRAME.room) {
-        receiver.group.clusterRoom.received(from, payload.readDoubleBE(0));
+      } else if (type === FRAME.freeSpace) {
+        receiver.group.clusterSpace.received(from, payload.readDoubleBE(0));
       } else if (type === FRAME.reads) {
         const hashes = Array.from(
           { length: Math.floor(payload.length / HASH_BYTES) },

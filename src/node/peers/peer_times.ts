@@ -15,7 +15,7 @@ const NOTHING = Buffer.alloc(0);
  */
 export class PeerTimes {
   readonly #clock: Clock;
-  /** How far each peer's log time is ahead of this node's monotonic clock. See ToldTime. */
+  /** How far each peer's log time is ahead of this node's monotonic clock. See ReportedTime. */
   readonly #told = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
@@ -34,7 +34,7 @@ export class PeerTimes {
     for (const peer of this.#told.keys()) this.#pass(peer);
   }
 
-  /** The payload of a ping: a ToldTime, or nothing while log time is not known. */
+  /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
   word(): Uint8Array {
     const told = this.#server?.time.told;
     return told === undefined ? NOTHING : numbers(told.logTimeMs, told.guessedIn);

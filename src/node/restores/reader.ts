@@ -22,7 +22,7 @@ const BATCH_BYTES = 2 ** 20;
 /** With less memory than needed, Linux ends this process and not the node. */
 const OOM_SCORE = "900";
 /** Multiple of the space that a node keeps free: with less, it would begin to refuse writes. */
-const ROOM_SHARE = 5;
+const SPACE_SHARE = 5;
 
 /**
  * Reads keys of a backup for the node that has started this process. Returns the exit code. Without
@@ -63,13 +63,13 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
     driver,
     cacheBytes: KEYS_CACHE_BYTES,
     logger: LOGGER,
-    needs: (bytes) => checkRoom(path, bytes),
+    needs: (bytes) => checkSpace(path, bytes),
     copied: (bytes, total) => {
       copied = bytes / Math.max(1, total) / 2;
       send("reading", String(copied));
     },
     progress: (index, last) => {
-      checkRoom(path, 0);
+      checkSpace(path, 0);
       send("reading", String(Math.max(copied, 0.5 + index / last / 2)));
     },
     observer: versions,
@@ -80,7 +80,7 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   });
 }
 
-/** Tells the names, and the values once they are wanted. */
+/** Reports the names, and the values once they are wanted. */
 async function tell({ storage }: NewDirectory, task: RestoreTask, orders: Orders): Promise<void> {
   const { pattern, db } = task;
   const saved = new SavedKeys(storage);
@@ -155,10 +155,10 @@ function send(...message: readonly Bytes[]): void {
   process.stdout.write(Buffer.from(encodeReply(message, 2), "latin1"));
 }
 
-/** Throws if a node on this disk would soon lack room. */
-function checkRoom(path: string, neededBytes: number): void {
+/** Throws if a node on this disk would soon lack space. */
+function checkSpace(path: string, neededBytes: number): void {
   const free = SYSTEM_DISK.freeBytes(path);
-  const kept = ROOM_SHARE * diskReserveBytes(SYSTEM_DISK, path);
+  const kept = SPACE_SHARE * diskReserveBytes(SYSTEM_DISK, path);
   if (free - neededBytes >= kept) return;
   const inMb = (bytes: number) => Math.ceil(bytes / 1e6);
   throw new BackupError(

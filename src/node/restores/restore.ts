@@ -22,11 +22,11 @@ export interface RestoreOptions extends Selection {
   readonly logger: Logger;
   /** Memory for values; has a default. */
   readonly cacheBytes?: number;
-  /** Told how large the data are before they are copied. It may throw. */
+  /** Called with how large the data are before they are copied. It may throw. */
   readonly needs?: (bytes: number) => void;
-  /** Told how much of the snapshot is copied. */
+  /** Called with how much of the snapshot is copied. */
   readonly copied?: (bytes: number, total: number) => void;
-  /** Told of the index that is reached, and of the last one in the backup. */
+  /** Called with the index that is reached, and of the last one in the backup. */
   readonly progress?: (index: number, last: number) => void;
   readonly observer?: ReplayObserver;
   /** Looks at the data before the directory is closed. */

@@ -16,7 +16,7 @@ export interface RestoreFileOptions {
   readonly cluster?: string;
   /** Looks at the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
-  /** Told how much of the file is read. */
+  /** Called with how much of the file is read. */
   readonly progress?: (bytes: number, total: number) => void;
 }
 

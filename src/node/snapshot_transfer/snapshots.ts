@@ -338,7 +338,7 @@ export class Snapshots implements SnapshotService {
     this.#server!.snapshotInstalled(index);
   }
 
-  /** Resets the log to the snapshot, for good. Returns false if the disk has no room now. */
+  /** Resets the log to the snapshot, for good. Returns false if the disk has no space now. */
   #resetLog(snapshot: SnapshotMeta): boolean {
     if (this.#isStopped) return true;
     try {
@@ -377,14 +377,14 @@ export class Snapshots implements SnapshotService {
     }
   }
 
-  /** Waits until the next attempt, or until a peer whose disk was full has room again. */
+  /** Waits until the next attempt, or until a peer whose disk was full has space again. */
   async #pause(peer: NodeId, pauseMs: number): Promise<void> {
     const { clock } = this.#options;
-    const { clusterRoom } = this.#server!.group;
+    const { clusterSpace } = this.#server!.group;
     const endMs = clock.monotonicMs() + pauseMs;
-    const wasShort = clusterRoom.isShort(peer);
+    const wasShort = clusterSpace.isShort(peer);
     while (!this.#isStopped && clock.monotonicMs() < endMs) {
-      if (wasShort && !clusterRoom.isShort(peer)) return;
+      if (wasShort && !clusterSpace.isShort(peer)) return;
       await sleep(clock, Math.min(PAUSE_STEP_MS, endMs - clock.monotonicMs()));
     }
   }

@@ -2,18 +2,18 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import type { Session } from "../clients/session.ts";
-import type { ClusterRoom } from "../cluster/cluster_room.ts";
+import type { ClusterSpace } from "../cluster/cluster_space.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
-import { DISK_FULL, NO_ROOM_FOR_IT } from "../errors.ts";
+import { DISK_FULL, NO_SPACE_FOR_IT } from "../errors.ts";
 import { addsData } from "./adds_data.ts";
 import { commandBytes } from "../entries/batch.ts";
-import { type DiskRoom, type Room, TIDYING_MS } from "../cluster/disk_guard.ts";
+import { type DiskSpace, type DiskState, TIDYING_MS } from "../cluster/disk_guard.ts";
 import type { Writes } from "../writes/writes.ts";
 
 export interface DiskLimitOptions {
-  readonly room: () => Room;
-  readonly diskRoom: Pick<DiskRoom, "tidyUp">;
-  readonly cluster: ClusterRoom;
+  readonly diskState: () => DiskState;
+  readonly diskSpace: Pick<DiskSpace, "tidyUp">;
+  readonly cluster: ClusterSpace;
   readonly writes: Pick<Writes, "waitingBytes">;
   /** Makes a session retry its waiting command, later in this turn or in the next. */
   readonly resume: (session: Session) => void;
@@ -42,10 +42,10 @@ export class DiskLimit {
     argv: readonly Bytes[],
     nowMs: number,
   ): ErrorReply | undefined {
-    const { room, cluster } = this.#options;
+    const { diskState, cluster } = this.#options;
     const isOverdue = this.#held.size > 0 && (this.#held.get(session) ?? Infinity) <= nowMs;
     // With little free space, this node still accepts data if the cluster does, while it can apply them.
-    const isExhausted = room() === "exhausted";
+    const isExhausted = diskState() === "exhausted";
     if (isExhausted || !cluster.takesData) {
       // A script may add data or free space: it runs for as long as that does no harm.
       const isRisky = isExhausted && isWritingScript(command);
@@ -56,7 +56,7 @@ export class DiskLimit {
     }
     if (!isOverdue || this.#fits(session, command, argv)) return undefined;
     this.#held.delete(session);
-    return NO_ROOM_FOR_IT;
+    return NO_SPACE_FOR_IT;
   }
 
   /** Whether a request must wait for free space. Its session is resumed to retry. */
@@ -70,7 +70,7 @@ export class DiskLimit {
       if (this.#held.size > 0) this.#held.delete(session);
       return false;
     }
-    this.#options.diskRoom.tidyUp();
+    this.#options.diskSpace.tidyUp();
     if (!this.#held.has(session)) this.#held.set(session, nowMs + TIDYING_MS);
     return true;
   }
@@ -91,7 +91,7 @@ export class DiskLimit {
     }
     const bytes = session.transaction?.bytes ?? commandBytes(argv);
     // The other nodes' clients may have as much pending as this node's.
-    if (cluster.freeSpace.hasRoomFor(writes.waitingBytes * cluster.votersCount + bytes)) {
+    if (cluster.freeSpace.hasSpaceFor(writes.waitingBytes * cluster.votersCount + bytes)) {
       return true;
     }
     if (bytes > SMALL_ENTRY_BYTES) return false;

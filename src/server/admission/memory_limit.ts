@@ -3,7 +3,7 @@ import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { isSilentScript, needsRoom } from "../reads/script_reads.ts";
+import { isSilentScript, needsSpace } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
 import { addsData } from "./adds_data.ts";
 import { asFull } from "../entries/run_as.ts";
@@ -55,7 +55,7 @@ export class MemoryLimit {
   ): ErrorReply | undefined {
     const { limits, scripting } = this.#options;
     if (limits.all.length === 0) return undefined;
-    const isScript = needsRoom(scripting, command, argv);
+    const isScript = needsSpace(scripting, command, argv);
     if (!isScript && !addsData(session, command, argv)) return undefined;
     const state = this.#stateOf(session.db);
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
@@ -75,7 +75,7 @@ export class MemoryLimit {
     if (limits.all.length === 0) return false;
     // Commands after MULTI run with EXEC.
     if (session.transaction !== undefined && command.name !== "exec") return false;
-    const mayAdd = addsData(session, command, argv) || needsRoom(scripting, command, argv) ||
+    const mayAdd = addsData(session, command, argv) || needsSpace(scripting, command, argv) ||
       isSilentScript(scripting, command, argv);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;

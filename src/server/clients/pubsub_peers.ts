@@ -30,7 +30,7 @@ interface Announcement {
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
  * message goes only to nodes with subscribers. Words between nodes: `reset` (a new connection: only
  * the subscriptions that follow count), `counts ID space name count …` (answered by `known ID`),
- * `publish space channel payload`. Each node also tells the others its figures for GET /history:
+ * `publish space channel payload`. Each node also tells the others its metrics for GET /history:
  * `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
  * `PeerCommands`. Earlier releases ignore words that they do not know.
  */
@@ -41,8 +41,8 @@ export class PubSubPeers implements PubSubRelay {
   readonly #nodes = new Map<NodeId, RemoteCounts>();
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
-  /** Called with the figures of another node. */
-  onFigures: (from: NodeId, row: readonly number[]) => void = () => {};
+  /** Called with the metrics of another node. */
+  onMetrics: (from: NodeId, row: readonly number[]) => void = () => {};
   /** Called with the health report of another node. */
   onHealth: (from: NodeId, json: Bytes) => void = () => {};
   /** Called with the words of `PeerCommands`. */
@@ -71,7 +71,7 @@ export class PubSubPeers implements PubSubRelay {
     for (const id of this.#announcements.keys()) this.#known(id, node);
   }
 
-  tellFigures(row: readonly number[]): void {
+  sendMetrics(row: readonly number[]): void {
     this.#broadcast(["figures", ...row.map(String)]);
   }
 
@@ -111,7 +111,7 @@ export class PubSubPeers implements PubSubRelay {
     } else if (verb === "known") {
       this.#known(second, from);
     } else if (verb === "figures") {
-      this.onFigures(from, words.slice(1).map(Number));
+      this.onMetrics(from, words.slice(1).map(Number));
     } else if (verb === "health") {
       this.onHealth(from, second ?? "");
     } else if (verb === "run" || verb === "ran") {

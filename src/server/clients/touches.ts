@@ -10,7 +10,7 @@ export interface TouchListener {
   touched(kind: TouchKind, db: number, key: Bytes): void;
 }
 
-/** Tells listeners of changes of the data as they are made. Costs nothing while none listens. */
+/** Reports listeners of changes of the data as they are made. Costs nothing while none listens. */
 export class Touches {
   readonly #recorder: ChangeRecorder;
   readonly #listeners: TouchListener[] = [];

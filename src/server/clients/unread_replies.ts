@@ -2,21 +2,21 @@ import { ReplyTooLong } from "../../commands/data_context.ts";
 import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
 import { SharedValues } from "./shared_values.ts";
 
-/** If other clients hold less than this share of the room, a reply is too long by itself. */
+/** If other clients hold less than this share of the space, a reply is too long by itself. */
 const BLAMED_SHARE = 1 / 16;
 
-/** Replies to writes may exceed the room by this share. */
+/** Replies to writes may exceed the space by this share. */
 const WRITES_SHARE = 1 / 2;
 
 /**
- * What becomes of a reply that finds no room. An error takes its place, which says that the command
- * was not done ("refuse") or that it was ("lose"), or the read runs again when there is room
+ * What becomes of a reply that finds no space. An error takes its place, which says that the command
+ * was not done ("refuse") or that it was ("lose"), or the read runs again when there is space
  * ("wait").
  */
 export type OnLack = "refuse" | "wait" | "lose";
 
-/** Refuses a reply that would have room if other clients had read theirs. */
-export const NO_ROOM_NOW = new ErrorReply(
+/** Refuses a reply that would have space if other clients had read theirs. */
+export const NO_SPACE_NOW = new ErrorReply(
   "TRYAGAIN Replies that other clients have yet to take leave no room for this one",
 );
 
@@ -35,7 +35,7 @@ export interface HeldReply {
 
 /**
  * Counts the memory of long replies that clients have yet to read, all clients together. A read
- * whose reply finds no room waits for it, or is refused before its first byte.
+ * whose reply finds no space waits for it, or is refused before its first byte.
  *
  * A write gets its reply even beyond the limit, up to half as much again.
  */
@@ -77,14 +77,14 @@ export class UnreadReplies {
     return { reply: value.text, release };
   }
 
-  /** The error that replaces a reply without room; undefined if there is room. */
+  /** The error that replaces a reply without space; undefined if there is space. */
   insteadOf(reply: Reply, bytes: number, lack: OnLack, ownBytes = 0): ErrorReply | undefined {
     if (lack !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }
 
   /**
-   * Why there is no room for a read's reply; undefined if there is. `ownBytes`: size of the replies
+   * Why there is no space for a read's reply; undefined if there is. `ownBytes`: size of the replies
    * that are held already for the same EXEC.
    */
   refusalOf(reply: Reply, bytes: number, ownBytes = 0): ErrorReply | undefined {
@@ -104,7 +104,7 @@ export class UnreadReplies {
 
   #refusal(bytes: number, ownBytes: number): ErrorReply {
     const ofOthers = this.#bytes - ownBytes;
-    if (bytes <= this.bytesMax && ofOthers >= this.bytesMax * BLAMED_SHARE) return NO_ROOM_NOW;
+    if (bytes <= this.bytesMax && ofOthers >= this.bytesMax * BLAMED_SHARE) return NO_SPACE_NOW;
     return err(`reply exceeds the limit of ${this.bytesMax} bytes (--replies-mb): ask for less`);
   }
 }

@@ -4,14 +4,14 @@ import type { DiskReserve } from "../../storage/reserve.ts";
 /** Space that is kept free, so that everything accepted can always be written. */
 const FREE_BYTES_MAX = 32 * 1024 * 1024;
 const FREE_SHARE = 0.05;
-/** Share of that space: with less left, the next append may find no room. */
+/** Share of that space: with less left, the next append may find no space. */
 const EXHAUSTED_SHARE = 0.25;
 /** Multiple of that space: with less left, the node keeps nothing that it can do without. */
 const TIGHT_SHARE = 4;
 const CHECK_INTERVAL_MS = 100;
-/** The interval while there is little room, which a burst of writes soon fills. */
+/** The interval while there is little space, which a burst of writes soon fills. */
 const CHECK_INTERVAL_MS_MIN = 10;
-/** Share of the space that is kept free: after so much new data, the room is checked at once. */
+/** Share of the space that is kept free: after so much new data, the space is checked at once. */
 const CHECK_SHARE = 1 / 8;
 /** The number of parts of the reserve that are taken up again at each check. */
 const PARTS_PER_LOOK = 16;
@@ -22,21 +22,21 @@ const WRITES_OF_A_COMMAND = 4;
 
 /** How long writes wait at most until the node has made its files shorter. */
 export const TIDYING_MS = 3000;
-/** Multiple of that space: with so much free, a shortage of room is over. */
+/** Multiple of that space: with so much free, a shortage of space is over. */
 const WELL_SHARE = 1.25;
 
 /**
  * - `ample`: there is nothing to do.
  * - `tight`: the node gives up what it keeps for others' convenience.
- * - `crowded`: writes wait, as there may be room for them once the node has tidied up its files.
+ * - `crowded`: writes wait, as there may be space for them once the node has tidied up its files.
  * - `low`: nothing new should be accepted.
- * - `exhausted`: even data that other nodes have accepted may find no room on this one.
+ * - `exhausted`: even data that other nodes have accepted may find no space on this one.
  */
-export type Room = "ample" | "tight" | "crowded" | "low" | "exhausted";
+export type DiskState = "ample" | "tight" | "crowded" | "low" | "exhausted";
 
 /** Whether nothing new should be accepted. */
-export function isShort(room: Room): boolean {
-  return room === "low" || room === "exhausted";
+export function isShort(diskState: DiskState): boolean {
+  return diskState === "low" || diskState === "exhausted";
 }
 
 /** The number of bytes that should stay free on the file system that holds `path`. */
@@ -45,14 +45,14 @@ export function diskReserveBytes(disk: Disk, path: string): number {
 }
 
 /** The free space on the file system of the data directory, for what will be written to it. */
-export interface DiskRoom {
+export interface DiskSpace {
   /** The size of the commands that still fit, in the log and in state.db. */
   readonly spareBytes: number;
   /** The size of all that the log has ever taken. */
   readonly loggedBytes: number;
   /** Whether an entry of this size can be written and then flushed, however tightly. */
   takes(bytes: number): boolean;
-  /** Has the node shorten its files soon, as somebody waits for room. */
+  /** Has the node shorten its files soon, as somebody waits for space. */
   tidyUp(): void;
 }
 
@@ -70,8 +70,8 @@ export interface DiskGuardOptions {
   readonly isTidy: () => boolean;
 }
 
-/** Tells how much room the file system of the data directory has. */
-export class DiskGuard implements DiskRoom {
+/** Reports how much space the file system of the data directory has. */
+export class DiskGuard implements DiskSpace {
   readonly #options: DiskGuardOptions;
   readonly #keptFree: number;
   #checkedAtMs = -Infinity;
@@ -79,7 +79,7 @@ export class DiskGuard implements DiskRoom {
   /** The free space at the last check. */
   freeBytes = 0;
   #crowdedSinceMs = Infinity;
-  #room: Room = "ample";
+  #diskState: DiskState = "ample";
   /** The free space at the last check, without what was to be written to state.db then. */
   #spare = Infinity;
   #isWanted = false;
@@ -89,9 +89,9 @@ export class DiskGuard implements DiskRoom {
     this.#keptFree = diskReserveBytes(options.disk, options.path);
   }
 
-  /** The room at the last check. */
-  get room(): Room {
-    return this.#room;
+  /** The space at the last check. */
+  get diskState(): DiskState {
+    return this.#diskState;
   }
 
   get spareBytes(): number {
@@ -124,17 +124,17 @@ export class DiskGuard implements DiskRoom {
     return this.#loggedSince > this.#keptFree * CHECK_SHARE;
   }
 
-  /** Checks the room when it is due; `nowMs` on a monotonic clock. */
+  /** Checks the space when it is due; `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
-    const isAmple = this.#room === "ample";
+    const isAmple = this.#diskState === "ample";
     const intervalMs = isAmple ? CHECK_INTERVAL_MS : CHECK_INTERVAL_MS_MIN;
     if (nowMs - this.#checkedAtMs < intervalMs && !this.isOutdated) return;
     this.#checkedAtMs = nowMs;
     this.#checkedAtBytes = this.loggedBytes;
-    this.#room = this.#look(nowMs);
+    this.#diskState = this.#look(nowMs);
   }
 
-  #look(nowMs: number): Room {
+  #look(nowMs: number): DiskState {
     const { disk, path, reserve, unflushedBytes, growthBytes, isTidy } = this.#options;
     const free = this.freeBytes = disk.freeBytes(path);
     const growth = growthBytes();
@@ -146,13 +146,13 @@ export class DiskGuard implements DiskRoom {
       for (let left = PARTS_PER_LOOK; left > 0 && reserve.restore(); left--);
     }
     const share = free / this.#keptFree;
-    // A quota shows only in the writes that it has refused. And without room for a checkpoint, only
+    // A quota shows only in the writes that it has refused. And without space for a checkpoint, only
     // deletions can make state.db fit.
-    const isWell = share >= (isShort(this.#room) ? WELL_SHARE : 1) && !reserve.isSpent &&
+    const isWell = share >= (isShort(this.#diskState) ? WELL_SHARE : 1) && !reserve.isSpent &&
       growth <= free;
     if (isWell) this.#crowdedSinceMs = Infinity;
     else if (this.#crowdedSinceMs === Infinity) this.#crowdedSinceMs = nowMs;
-    const mayTidyUp = !isShort(this.#room) && !isTidy() &&
+    const mayTidyUp = !isShort(this.#diskState) && !isTidy() &&
       nowMs - this.#crowdedSinceMs < TIDYING_MS;
     if (!isWell && mayTidyUp) return "crowded";
     if (share < EXHAUSTED_SHARE) return "exhausted";

@@ -16,7 +16,7 @@ export interface LogClockOptions {
 }
 
 /** Log time as one node tells it to another. */
-export interface ToldTime {
+export interface ReportedTime {
   readonly logTimeMs: number;
   /** The term in which a leader last had to guess this log time; 0: none did. */
   readonly guessedIn: number;
@@ -53,7 +53,7 @@ export class LogClock {
   #firstAheadMs = -Infinity;
   /** Whether this node knows the log time of the cluster, and not only the least that it can be. */
   #isSure = false;
-  /** See ToldTime. Keys expire by the latest guess, of which a node that was away knows nothing. */
+  /** See ReportedTime. Keys expire by the latest guess, of which a node that was away knows nothing. */
   #guessedIn = 0;
   /** Whether log time came from a peer that did not lead. Its message may have been slow. */
   #isHearsay = false;
@@ -129,7 +129,7 @@ export class LogClock {
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
-  get told(): ToldTime | undefined {
+  get told(): ReportedTime | undefined {
     if (!this.#isSure || this.#options.ops.applied.version === 1) return undefined;
     return { logTimeMs: this.nowMs(), guessedIn: this.#guessedIn };
   }
@@ -138,7 +138,7 @@ export class LogClock {
    * A peer that knows log time has sent it. A node that knows it too follows only the leader. While
    * there is none, a later guess counts, and so does a message that was faster than the first.
    */
-  heard({ logTimeMs, guessedIn }: ToldTime, isFromLeader: boolean, hasLeader: boolean): void {
+  heard({ logTimeMs, guessedIn }: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
     const aheadMs = logTimeMs - this.#ownMs();
     const isFaster = this.#isHearsay && guessedIn === this.#guessedIn && aheadMs > EXACT_MS;
     const counts = isFromLeader || (!hasLeader && (guessedIn > this.#guessedIn || isFaster));

@@ -4,7 +4,7 @@ import type { Logger } from "../../base/log.ts";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { RaftStatus, SnapshotMeta } from "../../raft/types.ts";
-import { isShort, type Room } from "./disk_guard.ts";
+import { isShort, type DiskState } from "./disk_guard.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 /** A position up to which the log can be purged. */
@@ -19,8 +19,8 @@ export interface LogUsers {
   status(): RaftStatus;
   /** The first index after the snapshots being made and sent; Infinity without any. */
   snapshotHold(): number;
-  /** The room on the disk. */
-  room(): Room;
+  /** The space on the disk. */
+  diskState(): DiskState;
 }
 
 /** Tests set a smaller size. */
@@ -43,7 +43,7 @@ export function logBytesOn(volumeBytes: number): number {
  * Purges the entries that state.db durably covers, by size and age. It keeps the newer half of the
  * log's allowed size, for followers that were away for a moment. It also keeps what an active
  * follower still needs, up to the hard limit, and what follows a snapshot that is being sent. With
- * little room on the disk it keeps less for others, in the end nothing, and makes the file shorter.
+ * little space on the disk it keeps less for others, in the end nothing, and makes the file shorter.
  */
 export class LogPurger {
   readonly #storage: NodeStorage;
@@ -53,7 +53,7 @@ export class LogPurger {
   readonly #markBytes: number;
   /** Oldest first. */
   #marks: Mark[] = [];
-  /** With little room: whether the log has nothing left that it could do without. */
+  /** With little space: whether the log has nothing left that it could do without. */
   isTidy = false;
   #isPurging = false;
   #shrunkAtMs = -Infinity;
@@ -74,14 +74,14 @@ export class LogPurger {
     this.#mark(nowMs);
     this.#hurryFlush();
     if (this.#isPurging) return;
-    const room = users.room();
-    const target = room === "ample" ? this.#target(nowMs, users) : this.#last(room, users);
-    if (target !== undefined || room === "ample") this.isTidy = false;
+    const diskState = users.diskState();
+    const target = diskState === "ample" ? this.#target(nowMs, users) : this.#last(diskState, users);
+    if (target !== undefined || diskState === "ample") this.isTidy = false;
     if (target !== undefined) await this.purgeTo(target);
-    if (room === "ample" || (room === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS)) {
+    if (diskState === "ample" || (diskState === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS)) {
       return;
     }
-    this.#shrink(nowMs, isShort(room));
+    this.#shrink(nowMs, isShort(diskState));
   }
 
   /** Purges the entries up to `meta`, once the state that covers them is durable. */
@@ -150,12 +150,12 @@ export class LogPurger {
   }
 
   /** The last position up to which nobody needs the log. */
-  #last(room: Room, users: LogUsers): SnapshotMeta | undefined {
+  #last(diskState: DiskState, users: LogUsers): SnapshotMeta | undefined {
     const { log } = this.#storage;
-    const bytesMin = room === "exhausted" ? this.#markBytes * EXHAUSTED_SHARE : this.#markBytes;
+    const bytesMin = diskState === "exhausted" ? this.#markBytes * EXHAUSTED_SHARE : this.#markBytes;
     if (log.bytes < bytesMin) return undefined;
     const { durable } = this;
-    if (room !== "tight") return durable;
+    if (diskState !== "tight") return durable;
     const limit = this.#limit(users, this.#softMax);
     if (durable.index <= limit) return durable;
     return this.#marks.findLast(({ meta }) => meta.index <= limit)?.meta;

@@ -106,7 +106,7 @@ export class Cluster implements ClusterView {
         knows: server.group.versions.knownBy(id),
         isDiskFull: id === identity.nodeId
           ? server.isDiskFull
-          : server.group.clusterRoom.isShort(id),
+          : server.group.clusterSpace.isShort(id),
       };
     });
     return this.#options.withHealth({
@@ -377,7 +377,7 @@ export class Cluster implements ClusterView {
     const isClose = peer?.active && peer.state === "replicate" &&
       lastIndex - peer.match <= PROMOTE_LAG_MAX;
     if (!isClose) return "it has not caught up";
-    return this.#options.server.group.clusterRoom.isShort(id) ? "its disk is full" : undefined;
+    return this.#options.server.group.clusterSpace.isShort(id) ? "its disk is full" : undefined;
   }
 
   async #transfer(to: NodeId, deadlineMs: number): Promise<ClusterAnswer> {

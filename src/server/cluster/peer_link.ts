@@ -12,10 +12,10 @@ export interface PeerLink {
   answerReadPoint(to: NodeId, id: number, index: number): void;
   /** Sends the digest of this leader's state at an applied index, for comparison. */
   announceDigest(to: NodeId, index: number, digest: number): void;
-  /** Reports the room on this node's disk: see ClusterRoom. */
-  tellRoom(to: NodeId, said: number): void;
+  /** Reports the space on this node's disk: see ClusterSpace. */
+  reportSpace(to: NodeId, said: number): void;
   /** Reports which keys clients have read on this node, by their hashes. */
-  tellReads(to: NodeId, hashes: Uint32Array): void;
+  reportReads(to: NodeId, hashes: Uint32Array): void;
   /** Sends pub/sub words, as encoded arguments; false if the node is out of reach. */
   sendPubSub(to: NodeId, words: Bytes): boolean;
 }

@@ -15,7 +15,7 @@ import type {
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
-import type { DiskRoom } from "./disk_guard.ts";
+import type { DiskSpace } from "./disk_guard.ts";
 import { Lag } from "./lag.ts";
 
 /** Receives what the driver hands on from the Raft core. */
@@ -38,7 +38,7 @@ export interface RaftEvents {
   install(snapshot: SnapshotMeta): void;
 }
 
-/** Smaller entries may use the reserve: they can be what makes room. */
+/** Smaller entries may use the reserve: they can be what makes space. */
 export const SMALL_ENTRY_BYTES = 64 * 1024;
 /** Pause before the next attempt to write to a full disk. */
 const DISK_FULL_RETRY_MS = 250;
@@ -62,7 +62,7 @@ export class RaftDriver {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #log: LogStore;
   readonly #events: RaftEvents;
-  readonly #room: Pick<DiskRoom, "takes">;
+  readonly #diskSpace: Pick<DiskSpace, "takes">;
   /** What the core handed out and is not durable yet, in order. */
   readonly #unwritten: Persist[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
@@ -81,10 +81,10 @@ export class RaftDriver {
     log: LogStore,
     events: RaftEvents,
     clock: Pick<Clock, "monotonicMs">,
-    room: Pick<DiskRoom, "takes"> = { takes: () => true },
+    diskSpace: Pick<DiskSpace, "takes"> = { takes: () => true },
   ) {
     this.#clock = clock;
-    this.#room = room;
+    this.#diskSpace = diskSpace;
     this.raft = raft;
     this.#log = log;
     this.#events = events;
@@ -92,7 +92,7 @@ export class RaftDriver {
     this.#durableVote = log.hardState.votedFor;
   }
 
-  /** Whether the log has found no room since it last wrote: nothing new may be proposed. */
+  /** Whether the log has found no space since it last wrote: nothing new may be proposed. */
   get diskFull(): boolean {
     return this.#isFull;
   }
@@ -182,7 +182,7 @@ export class RaftDriver {
 
   /**
    * Writes everything unwritten: all that has gathered in one commit, then the next. `isRetry`: the
-   * disk was full, so items are written one by one, as a small one may find room first.
+   * disk was full, so items are written one by one, as a small one may find space first.
    */
   #write(isRetry = false): void {
     while (this.#unwritten.length > 0 && this.#underWay === 0 && (!this.#isFull || isRetry)) {
@@ -222,9 +222,9 @@ export class RaftDriver {
     const voteChanged = hardState !== undefined &&
       (hardState.term !== this.#durableTerm || hardState.votedFor !== this.#durableVote);
     if (entries.length === 0 && !voteChanged) return true;
-    // An entry that fills the disk would leave no room to flush, and so to purge the log.
+    // An entry that fills the disk would leave no space to flush, and so to purge the log.
     const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
-    if (bytes > SMALL_ENTRY_BYTES && !this.#room.takes(bytes)) {
+    if (bytes > SMALL_ENTRY_BYTES && !this.#diskSpace.takes(bytes)) {
       this.#foundFull();
       return false;
     }

@@ -1,5 +1,5 @@
 import type { RaftCore } from "../../raft/types.ts";
-import type { ClusterRoom } from "./cluster_room.ts";
+import type { ClusterSpace } from "./cluster_space.ts";
 import type { Leadership } from "./leadership.ts";
 
 /** Whether a node can serve writes, and if not, why. */
@@ -12,16 +12,16 @@ export interface Readiness {
 interface Sources {
   readonly leadership: Leadership;
   readonly driver: { readonly raft: Pick<RaftCore, "status"> };
-  /** This node's disk has no room for more data. */
+  /** This node's disk has no space for more data. */
   readonly isDiskFull: boolean;
-  readonly group: { readonly clusterRoom: Pick<ClusterRoom, "takesData"> };
+  readonly group: { readonly clusterSpace: Pick<ClusterSpace, "takesData"> };
 }
 
-const NO_ROOM = "disk full";
+const NO_SPACE = "disk full";
 
-/** Whether a node can serve at least reads, and commands that make room on a full disk. */
+/** Whether a node can serve at least reads, and commands that make space on a full disk. */
 export function hasStarted({ ready, reason }: Readiness): boolean {
-  return ready || reason === NO_ROOM;
+  return ready || reason === NO_SPACE;
 }
 
 export function readinessOf(server: Sources, isStopping: boolean): Readiness {
@@ -34,5 +34,5 @@ function obstacle(server: Sources, isStopping: boolean): string {
   if (server.leadership.leader === 0) return "no leader";
   const { applied, commit } = server.driver.raft.status();
   if (applied < commit || applied === 0) return "applying the log";
-  return server.isDiskFull || !server.group.clusterRoom.takesData ? NO_ROOM : "";
+  return server.isDiskFull || !server.group.clusterSpace.takesData ? NO_SPACE : "";
 }

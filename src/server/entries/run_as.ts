@@ -13,7 +13,7 @@ import type { User } from "../../storage/metadata/users.ts";
  * It is a script of a restricted user, or (from version 5) a command that may block.
  */
 export const AS_NAME = "\0as";
-/** `FULL_NAME, word …`: a script, maybe with its user, from a node without room for more data. */
+/** `FULL_NAME, word …`: a script, maybe with its user, from a node without space for more data. */
 export const FULL_NAME = "\0full";
 
 /** Whether a request runs a script, which may do more than its words say. */
@@ -38,7 +38,7 @@ export function splitUser(words: readonly Bytes[]): { user?: Bytes; argv: readon
   return words[0] === AS_NAME ? { user: words[1], argv: words.slice(2) } : { argv: words };
 }
 
-/** A script as it is queued and logged when there is no room for more data. */
+/** A script as it is queued and logged when there is no space for more data. */
 export function asFull(
   command: DataCommand,
   argv: readonly Bytes[],

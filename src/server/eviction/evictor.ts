@@ -28,7 +28,7 @@ export interface EvictorOptions {
   readonly prng: Prng;
   /** Asks for another turn of the loop, in which `propose` is called. */
   readonly schedule: () => void;
-  /** Whether clients of this node wait for room. */
+  /** Whether clients of this node wait for space. */
   readonly isAwaited: () => boolean;
   /** While the cluster follows a Redis, that decides which keys go. */
   readonly isFollowing: () => boolean;
@@ -103,7 +103,7 @@ export class Evictor {
     return this.#limits.usedBytes(limit, underWay - freed) - (limit.maxBytes - keptFree);
   }
 
-  /** Adds keys to `words` until their deletion makes enough room. */
+  /** Adds keys to `words` until their deletion makes enough space. */
   #choose(limit: DataLimit, words: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
     if (this.#excess(limit) <= 0 || ops.usage === undefined) return;

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 
-/** How keys are chosen that make room. */
+/** How keys are chosen that make space. */
 export interface EvictionPolicy {
   /**
    * The key goes that was not used (lru) or changed (lrm) for longest, was used least (lfu), or

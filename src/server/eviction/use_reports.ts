@@ -6,14 +6,14 @@ import type { PeerRun } from "../cluster/peer_run.ts";
 const INTERVAL_MS = 100;
 
 /**
- * Tells the other nodes which keys clients read here, as the leader evicts by all nodes' reads. All
+ * Reports the other nodes which keys clients read here, as the leader evicts by all nodes' reads. All
  * of them hear it, since any may lead next. Of many reads only some are told.
  */
 export class UseReports {
   readonly #ops: RedisOperations;
   readonly #link: PeerLink;
   readonly #nodes = new Set<NodeId>();
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
 
   constructor({ ops, link }: { readonly ops: RedisOperations; readonly link: PeerLink }) {
     this.#ops = ops;
@@ -32,12 +32,12 @@ export class UseReports {
   /** `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
     const use = this.#ops.usage?.use;
-    if (use === undefined || nowMs - this.#toldMs < INTERVAL_MS) return;
-    this.#toldMs = nowMs;
-    use.isTold = use.isKept && this.#nodes.size > 0;
+    if (use === undefined || nowMs - this.#reportedMs < INTERVAL_MS) return;
+    this.#reportedMs = nowMs;
+    use.isReported = use.isKept && this.#nodes.size > 0;
     const hashes = use.takeReads();
     if (hashes.length === 0) return;
-    for (const node of this.#nodes) this.#link.tellReads(node, hashes);
+    for (const node of this.#nodes) this.#link.reportReads(node, hashes);
   }
 
   /** Clients of another node have read the keys with these hashes. */

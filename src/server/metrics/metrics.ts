@@ -2,11 +2,11 @@ import { TICK_MS } from "../../constants.ts";
 import { RecentMax } from "../../base/recent_max.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
 import type { Command, RunnableCommand } from "../../commands/command.ts";
-import type { KeyFigures } from "./key_figures.ts";
+import type { KeyMetrics } from "./key_metrics.ts";
 import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";
 
-/** The figures of one command, as in INFO commandstats. */
-export interface CommandFigures {
+/** The metrics of one command, as in INFO commandstats. */
+export interface CommandMetrics {
   calls: number;
   /** Run time, milliseconds. */
   totalMs: number;
@@ -54,9 +54,9 @@ export class Metrics {
   sourceBytesIn = 0;
   /** The part of `bytesOut` that went to servers that follow this node. */
   replicaBytesOut = 0;
-  /** Large collections that were freed before the last reset, and figures of keys until then. */
+  /** Large collections that were freed before the last reset, and metrics of keys until then. */
   freedBefore = 0;
-  keysBefore: KeyFigures | undefined;
+  keysBefore: KeyMetrics | undefined;
   /** Commands per second, over the last second or so. */
   operationsPerSecond = 0;
   /** Bytes from and to RESP clients per second, over the same time. */
@@ -73,11 +73,11 @@ export class Metrics {
   #sampledBytesOut = 0;
   #sampledSourceBytesIn = 0;
   #sampledReplicaBytesOut = 0;
-  readonly #commands = new Map<string, CommandFigures>();
+  readonly #commands = new Map<string, CommandMetrics>();
   readonly #errors = new Map<string, number>();
 
-  /** The figures by full command name. */
-  get commands(): ReadonlyMap<string, CommandFigures> {
+  /** The metrics by full command name. */
+  get commands(): ReadonlyMap<string, CommandMetrics> {
     return this.#commands;
   }
 
@@ -118,18 +118,18 @@ export class Metrics {
     reply: Reply,
     latencyMs = durationMs,
   ): void {
-    const figures = this.#figures(command);
-    figures.calls++;
-    figures.totalMs += durationMs;
-    figures.latencyMs.observe(latencyMs);
+    const counts = this.#countsOf(command);
+    counts.calls++;
+    counts.totalMs += durationMs;
+    counts.latencyMs.observe(latencyMs);
     this.commandsProcessed++;
     if (reply instanceof ErrorReply) {
-      figures.failed++;
+      counts.failed++;
       if (!(reply instanceof CalledErrorReply)) this.#countError(reply);
-    } else if (figures.isScript && Array.isArray(reply)) {
+    } else if (counts.isScript && Array.isArray(reply)) {
       const errors = this.errorReplies;
-      this.#countNested(figures, reply);
-      if (this.errorReplies > errors) figures.failed++;
+      this.#countNested(counts, reply);
+      if (this.errorReplies > errors) counts.failed++;
     }
   }
 
@@ -137,17 +137,17 @@ export class Metrics {
    * Counts the errors in an array that a script returned. As in Redis, each error of a called
    * command counts as a failure of the script.
    */
-  #countNested(figures: CommandFigures, replies: readonly Reply[]): void {
+  #countNested(counts: CommandMetrics, replies: readonly Reply[]): void {
     for (const reply of replies) {
-      if (Array.isArray(reply)) this.#countNested(figures, reply);
-      else if (reply instanceof CalledErrorReply) figures.failed++;
+      if (Array.isArray(reply)) this.#countNested(counts, reply);
+      else if (reply instanceof CalledErrorReply) counts.failed++;
       else if (reply instanceof ErrorReply) this.#countError(reply);
     }
   }
 
   /** Counts a request that was refused before it ran. */
   countRejected(command: Command | undefined, reply: ErrorReply): void {
-    if (command !== undefined) this.#figures(command).rejected++;
+    if (command !== undefined) this.#countsOf(command).rejected++;
     this.#countError(reply);
   }
 
@@ -185,16 +185,16 @@ export class Metrics {
     this.#errors.set(counted, (this.#errors.get(counted) ?? 0) + 1);
   }
 
-  #figures(command: Command): CommandFigures {
+  #countsOf(command: Command): CommandMetrics {
     const { name } = command;
-    let figures = this.#commands.get(name);
-    if (figures === undefined) {
+    let counts = this.#commands.get(name);
+    if (counts === undefined) {
       const latencyMs = new Histogram(TIME_BOUNDS_MS);
       const isScript = SCRIPT.test(name);
       const kind = command.path === "read" || command.path === "write" ? command.path : "other";
-      figures = { calls: 0, totalMs: 0, rejected: 0, failed: 0, latencyMs, isScript, kind };
-      this.#commands.set(name, figures);
+      counts = { calls: 0, totalMs: 0, rejected: 0, failed: 0, latencyMs, isScript, kind };
+      this.#commands.set(name, counts);
     }
-    return figures;
+    return counts;
   }
 }

@@ -8,7 +8,7 @@ const ROWS_MAX = 1800;
 /** Rows of more nodes are not kept: a cluster may have dozens of replicas. */
 const NODES_MAX = 16;
 
-/** The figures of a row. Rates are per second, times milliseconds, sizes bytes. */
+/** The metrics of a row. Rates are per second, times milliseconds, sizes bytes. */
 export const FIGURES = [
   "reads",
   "writes",
@@ -89,7 +89,7 @@ class Rows {
   }
 }
 
-/** The figures of the last hour, of this node and those that tell it theirs. */
+/** The metrics of the last hour, of this node and those that tell it theirs. */
 export class History {
   readonly #nodes = new Map<NodeId, Rows>();
   /** The monotonic clock at the last tick. */
@@ -114,7 +114,7 @@ export class History {
     return row;
   }
 
-  /** A row of a node, with its time first. Other releases may have fewer figures, or more. */
+  /** A row of a node, with its time first. Other releases may have fewer metrics, or more. */
   received(node: NodeId, [time, ...told]: readonly number[]): void {
     if (![time, ...told].every(Number.isFinite)) return;
     const row = FIGURES.map((_, i) => told[i] ?? 0);

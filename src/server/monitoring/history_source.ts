@@ -15,12 +15,12 @@ export function readHistorySource(
     readonly freeBytes: number;
   },
 ): HistorySource {
-  const { metrics, keyFigures } = server;
+  const { metrics, keyMetrics } = server;
   const calls = { read: 0, write: 0, other: 0 };
   const latencies = new Float64Array(TIME_BOUNDS_MS.length + 1);
-  for (const figures of metrics.commands.values()) {
-    calls[figures.kind] += figures.calls;
-    for (let i = 0; i < latencies.length; i++) latencies[i] += figures.latencyMs.counts[i];
+  for (const counts of metrics.commands.values()) {
+    calls[counts.kind] += counts.calls;
+    for (let i = 0; i < latencies.length; i++) latencies[i] += counts.latencyMs.counts[i];
   }
   let keys = 0;
   for (let db = 0; db < DATABASE_COUNT; db++) keys += storage.ops.size(db);
@@ -31,11 +31,11 @@ export function readHistorySource(
       others: calls.other,
       fsyncs: storage.log.metrics.fsyncs,
       fsyncMs: storage.log.metrics.fsyncMsTotal,
-      hits: keyFigures.hits,
-      misses: keyFigures.misses,
+      hits: keyMetrics.hits,
+      misses: keyMetrics.misses,
       bytesIn: metrics.bytesIn,
       bytesOut: metrics.bytesOut,
-      expired: keyFigures.expiredKeys,
+      expired: keyMetrics.expiredKeys,
       errors: metrics.errorReplies,
     },
     gauges: {

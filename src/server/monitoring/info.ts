@@ -6,7 +6,7 @@ import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { JSON_MODULE } from "../../commands/server/module.ts";
 import { BALSA_VERSION, DATABASE_COUNT, REDIS_VERSION } from "../../constants.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
-import { figuresSince } from "../metrics/key_figures.ts";
+import { metricsSince } from "../metrics/key_metrics.ts";
 import { averageTtl } from "./average_ttl.ts";
 import { memorySection } from "./info_memory.ts";
 import { unusedFields } from "./info_unused.ts";
@@ -180,7 +180,7 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
     ["aof_last_bgrewrite_status", "ok"],
     ["aof_last_write_status", server.driver.diskFull ? "err" : "ok"],
     ["disk_full", server.isDiskFull ? 1 : 0],
-    ["cluster_disk_full", server.group.clusterRoom.takesData ? 0 : 1],
+    ["cluster_disk_full", server.group.clusterSpace.takesData ? 0 : 1],
     // The log is Redis's append-only file, and state.db its base.
     ["aof_current_size", log.bytes + stateBytes()],
     ["aof_base_size", stateBytes()],
@@ -211,7 +211,7 @@ function backupLines(backup: BackupStatus | undefined): Lines {
 
 function statsSection({ server }: InfoSources): Lines {
   const { metrics } = server;
-  const keyFigures = figuresSince(metrics.keysBefore, server.keyFigures);
+  const keyMetrics = metricsSince(metrics.keysBefore, server.keyMetrics);
   const { refused } = server.connections.access;
   const { syncs } = server.group.replicas;
   return [
@@ -238,15 +238,15 @@ function statsSection({ server }: InfoSources): Lines {
     ["sync_full", syncs.full],
     ["sync_partial_ok", syncs.partial],
     ["sync_partial_err", syncs.refused],
-    ["expired_subkeys", keyFigures.expiredFields],
-    ["expired_keys", keyFigures.expiredKeys],
+    ["expired_subkeys", keyMetrics.expiredFields],
+    ["expired_keys", keyMetrics.expiredKeys],
     ["expire_cycle_cpu_milliseconds", Math.round(metrics.expiryMs)],
-    ["evicted_keys", keyFigures.evictedKeys],
+    ["evicted_keys", keyMetrics.evictedKeys],
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
     ["client_output_buffer_limit_disconnections", metrics.largeOutputs],
     ["evicted_clients", server.connections.clientMemory.evicted],
-    ["keyspace_hits", keyFigures.hits],
-    ["keyspace_misses", keyFigures.misses],
+    ["keyspace_hits", keyMetrics.hits],
+    ["keyspace_misses", keyMetrics.misses],
     ["migrate_cached_sockets", server.connections.migrations.connections.idleCount],
     ["acl_access_denied_auth", refused.auth],
     ["acl_access_denied_cmd", refused.command],
@@ -255,7 +255,7 @@ function statsSection({ server }: InfoSources): Lines {
     ["latest_fork_usec", 0],
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
-    ["total_command_defects", keyFigures.defects],
+    ["total_command_defects", keyMetrics.defects],
     ["pubsub_channels", server.connections.pubsub.names("channel").size],
     ["pubsub_patterns", server.connections.pubsub.names("pattern").size],
     ["pubsubshard_channels", server.connections.pubsub.names("shard").size],

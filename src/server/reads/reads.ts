@@ -18,11 +18,11 @@ import { CallTimer } from "../metrics/call_timer.ts";
 import { HeldCalls } from "../monitoring/observed_calls.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import { DataAge } from "./data_age.ts";
-import { RoomWaiters } from "./room_waiters.ts";
+import { WaitingReads } from "./waiting_reads.ts";
 import { Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { NO_ROOM_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
+import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 import type { Undo } from "../writes/undo.ts";
 
 export interface ReadsOptions {
@@ -40,7 +40,7 @@ export interface ReadsOptions {
   readonly incarnation: number;
   readonly leadership: () => Leadership;
   readonly unread: UnreadReplies;
-  /** Returns false if there is no room for the reply now. */
+  /** Returns false if there is no space for the reply now. */
   readonly complete: (pending: Pending, reply: Reply, durationMs: number) => boolean;
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
   /** The read must go through the log instead. */
@@ -88,7 +88,7 @@ export class Reads {
   readonly #timer: CallTimer;
   readonly #prefetcher: KeyPrefetcher;
   readonly #calls: HeldCalls;
-  readonly #roomWaiters: RoomWaiters;
+  readonly #waitingReads: WaitingReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
@@ -110,7 +110,7 @@ export class Reads {
     this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
     this.#context.callObserver = this.#calls;
     this.noops = new Noops(options.ops, options.metadata.source);
-    this.#roomWaiters = new RoomWaiters({
+    this.#waitingReads = new WaitingReads({
       unread: options.unread,
       giveUp: options.giveUp,
       goOn: (session, deadlineMs) => {
@@ -283,7 +283,7 @@ export class Reads {
 
   /** Answers overdue reads with an error. */
   abandonOverdue(nowMs: number): void {
-    this.#roomWaiters.tick(nowMs);
+    this.#waitingReads.tick(nowMs);
     for (const round of this.#confirmed) {
       round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND);
     }
@@ -405,8 +405,8 @@ export class Reads {
       }
       this.#calls.release();
       if (reply === undefined) continue;
-      if (reply === NO_ROOM_NOW || !complete(pending, reply, timer.after(command))) {
-        this.#roomWaiters.add(pending, reply);
+      if (reply === NO_SPACE_NOW || !complete(pending, reply, timer.after(command))) {
+        this.#waitingReads.add(pending, reply);
       }
     }
     this.#options.undo().renew();

@@ -119,9 +119,9 @@ export function promisesToRead(
 
 /**
  * Whether a request runs a script or function with flags, but without those that let it run when
- * there is no room (allow-oom, no-writes).
+ * there is no space (allow-oom, no-writes).
  */
-export function needsRoom(
+export function needsSpace(
   scripting: ScriptSurroundings,
   { name }: RunnableCommand,
   request: readonly Bytes[],

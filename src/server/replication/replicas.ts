@@ -71,8 +71,8 @@ export class Replicas {
   /** The kinds of servers, as far as REPLCONF has shown them. */
   readonly #targets = new WeakMap<Session, RdbTarget>();
   #isLeader = false;
-  #toldAtMs = 0;
-  #isTelling = false;
+  #reportedAtMs = 0;
+  #isReporting = false;
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
@@ -175,13 +175,13 @@ export class Replicas {
     }
     const { metadata: { stream }, logTimeMs } = this.#options;
     if (!stream.state.isOn) this.problem = "";
-    if (!stream.state.isOn || this.#isTelling || nowMs - this.#toldAtMs < this.pingMs) return;
+    if (!stream.state.isOn || this.#isReporting || nowMs - this.#reportedAtMs < this.pingMs) return;
     const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > this.unusedMs;
     if (this.#all.size === 0 && !isUnused) return;
-    this.#toldAtMs = nowMs;
-    this.#isTelling = true;
+    this.#reportedAtMs = nowMs;
+    this.#isReporting = true;
     void this.#step(this.#all.size > 0 ? "ping" : "off").catch((error) => this.failed(error))
-      .finally(() => this.#isTelling = false);
+      .finally(() => this.#isReporting = false);
   }
 
   async #begin(replica: Replica, place?: readonly [id: Bytes, offset: number]): Promise<void> {

@@ -88,7 +88,7 @@ export class SourceSession {
     this.#socket.close();
   }
 
-  /** Tells the source how far the log is. Call it each second. */
+  /** Reports the source how far the log is. Call it each second. */
   acknowledge(): void {
     if (this.#phase === "loading") this.#socket.write("\n");
     if (this.#phase === "receiving") this.#send(["REPLCONF", "ACK", String(this.#offset)]);

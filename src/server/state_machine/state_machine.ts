@@ -88,7 +88,7 @@ export class StateMachine implements Applying {
   expiredKeys = 0;
   /** Fields of hashes that expiry has deleted since the start. */
   expiredFields = 0;
-  /** The figures as they were before entries were applied again. */
+  /** The metrics as they were before entries were applied again. */
   #told = { expiredKeys: 0, expiredFields: 0, evictedKeys: 0 };
 
   constructor(

@@ -14,7 +14,7 @@ interface Keyed {
 }
 
 /**
- * Tells the cache which keys the next commands of a series will look up. The commands then find
+ * Reports the cache which keys the next commands of a series will look up. The commands then find
  * their keys without waiting for main memory.
  */
 export class KeyPrefetcher {
@@ -56,7 +56,7 @@ export class KeyPrefetcher {
     return count;
   }
 
-  /** Fetches the keys when there is no room for more. Returns how many are left. */
+  /** Fetches the keys when there is no space for more. Returns how many are left. */
   #fetch(db: number): number {
     this.#ops.prefetch?.(db, this.#keys, PREFETCH_MAX);
     return 0;

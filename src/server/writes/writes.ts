@@ -48,8 +48,8 @@ export interface WritesOptions {
   readonly advance: () => void;
   /** Whether nothing new may go into the log for now. */
   readonly isHeldBack: () => boolean;
-  /** Whether the disk has room for commands of this size that are not in the log yet. */
-  readonly hasRoomFor: (bytes: number) => boolean;
+  /** Whether the disk has space for commands of this size that are not in the log yet. */
+  readonly hasSpaceFor: (bytes: number) => boolean;
   /** Asks for another turn of the loop, in which `send` is called. */
   readonly schedule: () => void;
   /** Answers with an error. An abandoned command may get it again: its session has moved on. */
@@ -238,7 +238,7 @@ export class Writes {
 
   /** Takes commands of another node's clients. If it cannot, they are dropped and sent again. */
   receive(from: NodeId, term: number, bytes: Uint8Array): void {
-    const { leadership, hasRoomFor } = this.#options;
+    const { leadership, hasSpaceFor } = this.#options;
     const { isLeader, term: ownTerm } = leadership();
     if (!isLeader || term !== ownTerm) return;
     let segment: Segment;
@@ -254,7 +254,7 @@ export class Writes {
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
     if (next !== undefined && firstSequence > next) return;
     const isOver = this.#foreignBytes + bytes.length > UNCOMMITTED_BYTES_MAX ||
-      (bytes.length > SMALL_ENTRY_BYTES && !hasRoomFor(this.waitingBytes + bytes.length));
+      (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (isOver) {
       this.#expected.set(from, { incarnation, next: firstSequence });
       return;
@@ -331,7 +331,7 @@ export class Writes {
     this.outbox.resend();
   }
 
-  /** The error for a command that was never sent: there was no leader, or no room on this one. */
+  /** The error for a command that was never sent: there was no leader, or no space on this one. */
   #notDone(): ErrorReply {
     const { leadership, isHeldBack } = this.#options;
     return leadership().isLeader && isHeldBack() ? OVERLOADED : NOT_DONE;
@@ -403,7 +403,7 @@ export class Writes {
     return taken;
   }
 
-  /** Tells other nodes that an entry is committed, if no next entry tells them at once. */
+  /** Notifies other nodes that an entry is committed, if no next entry tells them at once. */
   #noticeLater(): void {
     const { raft, clock, schedule } = this.#options;
     if (!raft.holdsCommitNotice) return;

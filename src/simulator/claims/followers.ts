@@ -19,7 +19,7 @@ export class FollowerClaims {
   /** "from/term/preVote" of requests for a vote: what the candidate's log lacks; "": nothing. */
   readonly #lacking = new Map<string, string>();
   /** The last term whose leader has told this node to stand for election. */
-  #toldIn = 0;
+  #reportedIn = 0;
 
   /** Observes what goes into the core and comes out of it. */
   constructor(options: FollowerClaimsOptions) {
@@ -29,7 +29,7 @@ export class FollowerClaims {
     raft.step = (message) => {
       const { term, isSticky, leader, votedFor } = raft.status();
       if (message.type === "vote") this.#compare(message);
-      if (message.type === "timeout_now") this.#toldIn = Math.max(this.#toldIn, message.term);
+      if (message.type === "timeout_now") this.#reportedIn = Math.max(this.#reportedIn, message.term);
       if (message.term < term) this.#takeLate(message, () => step(message));
       else if (
         message.type === "vote" && isSticky && !message.transfer &&
@@ -138,8 +138,8 @@ export class FollowerClaims {
     if (messages.length + messagesAfterPersist.length === 0) return;
     const { commit } = raft.status();
     for (const message of [...messages, ...messagesAfterPersist]) {
-      if (message.type === "vote" && message.transfer && message.term !== this.#toldIn + 1) {
-        const what = `node ${id} in ${message.term}, told to in ${this.#toldIn}`;
+      if (message.type === "vote" && message.transfer && message.term !== this.#reportedIn + 1) {
+        const what = `node ${id} in ${message.term}, told to in ${this.#reportedIn}`;
         violate("only who is told to stands against a lease", what);
       }
       if (message.type === "vote_response" && message.granted) {

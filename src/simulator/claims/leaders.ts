@@ -10,7 +10,7 @@ export interface LeaderClaimsOptions {
   readonly violate: (invariant: string, detail: string) => void;
 }
 
-/** A leader must have stepped down after this many election timeouts, with room for delays. */
+/** A leader must have stepped down after this many election timeouts, with space for delays. */
 const TIMEOUTS = 3;
 
 /** A transfer may take so many round trips to the farthest voter (docs/cluster.md). */
@@ -35,7 +35,7 @@ export class LeaderClaims {
   /** Since when the leader has been handing over. */
   #transferMs = Infinity;
   /** Identifies the leader's time in office with the same voters. */
-  #reign = "";
+  #leadership = "";
 
   /** Observes what goes into the core. */
   constructor(options: LeaderClaimsOptions) {
@@ -82,9 +82,9 @@ export class LeaderClaims {
     }
     this.#judgeCommit(status);
     const halves = [configuration.voters, configuration.votersOutgoing];
-    const reign = `${role} ${term} ${halves.join("/")}`;
-    if (reign !== this.#reign) this.#sinceMs = this.#nowMs;
-    this.#reign = reign;
+    const leadership = `${role} ${term} ${halves.join("/")}`;
+    if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
+    this.#leadership = leadership;
     const fromMs = this.#nowMs - TIMEOUTS * patienceMs;
     if (role !== "leader" || this.#sinceMs > fromMs) return;
     const isHeard = (voter: NodeId) => voter === id || (this.#heardMs.get(voter) ?? 0) > fromMs;

@@ -133,7 +133,7 @@ export class ProposalClaims {
     for (const [node, due] of this.#due) {
       if (segments.some((each) => nameOf(each) === nameOf(due))) this.#due.delete(node);
     }
-    // Segments without room in an entry come with the next one.
+    // Segments without space in an entry come with the next one.
     if (segments.length >= SEGMENTS_PER_ENTRY_MAX) return;
     for (const due of this.#due.values()) {
       violate("a leader takes what follows", `node ${id} leaves out ${nameOf(due)}`);

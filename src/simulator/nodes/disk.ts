@@ -19,7 +19,7 @@ export interface DiskFaults {
   random(): number;
 }
 
-const ROOM_BYTES = 1024 * 1024;
+const SPACE_BYTES = 1024 * 1024;
 const NOTHING = new Uint8Array(0);
 
 /** The twin of storage/disk.ts: files in memory, which lose unsynced data at a power loss. */
@@ -205,11 +205,11 @@ export class SimDisk implements Disk {
   }
 
   freeBytes(): number {
-    return this.#faults.isFull ? 0 : ROOM_BYTES;
+    return this.#faults.isFull ? 0 : SPACE_BYTES;
   }
 
   totalBytes(): number {
-    return ROOM_BYTES;
+    return SPACE_BYTES;
   }
 
   /** A connection to a database is opened (1) or closed (-1). */

@@ -34,7 +34,7 @@ const WORK_MS_MAX = 4;
 
 /** How a machine's disk behaves at the moment. */
 export interface DiskRules {
-  /** How likely a write finds no room. */
+  /** How likely a write finds no space. */
   fullShare: number;
   /** Each operation takes up to this long. */
   slowMsMax: number;

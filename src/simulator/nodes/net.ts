@@ -282,7 +282,7 @@ export class SimSocket implements PeerSocket {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#process.sockets.delete(this);
-    this.#tellEnd();
+    this.#reportEnd();
   }
 
   fail(reason: string): void {
@@ -294,7 +294,7 @@ export class SimSocket implements PeerSocket {
     this.#close?.();
   }
 
-  /** Tells both ends that the connection has ended, though both processes live. */
+  /** Reports both ends that the connection has ended, though both processes live. */
   reset(): void {
     this.#breakLater();
   }
@@ -303,10 +303,10 @@ export class SimSocket implements PeerSocket {
   died(isSilent: boolean): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    if (!isSilent) this.#tellEnd();
+    if (!isSilent) this.#reportEnd();
   }
 
-  #tellEnd(): void {
+  #reportEnd(): void {
     const { other } = this;
     if (other === undefined) return;
     const from = this.#process.host;

@@ -25,7 +25,7 @@ export function sizedScript(random: Prng, key: Bytes): Bytes[] {
     case 2:
       return script(`return {#string.rep('x', ARGV[1]), ${SEEN}}`);
     case 3:
-      // A long value goes into a Lua that may not have room for it yet.
+      // A long value goes into a Lua that may not have space for it yet.
       return script(
         "redis.call('SETRANGE', KEYS[1] .. 'long', ARGV[1], 'x') " +
           `local n = ${REMAINS} redis.call('DEL', KEYS[1] .. 'long') return {n, ${SEEN}}`,

@@ -201,7 +201,7 @@ export class StateFlusher {
 
   /**
    * Call this regularly. `isShort` tells whether the disk has little free space. If so, the files'
-   * unused space is given back when no other work is due, and if a checkpoint has room.
+   * unused space is given back when no other work is due, and if a checkpoint has space.
    */
   economize(isShort: boolean, retry: FlushRetry): void {
     this.#tables.isThrifty = isShort;

@@ -10,7 +10,7 @@ const RETRY_MS: ReadonlyMap<string, number> = new Map([
   ["SQLITE_BUSY", 4000],
 ]);
 
-/** The temporary error that stops flushes to state.db, and the room for what they have written. */
+/** The temporary error that stops flushes to state.db, and the space for what they have written. */
 export class FlushRetry {
   /** Frees space on a full disk. */
   reserve: DiskReserve | undefined;
@@ -50,9 +50,9 @@ export class FlushRetry {
     this.#atMs = nowMs + (this.#isHelped ? 0 : retryMs);
   }
 
-  /** Whether the disk has room for a checkpoint. */
+  /** Whether the disk has space for a checkpoint. */
   mayCheckpoint({ sql, bytes }: StateTables): boolean {
-    return this.reserve?.hasRoomToGrow(sql.path, bytes) !== false;
+    return this.reserve?.hasSpaceToGrow(sql.path, bytes) !== false;
   }
 
   /** Prepares another try on a full disk: it can write over what a checkpoint has copied. */

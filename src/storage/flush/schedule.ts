@@ -3,7 +3,7 @@ const UNFINISHED_AGES = 4;
 
 /**
  * The share of the cache at which a flush starts. A larger one means fewer flushes, but leaves less
- * room for changes during a flush.
+ * space for changes during a flush.
  */
 const DIRTY_SHARE = 0.55;
 /**

@@ -6,7 +6,7 @@ const MUCH_SHARE = 0.9;
 const RESERVE_SHARE = 0.25;
 /**
  * The most that a running flush counts, as a share of the cache. Few flushes start with more, and
- * otherwise little room would be left for new changes.
+ * otherwise little space would be left for new changes.
  */
 const FLUSHING_SHARE_MAX = 0.6;
 
@@ -15,7 +15,7 @@ type UnwrittenSums = Pick<
   "generation" | "isFlushing" | "dirtyBytes" | "frozenBytes" | "spilledBytes"
 >;
 
-/** The size of the changes that are not in state.db yet, and whether there is room for more. */
+/** The size of the changes that are not in state.db yet, and whether there is space for more. */
 export class UnwrittenData {
   readonly #cache: UnwrittenSums;
   readonly #cacheBytes: number;
@@ -46,7 +46,7 @@ export class UnwrittenData {
 
   /** The bytes that clients may still write without waiting. At first a quarter of the cache. */
   get reserveBytes(): number {
-    // A single command that wrote more than there is room for must not block all clients.
+    // A single command that wrote more than there is space for must not block all clients.
     const used = this.#bytes - this.#largestBytes - this.#cacheBytes * MUCH_SHARE;
     return this.#cacheBytes * RESERVE_SHARE - Math.max(0, used);
   }

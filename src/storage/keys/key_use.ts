@@ -39,7 +39,7 @@ export class KeyUse {
   /** … and the databases with such a policy. */
   counting: readonly number[] = [];
   /** Whether other nodes hear of the reads of this node's clients. */
-  isTold = false;
+  isReported = false;
   /** Redis's lfu-log-factor and lfu-decay-time. */
   logFactor = 10;
   decayMinutes = 1;

@@ -14,7 +14,7 @@ export class NameFilter {
   /** The number of different names that were added, about. */
   size = 0;
   readonly #layers: Int32Array[] = [];
-  #room = 0;
+  #namesLeft = 0;
   #nextWords = WORDS_MIN;
 
   /** `expected`: how many names will probably be added. */
@@ -30,14 +30,14 @@ export class NameFilter {
   }
 
   #put(hash: number): void {
-    if (this.#room === 0) {
+    if (this.#namesLeft === 0) {
       this.#layers.push(new Int32Array(this.#nextWords));
-      this.#room = this.#nextWords * NAMES_PER_WORD;
+      this.#namesLeft = this.#nextWords * NAMES_PER_WORD;
       this.#nextWords = Math.min(this.#nextWords * GROWTH, WORDS_MAX);
     }
     const layer = this.#layers[this.#layers.length - 1];
     layer[(hash >>> 1) & (layer.length - 1)] |= bitsOf(hash);
-    this.#room--;
+    this.#namesLeft--;
     this.size++;
   }
 

@@ -418,7 +418,7 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   /** Flushes, unless the disk is full. Then changes stay in memory, and in the log for restarts. */
-  #flushIfRoom(): void {
+  #flushUnlessFull(): void {
     try {
       this.flushAll();
     } catch (error) {
@@ -434,7 +434,7 @@ export class SqlRedisOperations implements RedisOperations {
 
   reload(): void {
     if (this.#isReplacing) return;
-    this.#flushIfRoom();
+    this.#flushUnlessFull();
     this.#state.cache.evictAll();
   }
 
@@ -464,7 +464,7 @@ export class SqlRedisOperations implements RedisOperations {
    */
   close(): Promise<void> {
     this.#isClosed = true;
-    if (!this.#isReplacing) this.#flushIfRoom();
+    if (!this.#isReplacing) this.#flushUnlessFull();
     this.#options.spill?.clear();
     this.#state.tables.sql.close();
     return this.#checkpointer.close();

@@ -16,7 +16,7 @@ import type { LogJob } from "./types.ts";
 const WAL_BYTES_MAX = 24 * 1024 * 1024;
 /** Twice SQLite's default. Large rows take fewer system calls, and small ones take no longer. */
 const PAGE_BYTES = 8192;
-/** The page cache has room for the pages of one row. Without writes it needs much less. */
+/** The page cache has space for the pages of one row. Without writes it needs much less. */
 const CACHE_BYTES_WRITING = 2 * 1024 * 1024;
 const CACHE_BYTES_READING = 64 * 1024;
 /** The pages of a database without rows: the schema, and the root of each table. */

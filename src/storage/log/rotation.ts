@@ -128,7 +128,7 @@ export class LogRotation {
     this.#walBytes += (2 + Math.ceil(rowBytes / pageBytes)) * pageBytes;
     if (this.#walBytes < this.#databaseBytes * CHECKPOINT_SHARE) return false;
     if (!isOverdue && this.#walRowBytes * 2 >= this.#walBytes) return false;
-    if (this.#options.reserve?.hasRoomToGrow(path, this.active.fileBytes) === false) return false;
+    if (this.#options.reserve?.hasSpaceToGrow(path, this.active.fileBytes) === false) return false;
     this.#walBytes = this.#walRowBytes = 0;
     return true;
   }
@@ -285,11 +285,11 @@ export class LogRotation {
     const isSparse = fileBytes - usedBytes >= Math.max(bytesMin, usedBytes);
     const hasLongWal = (disk.size(`${path}-wal`) ?? 0) > usedBytes + bytesMin;
     if (!isSparse && !(hasLongWal && (isPressing || database !== this.active))) return;
-    const hasRoom = () => reserve?.hasRoomToGrow(path, database.fileBytes) !== false;
+    const hasSpace = () => reserve?.hasSpaceToGrow(path, database.fileBytes) !== false;
     // VACUUM then restarts the -wal file, which need not grow.
-    if (isPressing && usedBytes > 0 && hasRoom()) database.checkpoint();
+    if (isPressing && usedBytes > 0 && hasSpace()) database.checkpoint();
     if (isSparse) commits.run(() => database.vacuum(), "flush", usedBytes);
-    if (!hasRoom()) return;
+    if (!hasSpace()) return;
     database.checkpoint("TRUNCATE");
     if (database !== this.active) return;
     this.#usedBytes = usedBytes;

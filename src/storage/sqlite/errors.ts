@@ -1,4 +1,4 @@
-import { hasRoomBeside } from "./room.ts";
+import { hasSpaceBeside } from "./free_space.ts";
 import { SqliteError } from "./types.ts";
 
 /** The primary result codes of SQLite that can occur (https://sqlite.org/rescode.html). */
@@ -61,17 +61,17 @@ const GROWTH_CODES: ReadonlySet<unknown> = new Set([
 /**
  * Converts an error of any driver to a SqliteError with SQLite's primary code. bun:sqlite and
  * better-sqlite3 give the extended name, node:sqlite the number. A write that failed because of a
- * quota becomes SQLITE_FULL: `hasRoom` distinguishes it from other I/O errors.
+ * quota becomes SQLITE_FULL: `hasSpace` distinguishes it from other I/O errors.
  */
-export function toSqliteError(error: unknown, path: string, hasRoom = hasRoomBeside): SqliteError {
+export function toSqliteError(error: unknown, path: string, hasSpace = hasSpaceBeside): SqliteError {
   if (error instanceof SqliteError) return error;
   const message = error instanceof Error ? error.message : String(error);
-  const isFull = mayWantRoom(error, message) && !hasRoom(path);
+  const isFull = mayNeedSpace(error, message) && !hasSpace(path);
   const code = isFull ? "SQLITE_FULL" : codeOf(error, message);
   return new SqliteError(`${path}: ${message}`, code, { cause: error });
 }
 
-function mayWantRoom(error: unknown, message: string): boolean {
+function mayNeedSpace(error: unknown, message: string): boolean {
   const { code, errcode } = error as { code?: unknown; errcode?: unknown };
   if (GROWTH_CODES.has(code) || GROWTH_CODES.has(errcode)) return true;
   // Deno's `exec` gives no more than this message.

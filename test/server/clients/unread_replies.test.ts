@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { err, TransactionReply } from "../../../src/resp/reply.ts";
 import {
-  NO_ROOM_NOW,
+  NO_SPACE_NOW,
   REPLY_DROPPED,
   UnreadReplies,
 } from "../../../src/server/clients/unread_replies.ts";
@@ -34,9 +34,9 @@ test("a reply is refused for its own length, or waits for others", () => {
   // A single value is sent even if it exceeds the limit for all replies.
   expect(unread.refusalOf("v", 5000)).toBeUndefined();
   const held = unread.take("value", 1000);
-  expect(unread.refusalOf(list, 1)).toBe(NO_ROOM_NOW);
+  expect(unread.refusalOf(list, 1)).toBe(NO_SPACE_NOW);
   expect(unread.refusalOf(list, 1001)).toEqual(TOO_LONG);
-  expect(unread.refusalOf("other", 5000)).toBe(NO_ROOM_NOW);
+  expect(unread.refusalOf("other", 5000)).toBe(NO_SPACE_NOW);
   expect(unread.refusalOf("value", 1000)).toBeUndefined();
   expect(unread.refusalOf(new TransactionReply([], []), 5000)).toBeUndefined();
   // All held bytes belong to the same reply.
@@ -50,7 +50,7 @@ test("what has changed data is answered beyond the limit, up to half as much aga
   unread.bytesMax = 1000;
   unread.hold(1500);
   expect(unread.insteadOf(["popped"], 5000, "lose")).toBeUndefined();
-  expect(unread.insteadOf(["read"], 1, "wait")).toBe(NO_ROOM_NOW);
+  expect(unread.insteadOf(["read"], 1, "wait")).toBe(NO_SPACE_NOW);
   unread.hold(1);
   expect(unread.insteadOf(["popped"], 1, "lose")).toBe(REPLY_DROPPED);
 });

@@ -3,13 +3,13 @@ import type { RaftStatus } from "../../../src/raft/types.ts";
 import { ClusterFreeSpace } from "../../../src/server/cluster/free_space.ts";
 
 const MIB = 1024 * 1024;
-const diskRoom = { spareBytes: 0, loggedBytes: 0 };
+const diskSpace = { spareBytes: 0, loggedBytes: 0 };
 const reachable = new Set([2, 3]);
 let space: ClusterFreeSpace;
 
 beforeEach(() => {
-  Object.assign(diskRoom, { spareBytes: 10 * MIB, loggedBytes: 0 });
-  space = new ClusterFreeSpace({ diskRoom });
+  Object.assign(diskSpace, { spareBytes: 10 * MIB, loggedBytes: 0 });
+  space = new ClusterFreeSpace({ diskSpace });
 });
 
 const tick = (leader: number, connected = reachable) => {
@@ -17,9 +17,9 @@ const tick = (leader: number, connected = reachable) => {
   space.tick(status, (node) => connected.has(node));
 };
 
-/** What a node with this room reports. */
+/** What a node with this space reports. */
 function unitsOf(spareBytes: number): number {
-  const other = new ClusterFreeSpace({ diskRoom: { spareBytes, loggedBytes: 0 } });
+  const other = new ClusterFreeSpace({ diskSpace: { spareBytes, loggedBytes: 0 } });
   other.tick(
     { id: 2, leader: 1, configuration: { voters: [] } } as unknown as RaftStatus,
     () => true,
@@ -31,44 +31,44 @@ test("a leader counts on the room that a majority has, and on its own", () => {
   space.received(2, unitsOf(4 * MIB));
   space.received(3, unitsOf(0));
   tick(1);
-  expect([space.hasRoomFor(3 * MIB), space.hasRoomFor(5 * MIB)]).toEqual([true, false]);
+  expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
   space.received(3, unitsOf(Infinity));
   tick(1);
-  expect([space.hasRoomFor(9 * MIB), space.hasRoomFor(11 * MIB)]).toEqual([true, false]);
+  expect([space.hasSpaceFor(9 * MIB), space.hasSpaceFor(11 * MIB)]).toEqual([true, false]);
 });
 
 test("a follower counts on what the leader tells, less what the log has taken since", () => {
   space.received(2, unitsOf(4 * MIB));
   tick(2);
-  expect([space.hasRoomFor(3 * MIB), space.hasRoomFor(5 * MIB)]).toEqual([true, false]);
-  diskRoom.loggedBytes = 2 * MIB;
-  expect([space.hasRoomFor(1 * MIB), space.hasRoomFor(3 * MIB)]).toEqual([true, false]);
+  expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
+  diskSpace.loggedBytes = 2 * MIB;
+  expect([space.hasSpaceFor(1 * MIB), space.hasSpaceFor(3 * MIB)]).toEqual([true, false]);
 });
 
 test("nodes of earlier releases do not tell, and hold up nobody", () => {
   space.received(2, 0);
   tick(2);
-  expect(space.hasRoomFor(1024 * MIB)).toBe(true);
+  expect(space.hasSpaceFor(1024 * MIB)).toBe(true);
   tick(1);
-  expect(space.hasRoomFor(9 * MIB)).toBe(true);
+  expect(space.hasSpaceFor(9 * MIB)).toBe(true);
 });
 
 test("the room is news when it has changed much, and not while there is plenty", () => {
   tick(2);
   space.reported();
-  diskRoom.spareBytes = 9.9 * MIB;
+  diskSpace.spareBytes = 9.9 * MIB;
   expect(space.hasChanged).toBe(false);
-  diskRoom.spareBytes = 5 * MIB;
+  diskSpace.spareBytes = 5 * MIB;
   expect(space.hasChanged).toBe(true);
-  diskRoom.spareBytes = 9000 * MIB;
+  diskSpace.spareBytes = 9000 * MIB;
   space.reported();
-  diskRoom.spareBytes = 2000 * MIB;
+  diskSpace.spareBytes = 2000 * MIB;
   expect(space.hasChanged).toBe(false);
 });
 
 test("a lost majority or a missing leader is not reported as a lack of space", () => {
   tick(1, new Set());
-  expect(space.hasRoomFor(9 * MIB)).toBe(true);
+  expect(space.hasSpaceFor(9 * MIB)).toBe(true);
   expect(space.units).toBeGreaterThanOrEqual(unitsOf(10 * MIB));
   tick(0);
   expect(space.units).toBe(unitsOf(10 * MIB));
@@ -77,5 +77,5 @@ test("a lost majority or a missing leader is not reported as a lack of space", (
 test("a voter that is down does not stand in for one without space", () => {
   space.received(2, unitsOf(0));
   tick(1, new Set([2]));
-  expect(space.hasRoomFor(MIB)).toBe(false);
+  expect(space.hasSpaceFor(MIB)).toBe(false);
 });

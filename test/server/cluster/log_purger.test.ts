@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../../src/constants.ts";
 import type { PeerStatus, RaftStatus, SnapshotMeta } from "../../../src/raft/types.ts";
-import type { Room } from "../../../src/server/cluster/disk_guard.ts";
+import type { DiskState } from "../../../src/server/cluster/disk_guard.ts";
 import { LogPurger, type LogUsers } from "../../../src/server/cluster/log_purger.ts";
 import type { NodeStorage } from "../../../src/server/node_storage.ts";
 
@@ -24,7 +24,7 @@ let peers: Partial<PeerStatus>[];
 let snapshotHold: number;
 let purger: LogPurger;
 let nowMs: number;
-let room: Room;
+let diskState: DiskState;
 let reclaims: number;
 /** The last index in state.db; undefined: all entries are. */
 let flushedIndex: number | undefined;
@@ -33,7 +33,7 @@ const schedule = { isUrgent: false };
 const users: LogUsers = {
   status: () => ({ peers, configuration: { replicas: [9] } }) as unknown as RaftStatus,
   snapshotHold: () => snapshotHold,
-  room: () => room,
+  diskState: () => diskState,
 };
 
 /** A log with entries of one size, whose state is durable at once. */
@@ -76,7 +76,7 @@ beforeEach(() => {
   peers = [];
   snapshotHold = Infinity;
   nowMs = 0;
-  room = "ample";
+  diskState = "ample";
   reclaims = 0;
   flushedIndex = undefined;
   schedule.isUrgent = false;
@@ -149,13 +149,13 @@ test("with little room a log keeps less for a follower that lags, and nothing in
   peers = [{ active: true, state: "replicate", match: 10 }];
   await append(SOFT * 2);
   expect(snapshot.index).toBeLessThanOrEqual(10);
-  room = "tight";
+  diskState = "tight";
   await append(1);
   expect(kept()).toBe(0);
   peers = [{ active: true, state: "replicate", match: lastIndex }];
   await append(SOFT / 2);
   expect(snapshot.index).toBeLessThanOrEqual(Number(peers[0].match));
-  room = "low";
+  diskState = "low";
   await append(1);
   expect(kept()).toBe(0);
 });
@@ -163,13 +163,13 @@ test("with little room a log keeps less for a follower that lags, and nothing in
 test("with little room the file is made shorter, and not all the time", async () => {
   await append(10);
   expect([reclaims, purger.isTidy]).toEqual([0, false]);
-  room = "tight";
+  diskState = "tight";
   await append(10);
   expect(reclaims).toBe(3);
   nowMs += 1000;
   await append(1);
   expect(reclaims).toBe(6);
-  room = "crowded";
+  diskState = "crowded";
   await append(2);
   expect([reclaims, purger.isTidy]).toEqual([12, true]);
 });

@@ -6,7 +6,7 @@ import type { ErrorReply } from "../../../src/resp/reply.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../../../src/server/errors.ts";
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import type { LogClock } from "../../../src/server/cluster/log_clock.ts";
-import { NO_ROOM_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
+import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { CHANGES } from "../../../src/server/reads/noops.ts";
 import { Reads } from "../../../src/server/reads/reads.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
@@ -211,8 +211,8 @@ test("the time for which a client puts off its own reads is not the server's", (
 });
 
 test("a read waits for room for its reply, and is refused when its time is up", () => {
-  let hasRoom = false;
-  session.deliver = (reply) => hasRoom || reply === NO_ROOM_NOW ? session.take(reply) : false;
+  let hasSpace = false;
+  session.deliver = (reply) => hasSpace || reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
   unread.hold(100);
   ask("a", 100);
@@ -222,19 +222,19 @@ test("a read waits for room for its reply, and is refused when its time is up", 
   reads.abandonOverdue(50);
   expect([session.replies, session.pendingReads]).toEqual([[], 2]);
   reads.abandonOverdue(100);
-  expect(session.replies).toEqual([NO_ROOM_NOW]);
-  hasRoom = true;
+  expect(session.replies).toEqual([NO_SPACE_NOW]);
+  hasSpace = true;
   reads.start();
   reads.pointReceived(ids()[2], 10);
-  expect([session.replies, session.pendingReads]).toEqual([[NO_ROOM_NOW, "b"], 0]);
+  expect([session.replies, session.pendingReads]).toEqual([[NO_SPACE_NOW, "b"], 0]);
 });
 
 test("a read that finds room as its time ends is answered, or refused for lack of room", () => {
-  session.deliver = (reply) => reply === NO_ROOM_NOW ? session.take(reply) : false;
+  session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
   ask("a", 100);
   reads.pointReceived(ids()[0], 10);
-  // Each time, other clients take the free room first.
+  // Each time, other clients take the free space first.
   for (const nowMs of [99, 100]) {
     reads.abandonOverdue(nowMs);
     reads.start();
@@ -244,18 +244,18 @@ test("a read that finds room as its time ends is answered, or refused for lack o
   expect(session.replies).toEqual([]);
   unread.hold(100);
   reads.abandonOverdue(120);
-  expect(session.replies).toEqual([NO_ROOM_NOW]);
+  expect(session.replies).toEqual([NO_SPACE_NOW]);
 });
 
 test("a read that went on is not refused for the room that it once lacked", () => {
-  let hasRoom = false;
-  session.deliver = (reply) => hasRoom ? session.take(reply) : false;
+  let hasSpace = false;
+  session.deliver = (reply) => hasSpace ? session.take(reply) : false;
   unread.bytesMax = 100;
   unread.hold(100);
   ask("a", 100);
   reads.pointReceived(ids()[0], 10);
   // The client has read its earlier replies, and then reads nothing for long.
-  hasRoom = true;
+  hasSpace = true;
   reads.addAgain(session, 150);
   reads.start();
   reads.pointReceived(ids()[1], 10);

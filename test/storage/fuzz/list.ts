@@ -19,7 +19,7 @@ export const LIST_FUZZ: CollectionFuzz<ListOperations, Step> = {
     if (dice < 0.2) return { call: "push", end, values };
     if (dice < 0.35) return { call: "append", end, values };
     if (dice < 0.6) return { call: "pop", end, values };
-    // Often use the same position, so that no room is left there.
+    // Often use the same position, so that no space is left there.
     const at = prng.below(2) === 0 ? 0.5 : prng.next();
     if (dice < 0.8) return { call: "insert", at, values };
     if (dice < 0.9) return { call: "replace", at, values };

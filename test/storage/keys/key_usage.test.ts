@@ -139,7 +139,7 @@ test("the use of a key outlives its place in memory", () => {
   expect(ops.idleSeconds(0, "key7")).toBe(30);
   expect(ops.usage.frequency(0, "key7")).toBeGreaterThan(6);
   expect(ops.usage.frequency(0, "key8")).toBeLessThan(6);
-  ops.usage.use.isTold = true;
+  ops.usage.use.isReported = true;
   void ops.close();
 });
 

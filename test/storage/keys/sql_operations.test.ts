@@ -362,7 +362,7 @@ test("idleSeconds counts from the last use; findWithoutUse is none", () => {
   expect(ops.idleSeconds(0, "absent")).toBe(0);
   applied();
   ops.flushAll();
-  // A cache without room marks the key and may evict it. Then the idle time starts again.
+  // A cache without space marks the key and may evict it. Then the idle time starts again.
   ops.setClock(12_000);
   ops.findWithoutUse(0, "key");
   expect([0, 4]).toContain(ops.idleSeconds(0, "key"));

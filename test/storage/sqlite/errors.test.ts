@@ -17,8 +17,8 @@ const OTHERS = [
 ].map(failure);
 
 test("a write that fails is a full disk where nothing else can be written either", () => {
-  const codeOf = (error: Error, hasRoom: boolean) =>
-    toSqliteError(error, "x.db", () => hasRoom).code;
+  const codeOf = (error: Error, hasSpace: boolean) =>
+    toSqliteError(error, "x.db", () => hasSpace).code;
   for (const error of WRITES) {
     expect([codeOf(error, false), codeOf(error, true)]).toEqual(["SQLITE_FULL", "SQLITE_IOERR"]);
   }

@@ -11,7 +11,7 @@ import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import {
   DISK_MIB,
   MIB,
-  ROOM_MS,
+  SPACE_MS,
   smallDisk,
   takeAll,
   testWithMount as test,
@@ -154,7 +154,7 @@ test("many clients at once fill a disk no further than their deletions need", as
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
   const clients = await Promise.all(Array.from({ length: 20 }, () => RespClient.open(server.port)));
-  // What all clients send is more than the disk has room for.
+  // What all clients send is more than the disk has space for.
   const sets = (by: number) => NUMBERS.slice(0, 20).map((i) => ["SET", `key:${by}:${i}`, VALUE]);
   const replies = (await Promise.all(clients.map((client, by) => client.pipeline(sets(by)))))
     .flat();
@@ -196,7 +196,7 @@ test("copies that state.db has no room for can be deleted, and then there is roo
   for (let i = 0; i < 8; i++) await client.command("COPY", "long", `copy:${i}`);
   expect(await client.command("FLUSHALL")).toBe("OK");
   const isWritable = async () => await client.command("SET", "more", VALUE) === "OK";
-  await until(isWritable, "room where the data was", ROOM_MS);
+  await until(isWritable, "room where the data was", SPACE_MS);
   client.close();
   expect((await server.stop()).code).toBe(0);
 }, 120_000);

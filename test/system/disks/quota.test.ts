@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, hasProgram, launch, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
-import { ROOM_MS } from "./small_disk.ts";
+import { SPACE_MS } from "./small_disk.ts";
 
 afterAll(cleanupAll);
 
@@ -41,11 +41,11 @@ testWhere(await canAttach(), "strace, with the permission to attach")(
     const again = await client.command("SET", "without", "2");
     expect(again instanceof RespError && again.text).toMatch(/^MISCONF/);
     expect(await client.command("GET", "before")).toBe("1");
-    const isTold = () => /disk full: (log|state)\.db cannot be written/.test(server.output());
-    await until(isTold, "a line in the log");
+    const isReported = () => /disk full: (log|state)\.db cannot be written/.test(server.output());
+    await until(isReported, "a line in the log");
     tracer.kill("SIGTERM");
     const isWritable = async () => await client.command("SET", "after", "1") === "OK";
-    await until(isWritable, "a write once there is room", ROOM_MS);
+    await until(isWritable, "a write once there is room", SPACE_MS);
     client.close();
     expect((await server.stop()).code).toBe(0);
   },

@@ -5,8 +5,8 @@ import { testWhere } from "../../machine.ts";
 
 export const MIB = 1024 * 1024;
 export const DISK_MIB = 64;
-/** Service is whole within 10 seconds of room; the machine that runs tests may be busy. */
-export const ROOM_MS = 40_000;
+/** Service is whole within 10 seconds of space; the machine that runs tests may be busy. */
+export const SPACE_MS = 40_000;
 
 const mounts = new Set<string>();
 

@@ -7,7 +7,7 @@ import { RespClient, RespError } from "../resp_client.ts";
 import {
   DISK_MIB,
   MIB,
-  ROOM_MS,
+  SPACE_MS,
   smallDisk,
   takeAll,
   testWithMount as test,
@@ -55,7 +55,7 @@ async function startOnVolumes(): Promise<Volumes> {
 async function allTakeData(clients: readonly RespClient[]): Promise<void> {
   for (const client of clients) {
     const isWritable = async () => await client.command("SET", "after", "1") === "OK";
-    await until(isWritable, "all nodes to take writes again", ROOM_MS);
+    await until(isWritable, "all nodes to take writes again", SPACE_MS);
   }
 }
 
@@ -111,7 +111,7 @@ test("with all disks full the leader stays, and clients can make room", async ()
   const whenFull = await term();
   // A disk that others have filled at once refuses these too, for a moment.
   const takes = (client: RespClient, reply: unknown, ...argv: string[]) =>
-    until(async () => await client.command(...argv) === reply, `${argv[0]} to be taken`, ROOM_MS);
+    until(async () => await client.command(...argv) === reply, `${argv[0]} to be taken`, SPACE_MS);
   await takes(clients[0], 1, "DEL", "key:1");
   await takes(clients[1], 1, "EXPIRE", "key:2", "1000");
   await takes(clients[2], "OK", "FLUSHDB");
@@ -142,7 +142,7 @@ test(
     for (const each of writers) each.close();
     const [client] = volumes.clients;
     const isEmpty = async () => await client.command("FLUSHALL") === "OK";
-    await until(isEmpty, "a deletion to be taken", ROOM_MS);
+    await until(isEmpty, "a deletion to be taken", SPACE_MS);
     await allTakeData(volumes.clients);
     for (const each of volumes.clients) each.close();
     await cluster.stop();

@@ -166,7 +166,7 @@ test("--db gives databases limits and policies of their own", async () => {
     await configure("db 2:maxmemory=0");
     expect(await client.command("CONFIG", "GET", "db"))
       .toEqual(["db", "1:maxmemory=1048576,policy=allkeys-lru"]);
-    // With a limit for all, only databases with a policy make room.
+    // With a limit for all, only databases with a policy make space.
     await configure("maxmemory 2mb maxmemory-policy allkeys-lru db 0:policy=noeviction");
     await until(async () => {
       await client.command("SELECT", "1");

@@ -1,7 +1,7 @@
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { NO_ROOM_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
+import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 
 /** A read that resumes as its time ends may still run for this long. */
 const GRACE_MS = 1000;
@@ -14,7 +14,7 @@ interface Waiter {
   readonly deadlineMs: number;
 }
 
-export interface RoomWaitersOptions {
+export interface WaitingReadsOptions {
   readonly unread: UnreadReplies;
   /** Runs the reads again that a session has put off. None fails before `deadlineMs`. */
   readonly goOn: (session: Session, deadlineMs: number) => void;
@@ -22,15 +22,15 @@ export interface RoomWaitersOptions {
 }
 
 /** Reads whose reply waits until other clients have taken theirs. */
-export class RoomWaiters {
-  readonly #options: RoomWaitersOptions;
+export class WaitingReads {
+  readonly #options: WaitingReadsOptions;
   /** One read per session, whose other reads wait behind it; in the order in which they came. */
   readonly #waiting = new Map<Session, Waiter>();
 
   /** A read may run in vain several times, but that does not extend its time. */
   readonly #deadlines = new WeakMap<Pending, number>();
 
-  constructor(options: RoomWaitersOptions) {
+  constructor(options: WaitingReadsOptions) {
     this.#options = options;
   }
 
@@ -41,24 +41,24 @@ export class RoomWaiters {
     session.readBegins();
     session.defer(pending);
     // The size is unknown if the read was stopped while it ran.
-    const bytes = reply === NO_ROOM_NOW ? freeBytes + 1 : memoryBytes(reply);
+    const bytes = reply === NO_SPACE_NOW ? freeBytes + 1 : memoryBytes(reply);
     const deadlineMs = this.#deadlines.get(pending) ??
       Math.max(pending.deadlineMs, session.readsKeptUntilMs);
     this.#deadlines.set(pending, deadlineMs);
     this.#waiting.set(session, { pending, bytes, deadlineMs });
   }
 
-  /** Resumes the reads that have room now, and refuses those whose time is up. */
+  /** Resumes the reads that have space now, and refuses those whose time is up. */
   tick(nowMs: number): void {
     let { freeBytes } = this.#options.unread;
     for (const [session, { pending, bytes, deadlineMs }] of this.#waiting) {
       const isWaiting = session.deferredReads[0] === pending;
-      const hasRoom = bytes <= freeBytes;
-      if (isWaiting && !hasRoom && nowMs < deadlineMs) continue;
+      const hasSpace = bytes <= freeBytes;
+      if (isWaiting && !hasSpace && nowMs < deadlineMs) continue;
       this.#waiting.delete(session);
       // The read is gone, or waits for its own client.
       if (!isWaiting) continue;
-      if (hasRoom) freeBytes -= bytes;
+      if (hasSpace) freeBytes -= bytes;
       else this.#refuse(session, pending);
       this.#options.goOn(session, Math.max(deadlineMs, nowMs + GRACE_MS));
     }
@@ -66,6 +66,6 @@ export class RoomWaiters {
 
   #refuse(session: Session, pending: Pending): void {
     session.dropFirstDeferred();
-    this.#options.giveUp(pending, NO_ROOM_NOW);
+    this.#options.giveUp(pending, NO_SPACE_NOW);
   }
 }

@@ -1,17 +1,17 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { PeerStatus, RaftCore } from "../../../src/raft/types.ts";
-import { ClusterRoom } from "../../../src/server/cluster/cluster_room.ts";
+import { ClusterSpace } from "../../../src/server/cluster/cluster_space.ts";
 import type { PeerLink } from "../../../src/server/cluster/peer_link.ts";
-import type { Room } from "../../../src/server/cluster/disk_guard.ts";
+import type { DiskState } from "../../../src/server/cluster/disk_guard.ts";
 
 /** One of three nodes that hear each other at once; the first leads. */
 class Node {
   readonly id: number;
-  room: Room = "ample";
+  diskState: DiskState = "ample";
   knows = 2;
   spareBytes = Infinity;
   loggedBytes = 0;
-  readonly cluster: ClusterRoom;
+  readonly cluster: ClusterSpace;
 
   constructor(id: number) {
     this.id = id;
@@ -21,12 +21,12 @@ class Node {
         ({ id: node.id, active: true, match: node.id }) as PeerStatus
       );
     const status = () => ({ id, leader, configuration, peers: leader === id ? peers() : [] });
-    const tellRoom = (to: number, said: number) => nodes[to - 1].cluster.received(id, said);
-    this.cluster = new ClusterRoom({
+    const reportSpace = (to: number, said: number) => nodes[to - 1].cluster.received(id, said);
+    this.cluster = new ClusterSpace({
       raft: { status } as unknown as RaftCore,
-      link: { tellRoom } as unknown as PeerLink,
-      room: () => this.room,
-      diskRoom: this,
+      link: { reportSpace } as unknown as PeerLink,
+      diskState: () => this.diskState,
+      diskSpace: this,
     });
   }
 }
@@ -60,22 +60,22 @@ const takers = () => nodes.filter(({ cluster }) => cluster.takesData).map(({ id 
 
 test("a full leader hands over to a voter with room, and data is taken meanwhile", () => {
   connect();
-  nodes[0].room = "low";
+  nodes[0].diskState = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([3, [1, 2, 3]]);
-  nodes[2].room = "low";
+  nodes[2].diskState = "low";
   pass(100);
   expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
 });
 
 test("without enough voters with room no data is taken anywhere, and leadership stays", () => {
   connect();
-  for (const node of nodes) node.room = "low";
+  for (const node of nodes) node.diskState = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([undefined, []]);
-  nodes[0].room = nodes[1].room = "ample";
+  nodes[0].diskState = nodes[1].diskState = "ample";
   pass(100);
-  // Room that comes and goes does not count.
+  // DiskState that comes and goes does not count.
   expect(takers()).toEqual([]);
   pass(2000);
   expect([takers(), nodes[0].cluster.isShort(3)]).toEqual([[1, 2, 3], true]);
@@ -84,7 +84,7 @@ test("without enough voters with room no data is taken anywhere, and leadership 
 test("a node that says nothing of its disk is asked to lead, and not again and again", () => {
   for (const node of nodes) node.knows = 1;
   connect();
-  nodes[0].room = "low";
+  nodes[0].diskState = "low";
   pass(100);
   expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
   expect(nodes[0].cluster.transferTarget(nowMs + 60_000)).toBeUndefined();
@@ -92,7 +92,7 @@ test("a node that says nothing of its disk is asked to lead, and not again and a
 });
 
 test("a node that is alone takes no data on a full disk", () => {
-  nodes[0].room = "low";
+  nodes[0].diskState = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), nodes[0].cluster.takesData]).toEqual([
     undefined,

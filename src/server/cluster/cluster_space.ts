@@ -1,6 +1,6 @@
 import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
 import type { PeerRun } from "./peer_run.ts";
-import { type DiskRoom, isShort, type Room } from "./disk_guard.ts";
+import { type DiskSpace, isShort, type DiskState } from "./disk_guard.ts";
 import { ClusterFreeSpace } from "./free_space.ts";
 import type { PeerLink } from "./peer_link.ts";
 
@@ -18,11 +18,11 @@ const SHORT_MS_MIN = 1000;
 /** A node of the first release does not report its disk: it is asked to lead at most this often. */
 const BLIND_MS = 300_000;
 
-export interface ClusterRoomOptions {
+export interface ClusterSpaceOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
-  readonly room: () => Room;
-  readonly diskRoom: Pick<DiskRoom, "spareBytes" | "loggedBytes">;
+  readonly diskState: () => DiskState;
+  readonly diskSpace: Pick<DiskSpace, "spareBytes" | "loggedBytes">;
 }
 
 /**
@@ -30,8 +30,8 @@ export interface ClusterRoomOptions {
  * leadership to a voter with free space, and keeps leading if there is none. The cluster accepts
  * data while a majority of voters can write it.
  */
-export class ClusterRoom {
-  readonly #options: ClusterRoomOptions;
+export class ClusterSpace {
+  readonly #options: ClusterSpaceOptions;
   readonly freeSpace: ClusterFreeSpace;
   /** The number of voters at the last tick. */
   votersCount = 1;
@@ -45,9 +45,9 @@ export class ClusterRoom {
   #reportedMs = -Infinity;
   #blindMs = -Infinity;
 
-  constructor(options: ClusterRoomOptions) {
+  constructor(options: ClusterSpaceOptions) {
     this.#options = options;
-    this.freeSpace = new ClusterFreeSpace({ diskRoom: options.diskRoom });
+    this.freeSpace = new ClusterFreeSpace({ diskSpace: options.diskSpace });
   }
 
   /** Whether the cluster has free space for more data, as far as this node knows. */
@@ -63,7 +63,7 @@ export class ClusterRoom {
   connected({ nodeId, knows }: PeerRun): void {
     this.#reports.set(nodeId, undefined);
     if (knows < 2) this.#silent.add(nodeId);
-    else this.#options.link.tellRoom(nodeId, this.#report);
+    else this.#options.link.reportSpace(nodeId, this.#report);
   }
 
   disconnected(node: NodeId): void {
@@ -80,13 +80,13 @@ export class ClusterRoom {
 
   /** `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
-    const { raft, link, room } = this.#options;
+    const { raft, link, diskState } = this.#options;
     const status = raft.status();
     const { id, leader, configuration, peers } = status;
     this.#leader = leader;
     this.votersCount = configuration.voters.length;
     this.freeSpace.tick(status, (node) => this.#reports.has(node));
-    if (isShort(room())) this.#shortMs = nowMs;
+    if (isShort(diskState())) this.#shortMs = nowMs;
     const before = this.#own;
     this.#own = nowMs - this.#shortMs < SHORT_MS_MIN ? IS_SHORT : 0;
     if (leader === id) {
@@ -101,7 +101,7 @@ export class ClusterRoom {
     this.#reportedMs = nowMs;
     this.freeSpace.reported();
     for (const node of this.#reports.keys()) {
-      if (!this.#silent.has(node)) link.tellRoom(node, this.#report);
+      if (!this.#silent.has(node)) link.reportSpace(node, this.#report);
     }
   }
 

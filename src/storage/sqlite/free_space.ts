@@ -8,7 +8,7 @@ const PROBE_BYTES = 64 * 1024;
  * Whether a file next to `path` can be written. SQLite reports a full disk, but treats a used-up
  * quota (EDQUOT) as an I/O error.
  */
-export function hasRoomBeside(path: string): boolean {
+export function hasSpaceBeside(path: string): boolean {
   const probe = `${path}.${process.pid}.probe`;
   try {
     const fd = openSync(probe, "w", 0o600);

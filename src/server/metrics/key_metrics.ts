@@ -1,5 +1,5 @@
 /** Metrics of keys, and of commands on them, on this node since its start. */
-export interface KeyFigures {
+export interface KeyMetrics {
   /** Expired keys, and expired fields of hashes, that were deleted. */
   readonly expiredKeys: number;
   readonly expiredFields: number;
@@ -14,17 +14,17 @@ export interface KeyFigures {
 
 /** What counts the keys that it looks up. */
 interface LookupCounts {
-  readonly lookups: Pick<KeyFigures, "hits" | "misses">;
+  readonly lookups: Pick<KeyMetrics, "hits" | "misses">;
 }
 
 /** The counters of the state machine. */
 interface AppliedCounts
-  extends LookupCounts, Pick<KeyFigures, "expiredKeys" | "expiredFields" | "evictedKeys"> {
+  extends LookupCounts, Pick<KeyMetrics, "expiredKeys" | "expiredFields" | "evictedKeys"> {
   readonly undo: { readonly failures: number };
 }
 
 /** The metrics of the state machine and of the reads together. */
-export function keyFiguresOf(machine: AppliedCounts, reads: LookupCounts): KeyFigures {
+export function keyMetricsOf(machine: AppliedCounts, reads: LookupCounts): KeyMetrics {
   const { expiredKeys, expiredFields, evictedKeys, lookups } = machine;
   const hits = lookups.hits + reads.lookups.hits;
   const misses = lookups.misses + reads.lookups.misses;
@@ -33,7 +33,7 @@ export function keyFiguresOf(machine: AppliedCounts, reads: LookupCounts): KeyFi
 }
 
 /** The metrics since `before`, which CONFIG RESETSTAT has kept. */
-export function figuresSince(before: KeyFigures | undefined, now: KeyFigures): KeyFigures {
+export function metricsSince(before: KeyMetrics | undefined, now: KeyMetrics): KeyMetrics {
   if (before === undefined) return now;
   return {
     expiredKeys: now.expiredKeys - before.expiredKeys,
