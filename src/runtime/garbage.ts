@@ -5,24 +5,27 @@ import { callC } from "./c_library.ts";
 import { unmapCode, v8Collector } from "./give_back.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
-const CHECK_MS = 100;
+const CHECK_MS = 25;
+/** The young generation is collected after this much processor time, in microseconds. */
+const YOUNG_CPU_US = 20_000;
 /** The garbage that may gather in the old generation, as a share of the cache and at least. */
 const CACHE_SHARE = 1 / 16;
 const GARBAGE_BYTES_MIN = 6 * 1024 * 1024;
 /** Collections take at most this share of the time. */
-const TIME_SHARE = 1 / 50;
+const TIME_SHARE = 1 / 20;
 
 /**
  * glibc's parameter for the most heaps. By default each thread has one, which keeps what it freed.
  */
 const M_ARENA_MAX = -8;
 
-/** The heap of this thread. The names are those of `bun:jsc`. */
+/** The heap of this thread. */
 interface Heap {
   /** The size in bytes, with buffers and with the garbage of the old generation. */
-  heapSize(): number;
-  /** Collects all garbage, and returns the size that is left. */
-  fullGC(): number;
+  size(): number;
+  collectAll(): void;
+  /** Absent if the young generation stays small by itself. */
+  collectYoung?(): void;
 }
 
 /**
@@ -32,10 +35,17 @@ interface Heap {
 export function limitGarbage(cacheBytes: number): void {
   // A start needs much code that is not used later.
   unmapCode();
-  const heap = RUNTIME_NAME === "bun"
-    ? process.getBuiltinModule("bun:jsc") as unknown as Heap
-    : v8Heap();
+  const heap = RUNTIME_NAME === "bun" ? bunHeap() : v8Heap();
   collectRegularly(heap, Math.max(GARBAGE_BYTES_MIN, cacheBytes * CACHE_SHARE));
+}
+
+function bunHeap(): Heap {
+  const { Bun } = globalThis as unknown as { Bun: { gc(isSync: boolean): void } };
+  const jsc = process.getBuiltinModule("bun:jsc") as unknown as {
+    heapSize(): number;
+    edenGC(): void;
+  };
+  return { size: jsc.heapSize, collectAll: () => Bun.gc(true), collectYoung: jsc.edenGC };
 }
 
 function v8Heap(): Heap {
@@ -45,26 +55,29 @@ function v8Heap(): Heap {
     callC("mallopt", ["i32", "i32"], [[M_ARENA_MAX, 1]]);
   }
   const collect = v8Collector();
-  const heapSize = (): number => {
+  const size = (): number => {
     const { used_heap_size, external_memory } = getHeapStatistics();
     return used_heap_size + external_memory;
   };
-  const fullGC = (): number => {
-    collect?.({ type: "major", execution: "sync" });
-    return heapSize();
-  };
-  return { heapSize, fullGC };
+  return { size, collectAll: () => collect?.({ type: "major", execution: "sync" }) };
 }
 
 function collectRegularly(heap: Heap, garbageBytesMax: number): void {
-  let liveBytes = heap.heapSize();
+  let liveBytes = heap.size();
   let earliestMs = 0;
+  let checkedAtUs = 0;
   setInterval(() => {
-    const bytes = heap.heapSize();
+    // A process that does not work makes no garbage.
+    const usedUs = process.cpuUsage().user;
+    if (usedUs - checkedAtUs < YOUNG_CPU_US) return;
+    checkedAtUs = usedUs;
+    heap.collectYoung?.();
+    const bytes = heap.size();
     liveBytes = Math.min(liveBytes, bytes);
     const startMs = performance.now();
     if (bytes - liveBytes < garbageBytesMax || startMs < earliestMs) return;
-    liveBytes = heap.fullGC();
+    heap.collectAll();
+    liveBytes = heap.size();
     earliestMs = startMs + (performance.now() - startMs) / TIME_SHARE;
   }, CHECK_MS).unref();
 }

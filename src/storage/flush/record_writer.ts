@@ -9,7 +9,7 @@ import { detailsToSql } from "./details.ts";
 import { SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
 
 /** Batches are sorted together until they have this size. */
-const SORTED_BYTES_MAX = 4 * 1024 * 1024;
+const SORTED_BYTES_MAX = 1024 * 1024;
 const KEY_ROW = "keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
 
 /**

@@ -11,5 +11,7 @@ export function startWorker(
   beside: string = import.meta.url,
 ): Worker {
   const file = beside.endsWith(".ts") ? name : name.replace(/ts$/, "js");
-  return new Worker(new URL(`./${file}`, beside), { workerData });
+  // `smol` makes Bun start with a small heap. By default each thread gathers 32 MB of garbage.
+  const options = { workerData, smol: true };
+  return new Worker(new URL(`./${file}`, beside), options);
 }
