@@ -7,7 +7,7 @@ import { RUNTIME_NAME } from "./runtime.ts";
 
 const CHECK_MS = 25;
 /** The young generation is collected after this much processor time, in microseconds. */
-const YOUNG_CPU_US = 20_000;
+const YOUNG_CPU_US = 50_000;
 /** The garbage that may gather in the old generation, as a share of the cache and at least. */
 const CACHE_SHARE = 1 / 16;
 const GARBAGE_BYTES_MIN = 6 * 1024 * 1024;

@@ -18,7 +18,7 @@ import type { SpillFile } from "./spill_file.ts";
 
 /** The records that the hand may pass in one call of `trim`, however little was added before. */
 const TRIM_STEPS = 64;
-/** Free records are reclaimed when they take this many bytes, and half as many as the others. */
+/** Free records are reclaimed when they take this many bytes, and a quarter as many as the others. */
 const FREE_BYTES_MIN = 1024 * 1024;
 /** Rebuilding an attachment of this size takes milliseconds, so it stays while it is in use … */
 const LARGE_BYTES = 1024 * 1024;
@@ -282,7 +282,7 @@ export class Cache {
     }
     const freeBytes = usedBytes - this.heldBytes;
     return this.#segmentsToPass > 0 ||
-      (freeBytes > FREE_BYTES_MIN && freeBytes * 2 > this.heldBytes);
+      (freeBytes > FREE_BYTES_MIN && freeBytes * 4 > this.heldBytes);
   }
 
   get #mustSpill(): boolean {

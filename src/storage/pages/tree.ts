@@ -306,4 +306,4 @@ export function countOf(page: PackedPage): number {
   return count;
 }
 /** A root that grows gets space for a few more short entries. */
-const ROOT_SPARE_BYTES_MIN = 96;
+const ROOT_SPARE_BYTES_MIN = 48;
