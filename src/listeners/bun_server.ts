@@ -174,8 +174,8 @@ class BunClient implements ClientSocket {
 }
 
 /**
- * A server of TCP connections on Bun's own sockets. Those of node:net are streams around them, which
- * take a tenth more processor time for a short request, and more memory for each client.
+ * A server of TCP connections on Bun's own sockets. Those of node:net are streams around them,
+ * which take a tenth more processor time for a short request, and more memory for each client.
  */
 export class BunServer implements StreamServer {
   readonly #accept: (socket: ClientSocket) => void;

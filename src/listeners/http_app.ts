@@ -87,7 +87,8 @@ export interface HttpApp {
  * Creates the HTTP interface. It is compatible with Upstash's REST API: a command as a path (`GET
  * /get/key`) or a JSON array (`POST /`), several commands (`POST /pipeline`), or a transaction
  * (`POST /multi-exec`). It also has `GET /changes`, the probes `GET /health` and `GET /ready`, `GET
- * /metrics`, `GET /cluster` and `GET /backup`. Every response except 2xx has a body `{"error":"…"}`.
+ * /metrics`, `GET /cluster` and `GET /backup`. Every response except 2xx has a body
+ * `{"error":"…"}`.
  */
 export function makeHttpApp(executor: HttpExecutor, options: HttpOptions): HttpApp {
   const listener = new HttpListener(executor, options);

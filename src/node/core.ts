@@ -7,7 +7,12 @@ import { LOG_BYTES_HARD_MAX, RAFT_DEFAULTS } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
 import type { ServeConfig } from "../server/config.ts";
-import { DiskGuard, diskReserveBytes, isShort, type DiskState } from "../server/cluster/disk_guard.ts";
+import {
+  DiskGuard,
+  diskReserveBytes,
+  type DiskState,
+  isShort,
+} from "../server/cluster/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
 import { DivergenceError } from "../server/cluster/digest_check.ts";

@@ -362,8 +362,8 @@ export interface RaftCore {
    */
   learn(message: AppendRequest | InstallSnapshot): void;
   /**
-   * Reports the leader that a learner gets its entries from another node, and is at `index`. The core
-   * sends it none for `forMs`; 0: it sends them again.
+   * Reports the leader that a learner gets its entries from another node, and is at `index`. The
+   * core sends it none for `forMs`; 0: it sends them again.
    */
   reportFed(id: NodeId, index: number, forMs: number): void;
   /**

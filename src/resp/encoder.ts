@@ -185,7 +185,9 @@ export function encodeReply(reply: Reply, protocol: Protocol, bytesMax = Infinit
   }
 }
 
-/** Encodes the items from an index on, as many as fit into `bytesMax`. `next`: the one after them. */
+/**
+ * Encodes the items from an index on, as many as fit into `bytesMax`. `next`: the one after them.
+ */
 export function encodeFitting(
   items: readonly Reply[],
   from: number,

@@ -166,7 +166,9 @@ export class RaftGroup {
     this.dataLimits.peakBytes();
   }
 
-  /** Proposes the leader's own commands. Returns false while clients' commands must wait for one. */
+  /**
+   * Proposes the leader's own commands. Returns false while clients' commands must wait for one.
+   */
   proposeOwn(): boolean {
     if (!this.#drops.propose() || !this.versions.propose()) return false;
     if (!this.memoryBudget.propose()) return false;

@@ -12,9 +12,9 @@ const PROBE_MS = 250;
 const READ_MS = 1500;
 
 /**
- * The disk of the leader fills, then the disks of all voters. A voter with space must take over, and
- * if none has space, the leader must stay. All nodes must accept writes soon after there is space.
- * Returns false if this fails.
+ * The disk of the leader fills, then the disks of all voters. A voter with space must take over,
+ * and if none has space, the leader must stay. All nodes must accept writes soon after there is
+ * space. Returns false if this fails.
  */
 export async function fillDisks(
   { world, workload, within, stuck }: AcceptanceOptions,

@@ -25,8 +25,8 @@ export type ReserveUse = keyof typeof SHARES;
 const USES: readonly ReserveUse[] = ["node", "append", "flush"];
 
 /**
- * A file that only occupies disk space. When other programs have filled the disk, it makes space for
- * essential writes of the node; see README.md.
+ * A file that only occupies disk space. When other programs have filled the disk, it makes space
+ * for essential writes of the node; see README.md.
  */
 export class DiskReserve {
   /** Whether parts were freed and are not filled again yet. */

@@ -32,8 +32,8 @@ export const FRAME = {
   /** An argument list, encoded as in a segment: channels, their subscribers and messages. */
   pubsub: 18,
   /**
-   * `port f64, tlsPort f64`: the sender's ports for RESP clients, tlsPort 0 if there is none. Only for
-   * nodes that know state version 2.
+   * `port f64, tlsPort f64`: the sender's ports for RESP clients, tlsPort 0 if there is none. Only
+   * for nodes that know state version 2.
    */
   clientPort: 19,
   /** `said f64`: whether the sender's disk is nearly full. */

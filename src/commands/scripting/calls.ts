@@ -85,7 +85,8 @@ export class ScriptCalls implements ScriptHost {
   readonly unitsMax: number;
   readonly countsAll: boolean;
   /**
-   * Whether the script has called a write command. Then later writes are allowed even without space.
+   * Whether the script has called a write command. Then later writes are allowed even without
+   * space.
    */
   #hasWritten = false;
   /** Whether the running call is a write. */

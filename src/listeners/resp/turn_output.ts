@@ -16,12 +16,14 @@ import type { ClientSocket } from "../stream_server.ts";
 /** Only the pages that are used take memory. */
 const SHARED_BYTES = 1024 * 1024;
 
-/** Memory for the replies of all clients. It is used from its start again when none has any there. */
+/**
+ * Memory for the replies of all clients. It is used from its start again when none has any there.
+ */
 const shared = { memory: Buffer.allocUnsafeSlow(SHARED_BYTES), used: 0, holders: 0 };
 
 /**
- * A client's replies of one turn of the event loop. The replies to a pipeline come in a row, so they
- * are encoded next to each other, and go to the socket from there. When that memory is full,
+ * A client's replies of one turn of the event loop. The replies to a pipeline come in a row, so
+ * they are encoded next to each other, and go to the socket from there. When that memory is full,
  * replies wait as they are: encoded, those of many clients would each have a copy of the same data.
  */
 export class TurnOutput {

@@ -63,7 +63,9 @@ const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
 /** Pause between checks whether the log is written, before a snapshot replaces it. */
 const WRITE_WAIT_MS = 5;
-/** For so long after its last question, the log that follows its snapshot is kept for a fed node. */
+/**
+ * For so long after its last question, the log that follows its snapshot is kept for a fed node.
+ */
 const FED_HOLD_MS = 10_000;
 /** How long RAFT.SNAPSHOT waits until state.db has all applied entries. */
 const FLUSH_WAIT_MS = 30_000;

@@ -97,8 +97,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract readonly outputBlocked: boolean;
   /**
    * Takes the reply to the oldest command in progress. `lack` says what becomes of a long reply
-   * that finds no space in memory; without it, the reply is always taken. Returns false if the reply
-   * must wait until other clients have read theirs.
+   * that finds no space in memory; without it, the reply is always taken. Returns false if the
+   * reply must wait until other clients have read theirs.
    */
   abstract deliver(reply: Reply, lack?: OnLack): boolean | void;
   /** Sends bytes that are no reply, for a replica. Only a connection that speaks RESP can. */

@@ -9,9 +9,9 @@ const BLAMED_SHARE = 1 / 16;
 const WRITES_SHARE = 1 / 2;
 
 /**
- * What becomes of a reply that finds no space. An error takes its place, which says that the command
- * was not done ("refuse") or that it was ("lose"), or the read runs again when there is space
- * ("wait").
+ * What becomes of a reply that finds no space. An error takes its place, which says that the
+ * command was not done ("refuse") or that it was ("lose"), or the read runs again when there is
+ * space ("wait").
  */
 export type OnLack = "refuse" | "wait" | "lose";
 
@@ -84,8 +84,8 @@ export class UnreadReplies {
   }
 
   /**
-   * Why there is no space for a read's reply; undefined if there is. `ownBytes`: size of the replies
-   * that are held already for the same EXEC.
+   * Why there is no space for a read's reply; undefined if there is. `ownBytes`: size of the
+   * replies that are held already for the same EXEC.
    */
   refusalOf(reply: Reply, bytes: number, ownBytes = 0): ErrorReply | undefined {
     // EXEC has already checked each of its reads.

@@ -1,6 +1,6 @@
 import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
 import type { PeerRun } from "./peer_run.ts";
-import { type DiskSpace, isShort, type DiskState } from "./disk_guard.ts";
+import { type DiskSpace, type DiskState, isShort } from "./disk_guard.ts";
 import { ClusterFreeSpace } from "./free_space.ts";
 import type { PeerLink } from "./peer_link.ts";
 

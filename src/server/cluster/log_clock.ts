@@ -53,7 +53,9 @@ export class LogClock {
   #firstAheadMs = -Infinity;
   /** Whether this node knows the log time of the cluster, and not only the least that it can be. */
   #isSure = false;
-  /** See ReportedTime. Keys expire by the latest guess, of which a node that was away knows nothing. */
+  /**
+   * See ReportedTime. Keys expire by the latest guess, of which a node that was away knows nothing.
+   */
   #guessedIn = 0;
   /** Whether log time came from a peer that did not lead. Its message may have been slow. */
   #isHearsay = false;
@@ -152,7 +154,9 @@ export class LogClock {
     this.#isSure = true;
   }
 
-  /** Whether the leader of `term` may date entries. Without log time, new keys would expire early. */
+  /**
+   * Whether the leader of `term` may date entries. Without log time, new keys would expire early.
+   */
   isKnownIn(term: number): boolean {
     const { applied } = this.#options.ops;
     // The entry that ends version 1 may be among those not applied yet.

@@ -4,7 +4,7 @@ import type { Logger } from "../../base/log.ts";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { RaftStatus, SnapshotMeta } from "../../raft/types.ts";
-import { isShort, type DiskState } from "./disk_guard.ts";
+import { type DiskState, isShort } from "./disk_guard.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 /** A position up to which the log can be purged. */
@@ -43,7 +43,8 @@ export function logBytesOn(volumeBytes: number): number {
  * Purges the entries that state.db durably covers, by size and age. It keeps the newer half of the
  * log's allowed size, for followers that were away for a moment. It also keeps what an active
  * follower still needs, up to the hard limit, and what follows a snapshot that is being sent. With
- * little space on the disk it keeps less for others, in the end nothing, and makes the file shorter.
+ * little space on the disk it keeps less for others, in the end nothing, and makes the file
+ * shorter.
  */
 export class LogPurger {
   readonly #storage: NodeStorage;
@@ -75,10 +76,15 @@ export class LogPurger {
     this.#hurryFlush();
     if (this.#isPurging) return;
     const diskState = users.diskState();
-    const target = diskState === "ample" ? this.#target(nowMs, users) : this.#last(diskState, users);
+    const target = diskState === "ample"
+      ? this.#target(nowMs, users)
+      : this.#last(diskState, users);
     if (target !== undefined || diskState === "ample") this.isTidy = false;
     if (target !== undefined) await this.purgeTo(target);
-    if (diskState === "ample" || (diskState === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS)) {
+    if (
+      diskState === "ample" ||
+      (diskState === "tight" && nowMs - this.#shrunkAtMs < SHRINK_INTERVAL_MS)
+    ) {
       return;
     }
     this.#shrink(nowMs, isShort(diskState));
@@ -152,7 +158,9 @@ export class LogPurger {
   /** The last position up to which nobody needs the log. */
   #last(diskState: DiskState, users: LogUsers): SnapshotMeta | undefined {
     const { log } = this.#storage;
-    const bytesMin = diskState === "exhausted" ? this.#markBytes * EXHAUSTED_SHARE : this.#markBytes;
+    const bytesMin = diskState === "exhausted"
+      ? this.#markBytes * EXHAUSTED_SHARE
+      : this.#markBytes;
     if (log.bytes < bytesMin) return undefined;
     const { durable } = this;
     if (diskState !== "tight") return durable;

@@ -4,10 +4,10 @@ import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 const QUICK_GROUP = 16;
 
 /**
- * Reports how long each command of a series took. Reading the clock costs as much as a quick command,
- * so quick commands are timed in groups: each gets the mean of the last group, and the last one of
- * a group also gets the rest. Where series are shorter, the first command of one stands for a
- * group. Other commands are timed one by one.
+ * Reports how long each command of a series took. Reading the clock costs as much as a quick
+ * command, so quick commands are timed in groups: each gets the mean of the last group, and the
+ * last one of a group also gets the rest. Where series are shorter, the first command of one stands
+ * for a group. Other commands are timed one by one.
  */
 export class CallTimer {
   readonly #nowMs: () => number;

@@ -59,7 +59,9 @@ export class Replicas {
   timeoutMs = 60_000;
   /** The stream ends when no replica has been there for so long (repl-backlog-ttl). */
   unusedMs = 3_600_000;
-  /** Why replicas were last disconnected by a failure here; "" once one follows, or the stream ends. */
+  /**
+   * Why replicas were last disconnected by a failure here; "" once one follows, or the stream ends.
+   */
   problem: Bytes = "";
   readonly backlog: Backlog;
   /** Answers to replicas since the start. `refused`: a partial one was not possible. */

@@ -29,7 +29,9 @@ export class FollowerClaims {
     raft.step = (message) => {
       const { term, isSticky, leader, votedFor } = raft.status();
       if (message.type === "vote") this.#compare(message);
-      if (message.type === "timeout_now") this.#reportedIn = Math.max(this.#reportedIn, message.term);
+      if (message.type === "timeout_now") {
+        this.#reportedIn = Math.max(this.#reportedIn, message.term);
+      }
       if (message.term < term) this.#takeLate(message, () => step(message));
       else if (
         message.type === "vote" && isSticky && !message.transfer &&

@@ -63,7 +63,11 @@ const GROWTH_CODES: ReadonlySet<unknown> = new Set([
  * better-sqlite3 give the extended name, node:sqlite the number. A write that failed because of a
  * quota becomes SQLITE_FULL: `hasSpace` distinguishes it from other I/O errors.
  */
-export function toSqliteError(error: unknown, path: string, hasSpace = hasSpaceBeside): SqliteError {
+export function toSqliteError(
+  error: unknown,
+  path: string,
+  hasSpace = hasSpaceBeside,
+): SqliteError {
   if (error instanceof SqliteError) return error;
   const message = error instanceof Error ? error.message : String(error);
   const isFull = mayNeedSpace(error, message) && !hasSpace(path);

@@ -11,8 +11,8 @@ import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import {
   DISK_MIB,
   MIB,
-  SPACE_MS,
   smallDisk,
+  SPACE_MS,
   takeAll,
   testWithMount as test,
   unmountAll,

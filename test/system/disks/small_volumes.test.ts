@@ -7,8 +7,8 @@ import { RespClient, RespError } from "../resp_client.ts";
 import {
   DISK_MIB,
   MIB,
-  SPACE_MS,
   smallDisk,
+  SPACE_MS,
   takeAll,
   testWithMount as test,
   unmountAll,
