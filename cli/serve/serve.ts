@@ -82,7 +82,7 @@ export function serveHelp(): string {
   return [
     "Usage: balsa [serve] [FLAGS]",
     "",
-    "Runs a node. Defaults are in parentheses.",
+    "Runs a node. Defaults are in parentheses. -h or --help shows this help.",
     "",
     groupedFlagHelp(SERVE_FLAGS, SERVE_FLAG_GROUPS),
     "",

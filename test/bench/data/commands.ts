@@ -45,14 +45,19 @@ export async function benchCommands(
   const tables: string[] = [];
   for (const pipeline of pipelines) {
     const rows: string[][] = [];
+    const ratios: number[] = [];
     for (const name of names) {
       const isFirst = pipeline === pipelines[0];
       const samples = await inTurns(servers, name, { ...sending, pipeline }, rounds, isFirst);
       rows.push([name, ...cellsOf(samples)]);
+      const [ours, theirs] = samples.map((all) => median(all.map((one) => one.requestsPerSecond)));
+      ratios.push(ours / theirs);
       console.log(`pipeline ${pipeline}  ${rows.at(-1)!.join("  ")}`);
     }
     const head = `requests/s, pipeline ${pipeline}`;
     if (servers.length === 2) {
+      const mean = Math.exp(ratios.reduce((sum, each) => sum + Math.log(each), 0) / ratios.length);
+      rows.push(["geometric mean", "", "", mean.toFixed(2), "", ""]);
       tables.push(table([head, "Balsa", "Redis", "ratio", "p99 ms B/R", "CPU µs B/R"], rows));
     }
   }
