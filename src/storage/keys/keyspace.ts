@@ -260,6 +260,8 @@ export class Keyspace implements ValueHost, CachedKeys {
     const bytes = record.length + valueBytes;
     if (bytes > record.capacity || record.capacity > 4 * bytes) cache.resize(record, bytes);
     record.flags |= flags;
+    // The new root may be where the cursor has read another one.
+    if (flags === TREE) this.context.cursor.changes++;
     record.usedAtS = cache.nowS;
     record.expireAtMs = expireAtMs;
     if (expireAtMs === NO_EXPIRY) return record;

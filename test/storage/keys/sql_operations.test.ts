@@ -461,3 +461,21 @@ test("a checkpoint waits for the room that state.db grows by", () => {
   expect(after.size).toBeGreaterThan(2e6);
   void ops.close();
 });
+
+test("a value that replaces another in the same record has none of its elements", () => {
+  const { ops, applied } = make(1e9);
+  const replacements = {
+    del: () => ops.del(0, "key"),
+    "set and del": () => (ops.set(0, "key", "x".repeat(99), NO_EXPIRY), ops.del(0, "key")),
+  };
+  for (const [name, replace] of Object.entries(replacements)) {
+    ops.edit(0, "key", "hash").set("field", "old", NO_EXPIRY);
+    applied();
+    ops.flushAll();
+    expect(ops.collection(0, "key", "hash")?.get("field")?.value).toBe("old");
+    replace();
+    const hash = ops.edit(0, "key", "hash");
+    hash.set("field", "new", NO_EXPIRY);
+    expect([name, hash.size, hash.get("field")?.value]).toEqual([name, 1, "new"]);
+  }
+});
