@@ -25,19 +25,17 @@ interface Token {
 }
 
 function readToken(line: Bytes, start: number): Token | undefined {
-  let text = "";
   let at = start;
   while (at < line.length && line[at] !== "\0" && !isSpace(line[at])) {
     const char = line[at];
     if (char === '"' || char === "'") {
       const quoted = char === '"' ? readDoubleQuoted(line, at + 1) : readSingleQuoted(line, at + 1);
       if (quoted === undefined) return undefined;
-      return { text: text + quoted.text, end: quoted.end };
+      return { text: line.slice(start, at) + quoted.text, end: quoted.end };
     }
-    text += char;
     at++;
   }
-  return { text, end: at };
+  return { text: line.slice(start, at), end: at };
 }
 
 const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
