@@ -63,7 +63,11 @@ for (const { runtime, isMissing, title } of TURNS) {
     await client.command("CONFIG", "SET", "maxclients", max);
 
     const held = [...await hold(server.port, LIMIT)];
-    await until(async () => await ping(connect(server.port, "127.0.0.1")) === FULL, "a refusal");
+    await until(async () => {
+      // A silent connection that overflowed the port's queue may never reach the server.
+      held.push(...await hold(server.port, 1));
+      return await ping(connect(server.port, "127.0.0.1")) === FULL;
+    }, "a refusal");
     expect((await fetch(`http://127.0.0.1:${server.httpPort}/health`)).status).toBe(200);
     for (
       const [port, text] of [
