@@ -12,6 +12,14 @@ export const STRING_PARTS = 0;
 
 const ZEROS = "\0".repeat(PART_BYTES);
 
+/** A part without the zeros at its end, so that its size does not depend on how it was written. */
+export function storedPart(part: Bytes): Bytes {
+  if (ZEROS.startsWith(part)) return "";
+  let end = part.length;
+  while (part.charCodeAt(end - 1) === 0) end--;
+  return part.slice(0, end);
+}
+
 /**
  * A long string. A part of zeros is not stored, and a stored one may be shorter than the others.
  * The size of the key is the length, and maxmemory counts the stored parts.
@@ -93,11 +101,11 @@ export class PagedString extends PagedValue implements LongString {
     const { cursor } = this;
     const exists = this.seekToEdit(STRING_PARTS, number, "");
     const oldBytes = exists ? cursor.leaf.valueLength(cursor.index) : 0;
-    const isZero = ZEROS.startsWith(part);
-    if (!isZero) cursor.put(0, part);
+    const stored = storedPart(part);
+    if (stored !== "") cursor.put(0, stored);
     else if (exists) cursor.remove(1);
     this.work.step();
-    return (isZero ? 0 : part.length) - oldBytes;
+    return stored.length - oldBytes;
   }
 
   protected override get copyVersions(): number {

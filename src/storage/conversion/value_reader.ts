@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { BY_EXPIRY, FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
-import { PART_BYTES, STRING_PARTS } from "../collections/long_string.ts";
+import { PART_BYTES, storedPart, STRING_PARTS } from "../collections/long_string.ts";
 import { BY_NAME, keyOfName } from "../collections/named_collection.ts";
 import { BY_SCORE } from "../collections/sorted_set.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
@@ -36,8 +36,6 @@ export interface Totals {
 export function noTotals(): Totals {
   return { size: 0, elementBytes: 0, lastPlace: 0, parts: 0, changes: 0, rest: "" };
 }
-
-const ZEROS = "\0".repeat(PART_BYTES);
 
 /** Turns old rows of one value into the entries of its tree. */
 export class ValueReader {
@@ -162,9 +160,10 @@ export class ValueReader {
 
   #addPart(part: Bytes): void {
     const number = this.#totals.parts++;
-    if (ZEROS.startsWith(part)) return;
-    this.#add(STRING_PARTS, number, "", 0, part);
-    this.#totals.elementBytes += part.length;
+    const stored = storedPart(part);
+    if (stored === "") return;
+    this.#add(STRING_PARTS, number, "", 0, stored);
+    this.#totals.elementBytes += stored.length;
   }
 
   #json(data: Bytes, isChange: boolean): void {
