@@ -161,7 +161,7 @@ export class Raft implements RaftCore {
     return !transfer && !isGiven && state.isSticky();
   }
 
-  /** Reports a stale leader or candidate the current term, so that it steps down. */
+  /** Tells a stale leader or candidate the current term, so that it steps down. */
   #answerEarlierTerm(message: Message): void {
     const state = this.#state;
     if (message.type === "vote") {

@@ -340,7 +340,7 @@ export interface RaftCore {
    */
   transferLeader(to: NodeId): Refusal | undefined;
   persisted(token: PersistToken): void;
-  /** Reports the core that the state machine has applied all entries up to `index`. */
+  /** Tells the core that the state machine has applied all entries up to `index`. */
   applied(index: number): void;
   snapshotInstalled(index: number): void;
   reportSnapshot(to: NodeId, ok: boolean): void;
@@ -362,7 +362,7 @@ export interface RaftCore {
    */
   learn(message: AppendRequest | InstallSnapshot): void;
   /**
-   * Reports the leader that a learner gets its entries from another node, and is at `index`. The
+   * Tells the leader that a learner gets its entries from another node, and is at `index`. The
    * core sends it none for `forMs`; 0: it sends them again.
    */
   reportFed(id: NodeId, index: number, forMs: number): void;

@@ -29,7 +29,7 @@ export interface KeyspaceEventsOptions {
   readonly notifications: ClientNotifications;
   readonly touches: Touches;
   readonly ops: RedisOperations;
-  /** Reports commands where to send keyspace events; undefined: nowhere. */
+  /** Sets where commands send keyspace events; undefined: nowhere. */
   readonly setNotifier: (notifier: Notifier | undefined) => void;
 }
 

@@ -17,7 +17,7 @@ export interface Subscriber {
 /** Passes this node's subscriptions and messages on to the other nodes. */
 export interface PubSubRelay {
   /**
-   * Reports other nodes how many subscribers these names have on this node. Settles when they know;
+   * Tells other nodes how many subscribers these names have on this node. Settles when they know;
    * undefined if there are no other nodes.
    */
   announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined;

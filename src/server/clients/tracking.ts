@@ -202,7 +202,7 @@ export class Tracking implements TouchListener {
     this.#dueBefore = this.#due.length;
   }
 
-  /** Reports a client to drop its whole cache. */
+  /** Tells a client to drop its whole cache. */
   invalidateAll(session: Session): void {
     this.#tell(session, null);
     this.#dueBefore = this.#due.length;

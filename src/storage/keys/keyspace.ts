@@ -345,7 +345,11 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   editTree(key: Bytes, type: KeyType, encoding: Bytes): CacheRecord {
     const record = this.recordOf(key);
-    if (record === undefined) return this.putTree(key, type, encoding, NO_EXPIRY);
+    if (record === undefined) {
+      // Listeners recognize a new key by its absence.
+      this.context.changed("set", this, key);
+      return this.putTree(key, type, encoding, NO_EXPIRY);
+    }
     this.#change(record);
     return record;
   }
