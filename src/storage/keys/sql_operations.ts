@@ -214,8 +214,10 @@ export class SqlRedisOperations implements RedisOperations {
     }
     this.#state.changed("del", keyspace, key);
     if (!record.has(TREE)) return this.#copyString(record, toDb, toKey, () => keyspace.remove(key));
-    keyspace.renameTree(key, toKey, () => this.del(db, toKey));
-    this.#state.changed("set", keyspace, toKey);
+    keyspace.renameTree(key, toKey, () => {
+      this.del(db, toKey);
+      this.#state.changed("set", keyspace, toKey);
+    });
     this.work.memory.keepKey(db, toKey, 0);
     return true;
   }

@@ -107,6 +107,7 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     SET k 2 | 0
     RPUSH l 1 | 1
     RPUSH l 1 | 0
+    RENAME l m | 1
     GET nothing | 1
     GET k | 0
     EXISTS nothing | 1
