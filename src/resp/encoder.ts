@@ -24,7 +24,7 @@ const [CR, LF, DOLLAR, STAR, PLUS, COLON, ZERO] = [13, 10, 36, 42, 43, 58, 48];
 const FRAME_BYTES_MAX = 15;
 /** The fewest bytes of a reply. */
 const REPLY_BYTES_MIN = 3;
-/** So many items are measured before they are written, which would be in vain without space. */
+/** With this many items, the size is measured first, as the reply may not fit. */
 const MEASURED_ITEMS_MIN = 512;
 
 /**

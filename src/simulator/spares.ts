@@ -4,7 +4,7 @@ import type { World } from "./world.ts";
 /** Which nodes a cluster can do without. */
 export class Spares {
   readonly #world: World;
-  /** How many voters must stay, whoever leaves. */
+  /** The minimum number of voters that must remain. */
   readonly #votersMin: number;
 
   constructor(world: World, votersMin: number) {
