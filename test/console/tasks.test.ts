@@ -264,8 +264,10 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     node.signal("SIGSTOP");
     await page.getByText("Everything on this page is stale").waitFor();
     expect(await page.getByText(/^\d of \d/).count()).toBe(0);
-    expect(await page.getByRole("alert").getByRole("link").getAttribute("href"))
-      .toBe(`http://127.0.0.1:${httpPortOf(leader)}/console#/cluster`);
+    // The dead node has a link too, unless its ports were forgotten before this one stopped.
+    const host = `127.0.0.1:${httpPortOf(leader)}`;
+    expect(await page.getByRole("alert").getByRole("link", { name: host }).getAttribute("href"))
+      .toBe(`http://${host}/console#/cluster`);
     await metrics.getByText("Everything on this page is stale").waitFor();
     expect(new Set(await metrics.locator(".chart li b").allInnerTexts())).toEqual(
       new Set(["no data"]),
