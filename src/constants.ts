@@ -110,7 +110,7 @@ export const REPLY_STRING_BYTES = 56;
 /** A connection that waits is not read from once this much of its requests is held. */
 export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 /** Requests of one connection that wait for their reply; beyond it the connection is not read. */
-export const PIPELINE_DEPTH_MAX = 16_384;
+export const PIPELINE_DEPTH_MAX = 4096;
 
 // --- expiry ------------------------------------------------------------------------------------
 /** Expired keys deleted behind one log entry. */

@@ -9,6 +9,8 @@ const SLOTS_MIN = 8;
  * several times. It has 64 shards, so that no resize blocks the event loop for long.
  */
 export class AddressTable {
+  /** By how much the table is larger than an empty one. */
+  addedBytes = 0;
   /** Pairs of a hash and an address. A free slot has the hash 0. */
   readonly #shards = Array.from({ length: 1 << SHARD_BITS }, () => new Int32Array(2 * SLOTS_MIN));
   readonly #sizes = new Int32Array(1 << SHARD_BITS);
@@ -59,6 +61,7 @@ export class AddressTable {
   #resize(shard: number, length: number): void {
     const old = this.#shards[shard];
     const pairs = this.#shards[shard] = new Int32Array(length);
+    this.addedBytes += pairs.byteLength - old.byteLength;
     this.#lengthMax = maxOf(this.#shards.map((each) => each.length));
     for (let at = 0; at < old.length; at += 2) {
       if (old[at] !== 0) insert(pairs, old[at], old[at + 1]);

@@ -32,7 +32,7 @@ const LARGE_IDLE_S = 4;
 export const START_S = 2 ** 22;
 
 export interface CacheOptions {
-  /** The memory for records. Changes that are not flushed yet may exceed it. */
+  /** The memory for records and their index. Changes that are not flushed yet may exceed it. */
   readonly limitBytes: number;
   readonly spill?: SpillFile;
   /** Whether a record still belongs to a key of a database, or may. */
@@ -46,7 +46,7 @@ interface Freeze {
   readonly batches: RecordBatches;
   /** Whether a frozen record is to be written. */
   readonly isNeeded: (record: CacheRecord) => boolean;
-  /** The segments that may have frozen records, and the position of the next one to copy. */
+  /** The segments that may have frozen records, and the next position in the last of them. */
   readonly segments: Segment[];
   at: number;
 }
@@ -273,9 +273,14 @@ export class Cache {
     return this.#segmentsToPass > 0;
   }
 
+  /** The part of the limit that the index leaves for records. */
+  get #recordBytesMax(): number {
+    return this.#options.limitBytes - this.#table.addedBytes;
+  }
+
   get #needsTrim(): boolean {
     const usedBytes = this.#slabs.usedBytes + this.#attachedBytes;
-    if (usedBytes > this.#options.limitBytes || this.#slabs.isCrowded) {
+    if (usedBytes > this.#recordBytesMax || this.#slabs.isCrowded) {
       // Passing records that must all stay would free nothing.
       const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes;
       if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
@@ -325,12 +330,14 @@ export class Cache {
   }
 
   #evictOrMove(record: CacheRecord, evictsAll: boolean): void {
-    const { limitBytes, isLive, onEvict, spill } = this.#options;
+    const { isLive, onEvict, spill } = this.#options;
     const isClean = this.isClean(record);
-    this.#copyIfFrozen(record);
-    if (!isLive(record)) return this.remove(record);
+    if (!isLive(record)) {
+      this.#copyIfFrozen(record);
+      return this.remove(record);
+    }
     // Evicting begins below the limit, so that the hand finds enough that is free.
-    const isShort = this.heldBytes > limitBytes * 0.875 || this.#slabs.isCrowded;
+    const isShort = this.heldBytes > this.#recordBytesMax * 0.875 || this.#slabs.isCrowded;
     const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !this.#isKept(record));
     if (isClean && (isUnused || record.has(SPILLED))) {
       if (!record.has(PAGE | ABSENT)) onEvict(record);
@@ -344,6 +351,11 @@ export class Cache {
       this.#hasSpilled = true;
     }
     this.resize(record, isClean || record.has(SPILLED) ? record.length : record.capacity);
+    // The flush follows a frozen record. Copies of all that the hand passes would double the cache.
+    const segments = this.#freeze?.segments;
+    if (this.#awaitsCopy(record) && segments![0] !== record.segment) {
+      segments!.unshift(record.segment);
+    }
   }
 
   #isKept(record: CacheRecord): boolean {
@@ -398,13 +410,17 @@ export class Cache {
     this.#freeze = undefined;
   }
 
-  /** Copies a frozen record for the flush, once. It may change or move afterwards. */
+  /** Whether the running flush still has to copy the record. */
+  #awaitsCopy({ generation }: CacheRecord): boolean {
+    return this.#freeze !== undefined && generation >= this.#cleanBelow &&
+      generation < this.generation - 1;
+  }
+
+  /** Copies a frozen record for the flush, once. It may change afterwards. */
   #copyIfFrozen(record: CacheRecord): void {
-    const freeze = this.#freeze;
-    if (freeze === undefined) return;
-    const { generation } = record;
-    if (generation < this.#cleanBelow || generation >= this.generation - 1) return;
-    if (freeze.isNeeded(record)) freeze.batches.add(record);
+    if (!this.#awaitsCopy(record)) return;
+    const { isNeeded, batches } = this.#freeze as Freeze;
+    if (isNeeded(record)) batches.add(record);
     record.generation = this.generation - 1;
     record.flags |= STORED;
   }
