@@ -62,7 +62,7 @@ export class ByteWriter {
     return (this.#buffer as LatinBuffer).latin1Slice(0, this.length);
   }
 
-  /** Starts again. Memory beyond the initial size is given up. */
+  /** Starts again. Memory beyond the initial size is released. */
   clear(): void {
     this.length = 0;
     if (this.#buffer.length === this.#initialBytes) return;

@@ -70,8 +70,8 @@ export function joinBuffers(parts: readonly Buffer[]): Buffer {
 
 /**
  * Returns a buffer with space for `needed` bytes that starts with the first `used` bytes of
- * `buffer`: `buffer` itself, or a larger copy (of eight times that size, at most `limit`). So
- * few bytes are copied more than once. The system gives memory only to bytes that are written.
+ * `buffer`: `buffer` itself, or a larger copy (of eight times that size, at most `limit`). Thus few
+ * bytes are copied more than once. The system gives memory only to bytes that are written.
  */
 export function growBuffer(
   buffer: Buffer | undefined,
@@ -85,13 +85,13 @@ export function growBuffer(
   return grown;
 }
 
-/** Smaller memory is left to the garbage collector: giving it back costs more than it saves. */
+/** Smaller memory is left to the garbage collector: freeing it costs more than it saves. */
 const FREED_BYTES_MIN = 16 * 1024;
 
 /**
- * Gives back the memory of a large array that nobody uses any more; the array is empty afterwards.
- * The next array gets memory that the system has already mapped. The collector frees much at a
- * time, which the allocator returns to the system: then each page costs a fault again.
+ * Frees the memory of a large array that is no longer used; the array is empty afterwards. The next
+ * array then gets memory that is already mapped. The collector would free much at a time, which the
+ * allocator returns to the system, so that each page costs a fault again.
  */
 export function freeMemory(array: Uint8Array): void {
   // This comes first: the engine makes the buffer of a small array only when it is asked for.

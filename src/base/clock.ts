@@ -12,7 +12,9 @@ export interface Clock {
   wallMs(): number;
   /** Unix time in whole microseconds. It goes back only when the wall clock was set back. */
   wallUs(): number;
-  /** A clock that never goes back, in milliseconds. It runs on while the machine is suspended. */
+  /**
+   * A clock that never goes back, in milliseconds. It keeps running while the machine is suspended.
+   */
   monotonicMs(): number;
   /** Calls back once, after a delay in milliseconds. */
   after(delayMs: number, run: () => void): Timer;

@@ -1,6 +1,6 @@
 import { placeIn } from "./json_text.ts";
 
-/** Bytes searched for the first wrong character, to report its place: a body may be long. */
+/** Bytes searched for the first wrong character, to report its position: a body may be long. */
 const LOCATED_BYTES_MAX = 1024 * 1024;
 const UTF8_MARK = [0xef, 0xbb, 0xbf];
 

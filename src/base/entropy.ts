@@ -27,7 +27,9 @@ export function randomFraction(entropy: Entropy): number {
   return randomUint32(entropy) / 2 ** 32;
 }
 
-/** Draws 48 random bits that tell a run of a process from all others, even on copied data. */
+/**
+ * Draws 48 random bits that distinguish a run of a process from all others, even on copied data.
+ */
 export function drawRun(entropy: Entropy): number {
   return Number.parseInt(randomHex(entropy, 6), 16);
 }

@@ -1,8 +1,8 @@
 import { type Bytes, fromUint8Array, toBuffer } from "./bytes.ts";
 
 /**
- * A long byte string that came in parts. The engine joins it when somebody looks at its characters,
- * which blocks the loop for 30 ms and more for 50 MB. Whoever can takes the parts instead.
+ * A long byte string that came in parts. The engine joins it when its characters are read, which
+ * blocks the loop for 30 ms and more for 50 MB. Use the parts instead where possible.
  */
 export interface JoinedBytes {
   readonly whole: Bytes;
@@ -36,7 +36,7 @@ export function partsOf(
   return joined?.find(({ whole }) => whole.length === bytes.length && whole === bytes)?.parts;
 }
 
-/** The first `length` bytes of a byte string, which keep the rest of it in no memory. */
+/** The first `length` bytes of a byte string, as a copy that does not keep the rest in memory. */
 export function headOf(
   bytes: Bytes,
   length: number,

@@ -33,7 +33,7 @@ export function jsonProblem(text: string): string {
   return "it is no JSON";
 }
 
-/** The place of the character at index `at`, such as "line 3, column 12". */
+/** The position of the character at index `at`, such as "line 3, column 12". */
 export function placeIn(text: string, at: number): string {
   const before = text.slice(0, at).replaceAll("\r\n", "\n").replaceAll("\r", "\n");
   let line = 1;

@@ -1,31 +1,33 @@
 import type { Bytes } from "./bytes.ts";
 
-/** Fewer texts are compared with each other. */
+/** Fewer texts than this are sorted by comparison. */
 const FEW = 32;
-/** Some bytes of a text become a digit each: one more than the byte, and 0 behind the end. */
+/** Each of some bytes of a text becomes a digit: the byte plus 1, or 0 after the end. */
 const BASE = 257;
 const PREFIX_BYTES_MAX = 4;
-/** Texts that begin alike for longer are compared too: each runtime has another limit of calls. */
+/**
+ * Texts with a longer common prefix are sorted by comparison, which limits the depth of recursion.
+ */
 const LEVELS_MAX = 32;
 
-/** The most steps between two reports: they take some ten milliseconds. */
+/** The maximum number of steps between two reports: about 10 ms. */
 const STEPS = 32_768;
 
-/** Texts whose places are sorted. */
+/** Texts whose indexes are sorted. */
 export interface TextOrder {
   readonly texts: readonly Bytes[];
   readonly order: Uint32Array;
   readonly descending: boolean;
-  /** Called now and then with the number of steps since. */
+  /** Called regularly with the number of steps since the last call. */
   readonly step: (count: number) => void;
 }
 
-/** The places 0, 1, 2, … */
+/** The indexes 0, 1, 2, … */
 export function places(count: number): Uint32Array {
   return new Uint32Array(count).map((_, at) => at);
 }
 
-/** The items at these places. */
+/** The items at these indexes. */
 export function itemsAt<T>(items: readonly T[], order: Uint32Array): T[] {
   const found: T[] = [];
   for (let i = 0; i < order.length; i++) found.push(items[order[i]]);
@@ -33,10 +35,10 @@ export function itemsAt<T>(items: readonly T[], order: Uint32Array): T[] {
 }
 
 /**
- * Sorts the places [from, to) of `order` by their texts. The same texts stay in their order.
+ * Sorts the indexes [from, to) of `order` by their texts. The sort is stable.
  *
- * It sorts by the first bytes of each text, then those with the same ones by the next. Numbers are
- * sorted many times as fast as strings are compared, which are all over the memory.
+ * It is a radix sort: by the first bytes of each text, then by the next bytes among equal ones.
+ * Sorting numbers is many times as fast as comparing strings, which are scattered in memory.
  */
 export function orderTexts(
   texts: TextOrder,
@@ -48,7 +50,7 @@ export function orderTexts(
   if (to - from < FEW) return orderFew(texts, from, to);
   if (level === LEVELS_MAX) return orderMany(texts, from, to);
   const { order, descending, step } = texts;
-  // A prefix and a place must fit into one number.
+  // A prefix and an index must fit into one number.
   const most = Number.MAX_SAFE_INTEGER / (to - from);
   const length = BASE ** PREFIX_BYTES_MAX < most ? PREFIX_BYTES_MAX : PREFIX_BYTES_MAX - 1;
   const largest = BASE ** length - 1;
@@ -61,14 +63,14 @@ export function orderTexts(
   }
   step(keys.length % STEPS);
   orderNumbers(order, keys, from, (key, begin, end) => {
-    // Whoever has ended by then is the same.
+    // Texts that have ended by then are equal.
     const isEnded = (descending ? largest - key : key) % BASE === 0;
     if (!isEnded) orderTexts(texts, begin, end, start + length, level + 1);
   });
 }
 
 /**
- * Sorts the places of `order` from `from` on by their keys, and calls `same` for each key that
+ * Sorts the indexes of `order` from `from` on by their keys, and calls `same` for each key that
  * several have. Keys are integers from 0 on; the largest one times their number is a safe integer.
  */
 export function orderNumbers(
@@ -129,7 +131,7 @@ function prefixAt(text: Bytes, at: number, length: number): number {
   return prefix;
 }
 
-/** How many bytes behind `depth` are the same in all texts. */
+/** The number of bytes after `depth` that are equal in all texts. */
 function commonBytes(
   { texts, order }: TextOrder,
   from: number,

@@ -1,4 +1,4 @@
-/** The largest value of the last seconds: of this period and of the one before. */
+/** The largest recent value: of the current period and the previous one. */
 export class RecentMax {
   readonly #periodMs: number;
   #now = 0;

@@ -18,8 +18,8 @@ interface Line {
 }
 
 /**
- * Logs what happens again and again: at once the first time, then ever more rarely. `times` says
- * how often it happened since the last line.
+ * Logs a repeated event: at once the first time, then at growing intervals. `times` says how often
+ * it happened since the last line.
  */
 export class RepeatedLines {
   readonly #logger: Logger;

@@ -32,7 +32,7 @@ export function suspendAware(system: Clock, bootTime: () => BootTime | undefined
 
 /**
  * A suspension shows as a step of the wall clock, which is cheap to check at each reading. Only
- * then is the boot time read, to tell a suspension from a clock that was set.
+ * then is the boot time read, to distinguish a suspension from a clock that was set.
  */
 class ElapsedTime {
   readonly #system: Clock;

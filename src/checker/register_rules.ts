@@ -10,7 +10,7 @@ interface Span {
   lastSeen: number;
 }
 
-/** An operation of the searched key, and the time until which it must have its place. */
+/** An operation of the searched key, and the time until which it must be linearized. */
 interface Placeable {
   readonly operation: Operation;
   readonly call: number;
@@ -36,7 +36,7 @@ export class RegisterRules {
   readonly #nodes: readonly Placeable[];
   /** Values that have one origin. */
   readonly #spans = new Map<State, Span>();
-  /** By value: how many operations that saw it have no place yet. */
+  /** By value: how many operations that saw it are not linearized yet. */
   readonly #waiting = new Map<State, number>();
   /** SETs whose values nobody saw, in the order of their ends, and DELs that may take effect. */
   readonly #unseen: number[];
@@ -104,8 +104,9 @@ export class RegisterRules {
   }
 
   /**
-   * Whether an operation, which turns one value into another, would leave behind what fits nowhere
-   * later, or should wait. `firstEnd`: the earliest end of what has no place yet.
+   * Whether an operation, which turns one value into another, would leave an operation that cannot
+   * be linearized later, or should wait. `firstEnd`: the earliest end of the operations that are
+   * not linearized yet.
    */
   forbids(number: number, from: State, to: State, firstEnd: number): boolean {
     const { operation } = this.#nodes[number];
@@ -157,7 +158,7 @@ function sightOf({ name, result }: Operation): State {
   return result === null ? null : String(result);
 }
 
-/** Whether an operation may have its place while a key holds `value`, and does not change that. */
+/** Whether an operation may be linearized while a key holds `value`, and does not change that. */
 function fits({ name, result }: Operation, value: State): boolean {
   return name === "get" ? result === value : name === "setnx" && result === 0;
 }

@@ -9,7 +9,7 @@ interface Node {
   /** Infinity: nothing shows that it happened. */
   readonly end: number;
   readonly isUnknown: boolean;
-  /** It never changes the state: where its reply fits, its place is as good as a later one. */
+  /** It never changes the state: where its reply fits, linearizing it there is as good as later. */
   readonly isNeutral: boolean;
   /** An earlier operation of unknown outcome with the same effect, which goes first. */
   readonly twin: number;
@@ -42,8 +42,8 @@ export type Found = "linearizable" | "violation" | "undecided";
  * These rules keep unknown outcomes from multiplying. An operation whose value was seen has
  * happened before that. One that nobody can have noticed is left out. Of operations with the same
  * effect, the earliest goes first. None is overwritten unseen. A growing value never has the same
- * value again, so all operations that saw a value have their place before it changes. Where an
- * order failed, an order that used more unknown outcomes to get as far fails too.
+ * value again, so all operations that saw a value are linearized before it changes. Where an order
+ * failed, an order that used more unknown outcomes to get as far fails too.
  */
 export function search(
   operations: readonly Operation[],
@@ -59,16 +59,18 @@ class Search {
   readonly #nodes: readonly Node[];
   readonly #model: Model;
   readonly #head: Event;
-  /** A bit for each node with a place. `#done`: nodes that must have one; `#spent`: the others. */
+  /**
+   * A bit for each linearized node. `#done`: nodes that must be linearized; `#spent`: the others.
+   */
   readonly #done: Uint16Array;
   readonly #spent: Uint16Array;
   /** By `#done` and the state: the `#spent` of each order that was tried. */
   readonly #tried = new Map<string, Uint16Array[]>();
   readonly #stack: Choice[] = [];
-  /** For a growing value: how many replies to reads and to writes have no place yet. */
+  /** For a growing value: how many replies to reads and to writes are not linearized yet. */
   readonly #waiting: Map<string, number> | undefined;
   readonly #rules: RegisterRules | undefined;
-  /** The number of nodes without a place that must have one, and how many of them are neutral. */
+  /** The number of nodes that must still be linearized, and how many of them are neutral. */
   #remaining: number;
   #neutral: number;
   #state: State;
@@ -162,7 +164,9 @@ class Search {
     }
   }
 
-  /** The earliest end of operations without a place: those called later cannot go before it. */
+  /**
+   * The earliest end of operations that are not linearized: those called later cannot go before it.
+   */
   #firstEnd(): number {
     let event = this.#head.next;
     while (event?.isCall) event = event.next;
@@ -170,8 +174,8 @@ class Search {
   }
 
   /**
-   * Whether a write to a growing value leaves behind a reply that fits nowhere later: a read of the
-   * present value, or another write with this one's reply. If everything added can be read, any
+   * Whether a write to a growing value leaves a reply that cannot be linearized later: a read of
+   * the present value, or another write with this one's reply. If everything added can be read, any
    * read counts when nobody saw what this write adds.
    */
   #isTooEarly({ operation, end }: Node, result: Result): boolean {
@@ -284,13 +288,13 @@ function firstSeen(operations: readonly Operation[]): Map<string, number> {
   return seen;
 }
 
-/** Equal for writes that nobody can tell apart while their values are not seen. */
+/** Equal for writes that are indistinguishable while their values are not seen. */
 function effectOf({ model, name, value = "" }: Operation): string {
   if (model === "list") return name;
   return model === "append" ? `${name} ${value.length}` : `${name} ${value}`;
 }
 
-/** Whether an operation replaces the whole value, and its reply does not tell the old one. */
+/** Whether an operation replaces the whole value, and its reply does not reveal the old one. */
 function overwrites({ name, result }: Operation): boolean {
   return name === "set" || (result === undefined && (name === "setget" || name === "del"));
 }

@@ -6,10 +6,10 @@ import { search } from "./search.ts";
 const STEPS_MAX = 20_000;
 
 /**
- * Returns a smallest part of one key's history that no order explains. It claims less and less: a
- * read is left out, or a write may have happened at any time after its call, or never. The result
- * has the operations whose replies and times are needed, in the order of their calls, and other
- * writes whose values they saw, with an unknown result.
+ * Returns a smallest part of one key's history that no order explains. It weakens the history step
+ * by step: a read is left out, or a write may have happened at any time after its call, or never.
+ * The result has the operations whose replies and times are needed, in the order of their calls,
+ * and other writes whose values they saw, with an unknown result.
  */
 export function smallestViolation(
   operations: readonly Operation[],
@@ -58,7 +58,7 @@ function knownAt(operations: readonly Operation[], at: number): Operation[] {
   );
 }
 
-/** Claims less of the operations from `from` to before `to`. Reads stay, with unknown results. */
+/** Weakens the operations from `from` to before `to`. Reads stay, with unknown results. */
 function weaken(part: readonly Operation[], from: number, to: number): Operation[] {
   return part.map((operation, i) =>
     i < from || i >= to ? operation : { ...operation, result: undefined }

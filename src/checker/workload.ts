@@ -16,7 +16,7 @@ export type Outcome =
   | { readonly kind: "done"; readonly result: Result }
   /** The command was certainly not carried out. */
   | { readonly kind: "not done"; readonly isReadOnly: boolean; readonly text: string }
-  /** Nobody can tell. `text`: an error that the store should not give. */
+  /** The outcome is unknown. `text`: an error that the store should not give. */
   | { readonly kind: "unknown"; readonly text?: string };
 
 export const UNKNOWN: Outcome = { kind: "unknown" };

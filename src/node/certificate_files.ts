@@ -134,7 +134,7 @@ export class CertificateFiles {
       !this.#defects.some((known) => known.kind === kind)
     );
     if (added.length > 0) throw new Error(textOf(added));
-    // What this runtime's TLS library refuses besides.
+    // The runtime's TLS library may have further requirements.
     createSecureContext(material);
     this.#changed(material);
     this.#material = material;

@@ -78,7 +78,7 @@ export class NodeCore {
   /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
   #handOverAtMs = Infinity;
   #isLogFull = false;
-  /** The space that was known at the last tick. */
+  /** The state of the disk at the last tick. */
   #diskState: DiskState = "ample";
   #isStopped = false;
 
@@ -225,7 +225,7 @@ export class NodeCore {
       ...this.#options.raft,
     });
     const { link, snapshots } = this.cluster;
-    // A long command is no lag, as the peers hear from this node meanwhile.
+    // A long command does not count as lag, as the peers hear from this node meanwhile.
     const onSent = (nowMs: number) => this.server?.driver.lag.running(nowMs);
     const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => {

@@ -50,7 +50,7 @@ import { SYSTEM } from "./outside.ts";
 const STOP_GRACE_MS = 5000;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
-/** A write that has blocked the loop for this long is noted, as one with much memory is. */
+/** A write that blocks the loop for this long is recorded as a heavy entry. */
 const HEAVY_ENTRY_MS = 200;
 const HISTORY = "metrics history";
 
@@ -370,7 +370,7 @@ export class Node implements RunningServer {
     if (hasStarted(server.readiness())) this.#settleReady.resolve();
   }
 
-  /** Takes a row of metrics for GET /history, and tells it to the other nodes. */
+  /** Records a row of metrics for GET /history, and sends it to the other nodes. */
   #remember(server: Server, nowMs: number): void {
     const row = this.#history.tick(server.identity.nodeId, nowMs, server.wallMs(), () => {
       const loopLateMs = this.#lateMs;
@@ -480,7 +480,7 @@ export class Node implements RunningServer {
     });
   }
 
-  /** What a source wants to hear after AUTH. */
+  /** The arguments of AUTH for the source. */
   #credentials(): readonly Bytes[] {
     const [user, password] = ["masteruser", "masterauth"].map((name) =>
       this.#parameters.text(name)

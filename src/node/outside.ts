@@ -17,7 +17,7 @@ export interface Outside {
   readonly uptime: () => Uptime | undefined;
   /** Calls back once all sockets that are ready have been read. */
   schedule(turn: () => void): void;
-  /** Called when nobody has used the node for 40 seconds. */
+  /** Called when the node has been idle for 40 seconds. */
   rest?(): void;
 }
 

@@ -26,7 +26,7 @@ export interface RecoveryFacts {
   readonly lastIndex: number;
 }
 
-/** The data directory of a stopped node whose cluster has lost its majority for good. */
+/** The data directory of a stopped node whose cluster has lost its majority permanently. */
 export class Recovery {
   readonly facts: RecoveryFacts;
   readonly #storage: NodeStorage;

@@ -53,7 +53,7 @@ export async function startServer(config: ServeConfig, logger: Logger): Promise<
   return node;
 }
 
-/** Whether the node was told of others, while its directory holds a cluster of one without data. */
+/** Whether the node was started with --join, while its directory holds an empty cluster of one. */
 function isToJoin({ join, bootstrapExpect }: ServeConfig, storage: NodeStorage): boolean {
   const { identity, snapshot } = storage.log;
   if (identity === undefined || bootstrapExpect === 1) return false;

@@ -128,7 +128,7 @@ function commitOnFollower(state: RaftState, index: number): void {
 
 /**
  * Takes committed entries from another node than the leader. Every later leader has them, so they
- * replace what this node has in their place.
+ * replace what this node has at their indexes.
  */
 export function learnCommitted(state: RaftState, message: AppendRequest): void {
   const { log } = state;
@@ -167,8 +167,8 @@ export function stepInstallSnapshot(state: RaftState, message: InstallSnapshot):
 }
 
 /**
- * Commits the entries up to a snapshot if the log has them. Otherwise the snapshot is installed in
- * their place, and this returns false.
+ * Commits the entries up to a snapshot if the log has them. Otherwise the snapshot is installed
+ * instead, and this returns false.
  */
 function isCommittedBy(state: RaftState, { from, snapshot }: InstallSnapshot): boolean {
   const { log } = state;

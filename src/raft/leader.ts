@@ -38,7 +38,10 @@ export function becomeLeader(state: RaftState): void {
   roundsAnswered(state, leading);
 }
 
-/** The target gets the log, is told to stand, and asks for votes. Some packets are lost. */
+/**
+ * The target gets the log, is asked to stand for election, and asks for votes. Some packets are
+ * lost.
+ */
 const ROUND_TRIPS_PER_TRANSFER = 5;
 
 /** Sends heartbeats when due, steps down without a quorum, and ends a transfer that timed out. */

@@ -22,7 +22,7 @@ export class Leadership {
   /** Size of this term's uncommitted entries, in bytes. */
   uncommittedBytes = 0;
   heartbeatSentMs: number;
-  /** After so long a silence, a peer counts as lost. */
+  /** A peer that is silent for this long counts as lost. */
   patienceMs: number;
   /** For how long voters refuse their votes after a round, at least. It never grows in a term. */
   leaseTimeoutMs: number;

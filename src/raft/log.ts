@@ -37,11 +37,11 @@ export class RaftLog {
   /** The last index handed out to be applied. */
   handed: number;
   applied: number;
-  /** Entries with `local` that lost their place to other committed entries, since the last take. */
+  /** Entries with `local` that were replaced by other committed entries, since the last take. */
   dropped: Entry[] = [];
   /**
    * Truncated entries with `local`. A new leader that still has such an entry may send it again,
-   * until another entry is committed in its place (figure 8).
+   * until another entry is committed at its index (figure 8).
    */
   #orphans: Entry[] = [];
 

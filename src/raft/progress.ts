@@ -108,7 +108,7 @@ export class Progress {
   }
 
   /**
-   * Notes that an append was sent with entries up to `lastIndex` (next - 1 if it had none), of so
+   * Notes that an append was sent with entries up to `lastIndex` (next - 1 if it had none), of this
    * many bytes.
    */
   sent(lastIndex: number, bytes = 0): void {

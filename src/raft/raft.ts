@@ -130,7 +130,9 @@ export class Raft implements RaftCore {
     this.#stepInTerm(message);
   }
 
-  /** Adopts a later term if the message proves one. Returns whether to go on with the message. */
+  /**
+   * Adopts a later term if the message proves one. Returns whether to continue with the message.
+   */
   #meetLaterTerm(message: Message): boolean {
     const state = this.#state;
     switch (message.type) {
@@ -161,7 +163,7 @@ export class Raft implements RaftCore {
     return !transfer && !isGiven && state.isSticky();
   }
 
-  /** Tells a stale leader or candidate the current term, so that it steps down. */
+  /** Sends a stale leader or candidate the current term, so that it steps down. */
   #answerEarlierTerm(message: Message): void {
     const state = this.#state;
     if (message.type === "vote") {
@@ -188,7 +190,8 @@ export class Raft implements RaftCore {
     const state = this.#state;
     switch (message.type) {
       case "vote":
-        // An answer may have told this node a later term while the old leader's lease still holds.
+        // An answer may have brought this node to a later term while the old leader's lease still
+        // holds.
         if (state.leader === 0 && this.#holdsBack(message)) return;
         return stepVote(state, message);
       case "vote_response":

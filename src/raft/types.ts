@@ -78,7 +78,7 @@ export interface Ready {
   readonly hardState: HardState | undefined;
   /**
    * The commit index, at most the last entry handed out so far. It is a hint to store along with
-   * other writes. 0 beside a snapshot, which replaces the log.
+   * other writes. 0 together with a snapshot, which replaces the log.
    */
   readonly commit: number;
   /**
@@ -113,10 +113,10 @@ export interface Ready {
    */
   readonly installSnapshot: SnapshotMeta | undefined;
   /**
-   * Truncated entries with `local` that never take effect, as other entries are committed in their
-   * place. Until then a truncated entry may come back from another leader, and it gets its `local`
-   * back. With `installSnapshot` the outcome of these entries is unknown: the snapshot may include
-   * their effect.
+   * Truncated entries with `local` that never take effect, as other entries are committed at their
+   * indexes. Until then a truncated entry may come back from another leader, and it gets its
+   * `local` back. With `installSnapshot` the outcome of these entries is unknown: the snapshot may
+   * include their effect.
    */
   readonly dropped: readonly Entry[];
   /** The role, term and leader, if any of them changed since the last Ready. */
@@ -172,7 +172,7 @@ export interface AppendResponse extends MessageBase {
   readonly success: boolean;
   /** On success: the last index known to match. On failure: the refused prevIndex. */
   readonly index: number;
-  /** On failure: the index where the leader should go on (fast backtracking), and its term. */
+  /** On failure: the index where the leader should continue (fast backtracking), and its term. */
   readonly hintIndex: number;
   readonly hintTerm: number;
   readonly round: number;
@@ -340,7 +340,7 @@ export interface RaftCore {
    */
   transferLeader(to: NodeId): Refusal | undefined;
   persisted(token: PersistToken): void;
-  /** Tells the core that the state machine has applied all entries up to `index`. */
+  /** Informs the core that the state machine has applied all entries up to `index`. */
   applied(index: number): void;
   snapshotInstalled(index: number): void;
   reportSnapshot(to: NodeId, ok: boolean): void;
@@ -362,7 +362,7 @@ export interface RaftCore {
    */
   learn(message: AppendRequest | InstallSnapshot): void;
   /**
-   * Tells the leader that a learner gets its entries from another node, and is at `index`. The
+   * Informs the leader that a learner gets its entries from another node, and is at `index`. The
    * core sends it none for `forMs`; 0: it sends them again.
    */
   reportFed(id: NodeId, index: number, forMs: number): void;

@@ -70,7 +70,7 @@ export class ByteReader {
   readonly #isKept: boolean;
   #at = 0;
 
-  /** `isKept`: the memory of `bytes` stays valid, so long parts of it need no copy. */
+  /** `isKept`: the memory of `bytes` stays valid, this long parts of it need no copy. */
   constructor(bytes: Uint8Array, isKept = false) {
     this.#bytes = bytes;
     this.#isKept = isKept;

@@ -37,12 +37,12 @@ const WAITS_OVER_MS = 4000;
 const SLOW_MS_MAX = 400;
 /** After this many election timeouts, messages over slow links have arrived. */
 const SLOW_TIMEOUTS = 5;
-/** How long a leader does not notice a lost machine: less than its silence would tell. */
+/** How long a lost machine goes unnoticed by the leader: less than the timeout for silence. */
 const UNSEEN_MS = 4000;
 /** After this many election timeouts, an election is over. */
 const ELECTION_TIMEOUTS = 8;
 
-/** What a cluster without faults must do when somebody asks for it. */
+/** What a cluster without faults must do on request. */
 export class Acceptance {
   readonly #options: AcceptanceOptions;
 
@@ -158,7 +158,7 @@ export class Acceptance {
   readonly #isToStay = (learner: number): boolean =>
     isReplica(this.#options.world.truth.configuration!, learner) || this.#isNobody(learner);
 
-  /** Whether an id is nobody's: its node asked again, and was removed under its new id. */
+  /** Whether an id is unused: its node asked again, and was removed under its new id. */
   readonly #isNobody = (id: number): boolean => {
     const { nodes, truth } = this.#options.world;
     const addresses = truth.configuration!.addresses;
@@ -289,8 +289,8 @@ export class Acceptance {
   }
 
   /**
-   * A client that is blocked while its node loses its connections stays blocked, in its place and
-   * for the time that it asked for.
+   * A client that is blocked while its node loses its connections stays blocked, at its position in
+   * the queue and for the time that it asked for.
    */
   async #waitOn(): Promise<boolean> {
     const { world, workload, random, within, stuck } = this.#options;
@@ -313,7 +313,7 @@ export class Acceptance {
     const overMs = scheduler.nowMs + WAITS_OVER_MS;
     await within(WAITS_OVER_MS, () => scheduler.nowMs >= overMs);
     network.heal();
-    // Messages in progress, and all messages behind them, come late.
+    // Messages in progress, and all messages after them, come late.
     await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
     if (await within(LIMIT_MS, () => truth.reference.waiting.length === 0)) return true;
     stuck("nobody waits for longer than it said", JSON.stringify(truth.reference.waiting));

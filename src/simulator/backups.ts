@@ -17,7 +17,7 @@ import type { World } from "./world.ts";
 const SHARE = 0.3;
 const ANSWER_MS_MAX = 300;
 const LATE_MS_MAX = 4000;
-/** A failed attempt may have put the next one off by half a minute. */
+/** A failed attempt may have delayed the next one by half a minute. */
 const VERIFY_MS = 90_000;
 const CHECK_MS = 700;
 /** A leader lists the location after 15 intervals. Clocks drift, and requests take time. */
@@ -36,7 +36,7 @@ export class SimBackups {
   #faultShare: number;
   #outageEndMs = 0;
   #key = KEYS[0];
-  /** The location has changed behind the back of the leaders up to this term. */
+  /** The location has changed unnoticed by the leaders up to this term. */
   #disturbedTerm = 0;
   readonly #store = new MemoryStore();
   readonly #world: World;

@@ -5,7 +5,7 @@ import type { SimNode } from "./nodes/node.ts";
 const MEASURED_MS = 3000;
 /** Two ticks and the delivery of a closed connection. */
 const NOTICED_MS = 30;
-/** An election on slow disks may take so long, and so many terms: a split vote or two. */
+/** An election on slow disks may take this long, and this many terms: a split vote or two. */
 const ELECTION_MS = 90_000;
 const TERMS_MAX = 4;
 /** How long starved nodes have to adapt, and how long they are watched then. */

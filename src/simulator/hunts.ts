@@ -243,7 +243,7 @@ export class Hunts {
     }
     later(80 + random.next() * 100, () => {
       if (random.next() < 0.4) return crash(lost, false);
-      // When the node is back, its requests come late: by then, a time-out may have passed.
+      // When the node is back, its requests come late: by then, a timeout may have passed.
       const slowMs = random.next() < 0.4 ? random.next() * 400 : 0;
       for (const { name } of nodes) {
         if (name !== lost.name) world.network.slow(lost.name, name, slowMs);
@@ -308,7 +308,7 @@ export class Hunts {
     return true;
   }
 
-  /** Clients of one node cache the same keys, which change: each client must be told. */
+  /** Clients of one node cache the same keys, which change: each client must be notified. */
   tracked(): boolean {
     const { world, workload, random, later, areClocksFair } = this.#options;
     const node = world.nodes[random.below(world.nodes.length)];
@@ -419,7 +419,7 @@ export class Hunts {
         if (to !== 0) leader.server?.transferLeader(to);
       });
     } else if (way === "hands over late") {
-      // The successor hears of the transfer after it has been given up.
+      // The successor hears of the transfer after it has been aborted.
       const to = others[random.below(others.length)];
       network.slow(leader.name, to.name, this.#options.electionTimeoutMs * (1 + random.next()));
       leader.process?.enter(() => {

@@ -378,7 +378,7 @@ export class Nemesis {
 
   #jump(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
-    // In version 1, log time follows the wall clocks. No cluster is off for so many years.
+    // In version 1, log time follows the wall clocks. No cluster is off for this many years.
     const isSecond = this.#leader()?.server?.ops.applied.version === 2;
     const years = isSecond ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
@@ -493,7 +493,7 @@ export class Nemesis {
     else this.#startNew(node);
   }
 
-  /** Turns a bit on the disk of a node that is down: its log must see it, or be spared. */
+  /** Flips a bit on the disk of a node that is down: its log must detect that, or be unaffected. */
   #flip(node: SimNode): boolean {
     const isDamageable = !(node.machine instanceof RealMachine) && !node.isDamaged;
     if (!isDamageable || !this.#spares.isSpare(node) || !isPlaced(this.#world, node)) return false;

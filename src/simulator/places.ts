@@ -11,7 +11,7 @@ export function isPlaced(world: World, { ids, address, isRetired }: SimNode): bo
   return !isRetired && world.truth.configuration?.addresses[ids[ids.length - 1]] === address;
 }
 
-/** Restarts machines at other addresses. Each start is told the latest ones. */
+/** Restarts machines at other addresses. Each start gets the latest ones. */
 export function move(
   world: World,
   movers: readonly SimNode[],

@@ -122,7 +122,7 @@ export class Process {
     this.#options.mix(value);
   }
 
-  /** `isSilent`: the machine dies too, so that its peers are not told. */
+  /** `isSilent`: the machine dies too, so that its peers are not notified. */
   die(isSilent: boolean): void {
     this.isAlive = false;
     this.#waiting.length = this.#waitingTimers.length = 0;

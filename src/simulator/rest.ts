@@ -39,7 +39,7 @@ const PURGED = "SELECT count(*) AS rows FROM log WHERE last < ?1";
 /** Leaves out purged entries, which stay until their database is used again. */
 const ROWS = "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last BETWEEN ? AND ?";
 
-/** What a node has left to do after it had time to come to rest; undefined: nothing. */
+/** What a node has left to do after an idle period; undefined: nothing. */
 export function unfinished(node: SimNode): string | undefined {
   const { storage, machine, rules } = node;
   if (node.server === undefined || storage === undefined) return "it does not run";

@@ -29,21 +29,23 @@ const FOUNDERS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 const ON_FILES_EVERY = 25;
 const FOUNDING_SHARE = 0.2;
 const MIXED_SHARE = 0.4;
-/** Time for a node to end when it is told to. */
+/** Time for a node to stop. */
 const UPGRADE_MS = 200;
-/** Share of the seeds with clients of the databases in which anything goes. */
+/** Share of the seeds with clients of the databases that get arbitrary commands. */
 const FREE_SHARE = 0.6;
 const FREE_DEPTH = 24;
 /** After all faults have healed, a leader, equal data and answers must come within these limits. */
 const LEADER_TIMEOUTS = 20;
 const CONVERGE_MS = 60_000;
 /**
- * How long requests may wait as their process stood still, for up to 3 s: they get as much time
- * again. And the size of a command that takes long.
+ * How long requests may wait when their process was paused for up to 3 s: they get as much time
+ * again. Also the size of a slow command.
  */
 const STALLED_MS = 6500;
 const LARGE_BYTES = 300;
-/** Beside others, a large command is committed piece by piece. A slow network takes so long. */
+/**
+ * While others write, a large command is committed piece by piece. A slow network takes this long.
+ */
 const PIECE_MS = 250;
 /** The TTL of a key that must expire, and the time for a node's background work. */
 const LIFE_MS = 50;
@@ -154,7 +156,7 @@ class Simulation {
     const clients = 2 + random.below(5);
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
     if (random.next() >= FREE_SHARE) return;
-    // While one client is blocked, the others go on.
+    // While one client is blocked, the others continue.
     for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
   }
 

@@ -24,7 +24,9 @@ const ACL = { nodePassword: "", newUserChannels: "resetchannels" } as NodeView["
 
 const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Shows the truth what passes between the parts of a node. Returns the view for local commands. */
+/**
+ * Reports to `Truth` what passes between the parts of a node. Returns the view for local commands.
+ */
 export function watch(
   id: number,
   server: Server,
@@ -215,7 +217,7 @@ function watchState(
     const [entry] = storage.metadata.changes.read(state.index - 1);
     if (entry?.index === state.index) world.changed(node, entry.index, entry.changes);
     const sessions = [...world.unanswered].filter((each) => each.node === node);
-    // Behind a command that was undone, older entries are applied once more: clients have gone on.
+    // After a command that was undone, older entries are applied once more: clients have continued.
     const isNew = state.index > newest;
     newest = Math.max(newest, state.index);
     const waiting = unserved(storage) ?? (isNew ? unread(storage, sessions) : undefined);

@@ -29,7 +29,7 @@ export interface OpenSession {
   readonly waitsAs: string | undefined;
 }
 
-/** The connection of a client that is told of changes. */
+/** The connection of a client that is notified of changes. */
 interface Tracker {
   readonly isLive: boolean;
   readonly node: SimNode;
@@ -101,7 +101,7 @@ export class World {
     this.coverage.set(kind, (this.coverage.get(kind) ?? 0) + 1);
   }
 
-  /** The cluster has confirmed a request: its effect must be committed, for good. */
+  /** The cluster has confirmed a request: its effect must be committed, permanently. */
   carriedOut(request: ClusterRequest, id: number): void {
     this.count(`${request.kind} done`);
     if (request.kind === "transfer" && !this.truth.hasLed(id)) {

@@ -21,7 +21,7 @@ export interface Disk {
   rename(from: string, to: string): void;
   /** Does nothing when the file does not exist. The file must not be open (Windows). */
   remove(path: string): void;
-  /** Removes a file that nobody needs any more, step by step: see remove_aside.ts. */
+  /** Removes a file that is no longer needed, step by step: see remove_aside.ts. */
   removeAside(path: string): void;
   list(directory: string): string[];
   makeDirectory(path: string): void;

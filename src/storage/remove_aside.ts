@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import type { Disk } from "./disk_interface.ts";
 
-/** So many bytes are given back at a time. */
+/** This many bytes are given back at a time. */
 const STEP_BYTES = 4 * 1024 * 1024;
 const PAUSE_MS = 10;
 
@@ -23,8 +23,8 @@ export function removeAside(disk: Disk, path: string): void {
 }
 
 /**
- * Puts a file in the place of another one, which another thread then removes. The other one is not
- * made shorter: somebody may read it, or have a link to it. `directory`: that of the snapshots.
+ * Replaces a file with another one. Another thread then removes the old file. It is not truncated,
+ * as it may be open or have another link. `directory`: that of the snapshots.
  */
 export function replaceAside(disk: Disk, from: string, to: string, directory: string): void {
   const former = doomedPath(directory);

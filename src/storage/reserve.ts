@@ -94,7 +94,7 @@ export class DiskReserve {
   }
 
   /**
-   * Frees space for a write of about `bytes`. Returns false when there is not so much for this use:
+   * Frees space for a write of about `bytes`. Returns false when there is not enough for this use:
    * then nothing is freed, as a smaller write may need it.
    */
   give(use: ReserveUse, bytes = 0): boolean {

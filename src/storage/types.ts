@@ -5,10 +5,11 @@ export type KeyType = "string" | "list" | "set" | "zset" | "hash" | "stream" | "
 
 /**
  * A request for a page of an iteration from the newest element to the oldest. Elements that are
- * added later are not visited, so the iteration ends. An element keeps its place while it exists.
+ * added later are not visited, so the iteration ends. An element keeps its position while it
+ * exists.
  */
 export interface PageRequest {
-  /** The page starts before this place. Infinity means after the last element. */
+  /** The page starts before this position. Infinity means after the last element. */
   readonly before: number;
   readonly count: number;
   /** The page ends early after this many deleted elements. Infinity: all nodes give equal pages. */
@@ -24,7 +25,7 @@ export interface Page<T> {
 /** Names from one on, up to another. They are compared byte by byte. */
 export interface NameRange {
   readonly from: Bytes;
-  /** The first name behind the range; undefined: it has no end. */
+  /** The first name after the range; undefined: it has no end. */
   readonly to: Bytes | undefined;
 }
 
@@ -40,14 +41,14 @@ export interface NamesRequest extends NameRange {
 export interface FoldersRequest extends NameRange {
   /** All names of the range begin with it. */
   readonly prefix: Bytes;
-  /** Names that have it behind the prefix are in a folder, whose name ends with it. */
+  /** Names that have it after the prefix are in a folder, whose name ends with it. */
   readonly delimiter: Bytes;
   /** The most folders and keys in the page. */
   readonly count: number;
 }
 
 export interface NamePage<T> {
-  /** The name from which the next page goes on; undefined at the end. */
+  /** The name from which the next page continues; undefined at the end. */
   readonly next: Bytes | undefined;
   readonly found: readonly T[];
 }

@@ -20,8 +20,8 @@ export function joinAddress(host: string, port: number): string {
 }
 
 /**
- * Where other nodes reach a listener at `host` and `port`. `advertised` says otherwise, as "HOST" or
- * "HOST:PORT" with brackets around an IPv6 address, or is "".
+ * Where other nodes reach a listener at `host` and `port`. `advertised` overrides them, as "HOST"
+ * or "HOST:PORT" with brackets around an IPv6 address, or is "".
  */
 export function reachableAt(advertised: string, host: string, port: number): string {
   if (/:\d+$/.test(advertised)) return advertised;

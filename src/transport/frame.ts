@@ -41,13 +41,13 @@ export const FRAME = {
   /** `hash u32 …`: keys that clients of the sender have read. */
   reads: 21,
   /**
-   * `sentMs f64`: a question, with the sender's time, and the answer, with the same time negated.
+   * `sentMs f64`: a request, with the sender's time, and the response, with the same time negated.
    * Only for nodes that know state version 2.
    */
   echo: 22,
   /** `after f64`: asks for committed entries; or the answer, an encoded append. */
   feed: 23,
-  /** `index f64, forMs f64`: the sender has the log up to there, and needs no entries so long. */
+  /** `index f64, forMs f64`: the sender has the log up to there, and needs no entries this long. */
   fed: 24,
   /**
    * `lagMs f64, term f64, timeoutMs f64`: the sender's lag, and the term in which it leads with a

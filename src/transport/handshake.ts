@@ -98,7 +98,7 @@ export const NONCE_BYTES = 16;
 /**
  * The proof that one side knows the secret, without revealing it: an HMAC-SHA256 in hex over both
  * nonces, the side's role and all that the dialer claims. With TLS it also covers the certificate
- * that each side believes the acceptor to have shown, so that nobody can stand between them.
+ * that each side believes the acceptor to have shown, which rules out a man in the middle.
  */
 export function makeProof(
   secret: string,

@@ -1,7 +1,7 @@
 import { promises as dns } from "node:dns";
 import type { HostPort } from "./address.ts";
 
-/** Asks DNS, passed in so that a test can answer. */
+/** The DNS resolver. Tests supply their own. */
 export interface Names {
   /** The IPv4 and IPv6 addresses of a name. Rejects if it is unknown, or DNS does not answer. */
   addresses(name: string): Promise<readonly string[]>;
@@ -11,13 +11,13 @@ export interface Names {
 
 const TIMEOUT_MS = 2000;
 
-/** The system's names: those of its hosts file too. */
+/** The system's resolver, which also reads the hosts file. */
 export const SYSTEM_NAMES: Names = {
   addresses: async (name) => (await dns.lookup(name, { all: true })).map(({ address }) => address),
   services: (name) => servicesOf(newResolver(), name),
 };
 
-/** Names as these DNS servers know them, each at "ADDRESS:PORT". */
+/** A resolver that uses these DNS servers, each given as "ADDRESS:PORT". */
 export function namesOf(servers: readonly string[]): Names {
   return {
     async addresses(name) {
@@ -32,7 +32,10 @@ export function namesOf(servers: readonly string[]): Names {
   };
 }
 
-/** One for each question: Bun's keep an empty answer, and would miss the records that come later. */
+/**
+ * A new resolver for each query: Bun's cache an empty answer, and would miss records that appear
+ * later.
+ */
 function newResolver(servers?: readonly string[]): dns.Resolver {
   const resolver = new dns.Resolver({ timeout: TIMEOUT_MS, tries: 2 });
   if (servers !== undefined) resolver.setServers(servers);

@@ -5,13 +5,13 @@ import type { HostPort } from "./address.ts";
 
 /** The TLS that a connection speaks. */
 export interface TlsChannel {
-  /** Whether the other machine took the connection, whatever became of TLS on it. */
+  /** Whether the TCP connection was established, even if TLS failed. */
   readonly isReached: boolean;
   /** The fingerprint of the certificate that the accepting node shows, once TLS is set up. */
   fingerprint(): string;
 }
 
-/** Whether nodes speak TLS: with all who can, or with nobody else. */
+/** Whether TLS between nodes is used where possible, or is required. */
 export type TlsNeed = "optional" | "required";
 
 /** One end of a byte stream between two nodes: the part of a TCP socket that Balsa uses. */
@@ -38,7 +38,7 @@ export interface PeerListener {
 
 /** The network between nodes, passed in so that a test can cut it. */
 export interface Net {
-  /** Absent: connections are in clear. */
+  /** Absent: connections are plaintext. */
   readonly tls?: TlsNeed;
   /** How many connections may be open beyond one for each member; STRANGERS_MAX if absent. */
   readonly strangersMax?: number;
@@ -46,7 +46,7 @@ export interface Net {
   connect(to: HostPort, isClear?: boolean): PeerSocket;
   /**
    * Listens; rejects with the system's error if it cannot. Later errors go to `failed`. `refused`
-   * is told of each peer that fails to set up TLS.
+   * is called for each peer that fails to set up TLS.
    */
   listen(
     at: HostPort,
@@ -60,7 +60,7 @@ export interface Net {
 export const STRANGERS_MAX = 256;
 /** The first byte of a TLS connection. Without TLS it is 0: the first frames are short. */
 export const TLS_FIRST_BYTE = 0x16;
-/** TCP notices when a peer is gone without a word, even if nothing is sent to it. */
+/** With keepalive, TCP detects a dead peer even if nothing is sent to it. */
 export const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 };
 
 export const SYSTEM_NET: Net = {

@@ -40,15 +40,17 @@ export interface ConnectionOptions {
   readonly closed: (connection: PeerConnection, reason: string) => void;
 }
 
-/** Limit for the handshake, whose frames are small: a stranger may send nothing larger. */
+/**
+ * Limit for the handshake, whose frames are small: an unauthenticated peer may send nothing larger.
+ */
 const HANDSHAKE_BYTES_MAX = 4096;
 export const HANDSHAKE_TIMEOUT_MS = 5000;
-/** A larger payload is written by itself instead of being copied behind its header. */
+/** A larger payload is written by itself instead of being copied after its header. */
 const COPIED_BYTES_MAX = 32 * 1024;
 /** A peer is disconnected when more than this many bytes wait to be sent to it. */
 const OUTBOX_BYTES_MAX = 256 * 1024 * 1024;
 
-/** A peer that speaks TLS has connected to a node that does not. It may try again in clear. */
+/** A peer that speaks TLS has connected to a node that does not. It may try again without TLS. */
 export const SPEAKS_TLS = "it speaks TLS, and this node does not (--tls-peers)";
 const NEEDS_TLS = "this node speaks only TLS with others (--tls-peers required)";
 const TOO_SLOW = "the handshake took too long";
@@ -72,7 +74,7 @@ type State = "hello" | "challenge" | "proof" | "welcome" | "welcomed" | "establi
 /**
  * One TCP connection between two nodes. The dialer says who it is, and proves that it knows the
  * cluster's secret. The acceptor answers with a proof of its own, and then frames flow. The
- * dialer's first frame tells the acceptor that the dialer accepts it too.
+ * dialer's first frame shows the acceptor that the dialer accepts it too.
  */
 export class PeerConnection {
   readonly dialed: boolean;

@@ -352,7 +352,7 @@ export class Peers {
       if (this.#isTheBetter(existing, connection)) return connection.close("");
       member.connection = undefined;
       existing.close("");
-      // Another run means that the former process is gone. The same run goes on over the new
+      // Another run means that the former process is gone. The same run continues over the new
       // connection.
       if (existing.remote.runs[0] !== connection.remote.runs[0]) this.#options.disconnected(nodeId);
     }
@@ -409,7 +409,9 @@ export class Peers {
     this.#tell("peer refused", { from, node, reason }, key);
   }
 
-  /** Logs a warning; as mere information what is normal while a cluster is founded or changed. */
+  /**
+   * Logs a warning, or at the level info what is normal during a bootstrap or a membership change.
+   */
   #tell(message: string, fields: LogFields & { readonly reason: string }, key?: string): void {
     const isNormal = [IN_NO_CLUSTER, SPEAKS_TLS].some((reason) => fields.reason.endsWith(reason));
     const level = isNormal ? "info" : "warn";

@@ -21,7 +21,7 @@ import {
   type TlsNeed,
 } from "./net.ts";
 
-/** A node's certificate, with which it shows itself to the others. */
+/** The certificate that a node presents to the others. */
 export interface PeerCertificate {
   /** PEM. */
   readonly cert: Buffer;
@@ -34,10 +34,10 @@ export interface PeerCertificate {
 const SETUP_TIMEOUT_MS = 5000;
 
 /**
- * The system's network with TLS, in which both ends show a certificate. The listener takes
- * connections in clear too, and leaves it to the handshake to refuse them. `certificate` returns
- * the same object until the certificate changes; connections that are open keep theirs.
- * `strangersMax` also limits the connections that are not set up yet.
+ * The system's network with TLS, in which both ends show a certificate. The listener also accepts
+ * plaintext connections, and leaves it to the handshake to refuse them. `certificate` returns the
+ * same object until the certificate changes; connections that are open keep theirs. `strangersMax`
+ * also limits the connections that are not set up yet.
  */
 export function secureNet(
   tls: TlsNeed,
@@ -65,8 +65,8 @@ function connectSecurely({ host, port }: HostPort, certificate: PeerCertificate)
     host,
     port,
     ...optionsOf(certificate),
-    // Nodes move to other addresses. That nobody stands between them is proven with the cluster
-    // secret, which covers the certificate shown: see handshake.ts.
+    // Nodes move to other addresses, so host names are not checked. The cluster secret rules out a
+    // man in the middle, as its proof covers the certificate: see handshake.ts.
     checkServerIdentity: () => undefined,
   });
   socket.setKeepAlive(true, KEEP_ALIVE.keepAliveInitialDelay);
@@ -78,7 +78,7 @@ function connectSecurely({ host, port }: HostPort, certificate: PeerCertificate)
   return Object.assign(socket, { channel });
 }
 
-/** Reports new connections with TLS from those without, by their first byte. */
+/** Distinguishes TLS connections from plaintext ones by their first byte. */
 class Door {
   readonly #certificate: () => PeerCertificate;
   readonly #accept: (socket: PeerSocket) => void;

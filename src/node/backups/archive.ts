@@ -12,7 +12,7 @@ import { lastTimeMs } from "./shipper.ts";
 import type { StoredObject } from "./store.ts";
 import { type Span, StoredLog } from "./stored_log.ts";
 
-/** Objects that are fetched ahead: so many, or fewer when they are large. */
+/** The number of objects that are fetched ahead; fewer when they are large. */
 const AHEAD = 8;
 const AHEAD_BYTES = 8 * 1024 * 1024;
 
@@ -132,7 +132,7 @@ export class Archive {
     return 0;
   }
 
-  /** Opens objects one after the other, and fetches the next ones meanwhile. */
+  /** Opens objects in order, and fetches the next ones meanwhile. */
   #contents<R>(
     items: readonly StoredObject[],
     open: (object: SealedObject) => Promise<R>,
@@ -166,7 +166,7 @@ function upTo(segment: Segment, last: number): Segment {
   return { ...segment, last, entries, digest: undefined };
 }
 
-/** Begins with some items ahead of time, by their sizes, and yields the results in their order. */
+/** Starts several items ahead, limited by their sizes, and yields the results in order. */
 export async function* inOrder<T, R>(
   items: Iterable<T> | AsyncIterable<T>,
   begin: (item: T) => Promise<R>,

@@ -14,7 +14,7 @@ import { KeyError } from "./sealer.ts";
 import type { LogEnd } from "./shipper.ts";
 import { StoredLog } from "./stored_log.ts";
 
-/** So many entries before the end of a chain are enough to find one with commands. */
+/** This many entries before the end of a chain are enough to find one with commands. */
 export const COMPARED_ENTRIES = 8;
 
 /** What a listing shows of the chain that a restore of the latest data would use. */

@@ -13,7 +13,7 @@ import { type CopyInfo, encodeCopyHeader } from "./copy_file.ts";
 
 /** Each copy that is read keeps a snapshot open, or an RDB file. */
 const COPIES_MAX = 4;
-/** A copy that nobody reads for this long is given up. */
+/** A copy that nobody reads for this long is closed. */
 const IDLE_MS = 60_000;
 
 export interface CopiesOptions {
@@ -27,7 +27,7 @@ export interface CopiesOptions {
 interface Copy {
   readonly header: Buffer;
   readonly reader: Pick<SnapshotReader, "readChunk" | "close">;
-  /** What is to be checked. An RDB file has a checksum of its own. */
+  /** The snapshot to verify. Undefined for an RDB file, which has its own checksum. */
   readonly snapshot: SnapshotReader | undefined;
   /** The hash of the data up to `hashedBytes`, for a client that reads from start to end. */
   readonly hash: Hash;
@@ -109,7 +109,7 @@ export class Copies implements CopiesView {
     this.#open.delete(id);
   }
 
-  /** Gives up the copies that nobody reads any more. */
+  /** Closes the copies that are no longer read. */
   tick(nowMs: number): void {
     for (const [id, { usedMs }] of this.#open) if (nowMs - usedMs > IDLE_MS) this.close(id);
   }
@@ -134,7 +134,7 @@ export class Copies implements CopiesView {
   }
 }
 
-/** What a snapshot of this node holds. A state without a time gets that of the wall clock. */
+/** Describes a snapshot of this node. A state without a time gets that of the wall clock. */
 export function describe(
   storage: NodeStorage,
   { info, applied }: SnapshotReader,

@@ -15,7 +15,7 @@ export class FolderStore implements BackupStore {
   readonly place: string;
   readonly #path: string;
   readonly #mount: Mount | undefined;
-  /** Those that were there at the last write. */
+  /** The directories that existed at the last write. */
   readonly #directories = new Set<string>();
 
   /** `mount`: for a node, which writes there all the time. */
@@ -23,7 +23,7 @@ export class FolderStore implements BackupStore {
     this.#path = path;
     this.place = place;
     this.#mount = mount;
-    // What is wrong with the directory shows when something is written.
+    // A problem of the directory is reported by the first write.
     mount?.look().catch(() => {});
   }
 
@@ -34,7 +34,7 @@ export class FolderStore implements BackupStore {
       try {
         return await write(path, bytes);
       } catch (error) {
-        // `remove` has taken away the empty directory, or the disk is not mounted any more.
+        // `remove` has deleted the empty directory, or the disk is not mounted any more.
         if (codeOf(error) !== "ENOENT") throw error;
         this.#directories.clear();
       }
@@ -106,7 +106,7 @@ export class FolderStore implements BackupStore {
   }
 }
 
-/** Writes a file under another name first, so that it is whole. */
+/** Writes a file under another name first, so that it is never incomplete. */
 async function write(path: string, bytes: Uint8Array): Promise<void> {
   const directory = dirname(path);
   const temporary = join(directory, `.tmp-${randomBytes(8).toString("hex")}`);

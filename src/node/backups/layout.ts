@@ -8,7 +8,7 @@ export interface Chain {
   readonly number: number;
 }
 
-/** A leader in one term. The id tells apart copies of a node that have reached the same term. */
+/** A leader in one term. The id distinguishes copies of a node that have reached the same term. */
 export interface Author {
   readonly term: number;
   readonly id: string;

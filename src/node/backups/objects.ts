@@ -108,7 +108,7 @@ export class BackupObjects {
     const end = content.indexOf("\n");
     const header = parse(SegmentSchema, name, content.subarray(0, end));
     try {
-      // The size of the log and its commit index are of no interest here.
+      // The size of the log and its commit index are not used here.
       const row = { ...header, commit: 0, endBytes: 0 };
       return { ...header, entries: decodeEntries(content.subarray(end + 1), row) };
     } catch (cause) {

@@ -16,7 +16,7 @@ import type { BackupStore } from "./store.ts";
 const MEMORY = "backups";
 
 /**
- * Opens a place for backups, whose URL was checked. `data`: the data directory of the node that
+ * Opens a backup location, whose URL was checked. `data`: the data directory of the node that
  * writes there.
  */
 export function openBackups(place: BackupPlace, data?: string): BackupObjects {

@@ -30,7 +30,7 @@ export interface ListedChain extends ListedRange {
   readonly snapshots: readonly (ListedPoint & { bytes: number; storedBytes: number })[];
 }
 
-/** What a location has. */
+/** The contents of a backup location. */
 export interface Listing {
   /** The chain with the latest end comes last. */
   readonly backups: readonly ListedChain[];

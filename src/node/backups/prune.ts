@@ -19,7 +19,7 @@ export interface PruneOptions {
   /** Log time now, and how far the time of day is ahead of it. */
   readonly logTimeMs: number;
   readonly wallOffsetMs: number;
-  /** Throws when this node leads no more. */
+  /** Throws if this node is no longer the leader. */
   readonly check: () => void;
 }
 

@@ -1,7 +1,7 @@
 import type { BackupPlace } from "../../server/config.ts";
 import { awsProfile, type Environment } from "./aws_profile.ts";
 
-/** Where a bucket is. */
+/** The address of a bucket. */
 export interface S3Place {
   /** The URL of the bucket, with its "/". */
   readonly bucketUrl: string;

@@ -124,7 +124,7 @@ export class S3Store implements BackupStore {
         return await this.#attempt(request, attempt);
       } catch (error) {
         if (error instanceof S3Error || attempt === ATTEMPTS) throw named(error);
-        // Nodes that failed together do not come back together.
+        // Jitter, so that nodes that failed together do not retry together.
         await sleep(clock, PAUSE_MS * 2 ** attempt * (0.5 + Math.random() / 2));
       }
     }

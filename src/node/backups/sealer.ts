@@ -1,7 +1,8 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { promisify } from "node:util";
-// Not by name: Node.js has zstd since 22.15, and a missing name would keep earlier ones from starting.
+// A namespace import: zstd needs Node.js 22.15, and a missing named import would keep earlier
+// releases from starting.
 import * as zlib from "node:zlib";
 import { BackupError } from "./copy_file.ts";
 
@@ -31,7 +32,7 @@ const HEADS = [
 ] as const;
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 12;
-/** No object has more content. */
+/** The maximum size of an object's content. */
 const CONTENT_BYTES_MAX = 1024 * 1024 * 1024;
 const HASH_DIGITS = 32;
 const OUTPUT_BYTES_MIN = 1024;
@@ -43,8 +44,8 @@ const GZIP = {
   memLevel: constants.Z_MAX_MEMLEVEL,
 };
 /**
- * As many bytes as gzip's, in two thirds of the time or less: a small table of longer matches, and
- * steps of several bytes where there are none.
+ * The ratio of gzip in at most two thirds of its time: a small table of longer matches, and steps
+ * of several bytes where there are none.
  */
 const ZSTD = {
   [constants.ZSTD_c_compressionLevel]: 1,
@@ -114,7 +115,7 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
 }
 
 async function pack(content: Uint8Array, packing: Packing): ReturnType<typeof compress.gzip> {
-  // With few pieces of output, the other thread is asked for few times.
+  // Large output chunks mean few calls to the compression thread.
   const output = Math.min(OUTPUT_BYTES_MAX, Math.max(OUTPUT_BYTES_MIN, content.length / 4));
   const chunkSize = Math.ceil(output);
   return packing === "gzip" || compress.zstd === undefined
@@ -142,7 +143,7 @@ async function decrypt(
   return undefined;
 }
 
-/** The last part of an object's name. It tells whether the object is damaged. */
+/** The last part of an object's name. It says whether the object is damaged. */
 export function hashOf(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("hex").slice(0, HASH_DIGITS);
 }

@@ -3,7 +3,7 @@ import { type Author, type Chain, segmentName, wholeMs } from "./layout.ts";
 import { type BackupObjects, type SealedObject, SegmentEncoder } from "./objects.ts";
 import { type BackupSource, entryTimeMs } from "./source.ts";
 
-/** The entries of one segment have about so many bytes at most. */
+/** The entries of one segment have about this many bytes at most. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
 
 /** Where a chain's log ends. */

@@ -37,7 +37,7 @@ export async function uploadParts(
   return { copy, parts };
 }
 
-/** Writes the descriptor of a snapshot, which makes it count. */
+/** Writes the descriptor of a snapshot, which makes it restorable. */
 export async function publish(
   stored: StoredSnapshot,
   { objects, directory, check }: UploadOptions,

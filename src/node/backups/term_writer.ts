@@ -15,7 +15,7 @@ const RETRY_MS_MAX = 30_000;
 /** The location is listed again after this many intervals, within these limits. */
 const AUDIT_INTERVALS = 15;
 const AUDIT_MS_MAX = 600_000;
-/** Each time this many objects add to a listing, the time between two grows by the same again. */
+/** The interval between listings grows in proportion to the number of objects, in units of this. */
 const AUDIT_OBJECTS = 2000;
 const IDLE_MARK_MS = 60_000;
 const PRUNE_MS = 3_600_000;
@@ -87,7 +87,7 @@ export class TermWriter {
     return state.kind === "writing" && state.snapshot !== undefined ? state.shipper.position : 0;
   }
 
-  /** The last index in the chain's log, which goes on while its first snapshot is uploaded. */
+  /** The last index in the chain's log, which continues while its first snapshot is uploaded. */
   get position(): number | undefined {
     return this.#state.kind === "writing" ? this.#state.shipper.position : undefined;
   }
@@ -96,7 +96,7 @@ export class TermWriter {
     return this.#state.kind === "writing" ? this.#state.snapshot : undefined;
   }
 
-  /** Why the backup is not in order; undefined if it is. */
+  /** Why the backup is unhealthy; undefined if it is. */
   get problem(): string | undefined {
     const state = this.#state;
     const error = this.#logError ?? this.#snapshotError;

@@ -5,9 +5,9 @@ import type { Leadership } from "../../server/cluster/leadership.ts";
 import { batchTime } from "../../server/entries/batch.ts";
 import { TermWriter, type TermWriterOptions } from "./term_writer.ts";
 
-/** A backup that lacks a write for this much longer than its interval is not in order. */
+/** A backup that lacks a write for this much longer than its interval is unhealthy. */
 const LATE_MS = 5000;
-/** How long a stopping node goes on writing to its backup. */
+/** How long a stopping node continues writing to its backup. */
 const FINISH_MS = 20_000;
 const FINISH_STEP_MS = 10;
 /** How much of the log is read at a time to find the oldest write that the backup lacks. */
@@ -68,12 +68,13 @@ export class BackupWriter {
     return Math.max(0, (this.#term?.position ?? this.#index ?? 0) - 1);
   }
 
-  /** Takes note of the index up to which the leader, another node, has backed up the log. */
+  /** Records the index up to which the leader, another node, has backed up the log. */
   leaderReported(index: number): void {
     // 0 may also mean that the leader cannot read the location.
     if (this.#term !== undefined || (index === 0 && this.#index !== undefined)) return;
     const { objects, source, warn } = this.#options;
-    // The first look also notes that a directory is mounted, before this node has to write there.
+    // The first check also records that a directory is mounted, before this node has to write
+    // there.
     if (index > 0 && (this.#index ?? 0) === 0) {
       objects.store.directories(source.cluster()).catch((error: Error) =>
         warn("this node cannot read the backup location: it may have to write there", error.message)
@@ -106,7 +107,7 @@ export class BackupWriter {
     this.#phase = "stopping";
   }
 
-  /** Writes the remaining entries while `tick` goes on. It gives up at a failure, with a warning. */
+  /** Writes the remaining entries while `tick` continues. It stops at a failure, with a warning. */
   async finish(): Promise<void> {
     const { clock, logger, source, objects } = this.#options;
     const term = this.#term;
@@ -149,7 +150,7 @@ export class BackupWriter {
 
   #restorableTo(index: number): void {
     if (index === this.#index) return;
-    // A backup that has lost entries does not get younger.
+    // The age of a backup that has lost entries is not reset.
     if (index > (this.#index ?? 0)) this.#lackingMs = undefined;
     this.#index = this.#searched = index;
     this.#findLacking();

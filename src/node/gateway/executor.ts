@@ -40,7 +40,7 @@ export function makeHttpExecutor(
     },
     readLevel() {
       const server = current();
-      // A leader is no replica, and its status is long.
+      // A leader is never a read replica, and its status takes long to compute.
       const isReader = server !== undefined && !server.leadership.isLeader;
       return isReader ? readLevelOf(server) : "linearizable";
     },

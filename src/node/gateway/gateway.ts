@@ -53,7 +53,7 @@ type BackupReader = KeyRestorer | EarlierValuesReader | undefined;
 export class HttpGateway {
   readonly #servers: readonly HttpServer[];
   readonly #app: HttpApp;
-  /** What reads backups in processes of its own. */
+  /** The backup readers, which run in child processes. */
   readonly #readers: readonly BackupReader[];
 
   private constructor(

@@ -191,7 +191,7 @@ export class HealthMonitor {
     const factsOf = (id: NodeId): MemberFacts => {
       if (id === status.nodeId) return { own: this.#ownFacts() };
       const own = this.#recent(id)?.facts;
-      // Only the leader has peers. They also tell it about nodes of earlier releases.
+      // Only the leader has peers. They also inform it about nodes of earlier releases.
       const peer = peers.find((each) => each.id === id);
       const heardMs = peer?.heardMs ?? this.#reports.get(id)?.receivedMs ?? nowMs;
       return {

@@ -19,21 +19,21 @@ export interface AofFile {
 export interface ConvertAofOptions {
   /** In the order in which they were written. */
   readonly files: readonly AofFile[];
-  /** An existing directory for the result and what leads to it. */
+  /** An existing directory for the result and for temporary files. */
   readonly directory: string;
   readonly driver: SqliteDriverName | "auto";
   readonly progress: (readBytes: number, commands: number) => void;
-  /** Is told of data of modules. */
+  /** Called with each item of module data, which is skipped. */
   readonly omitted: (item: Extract<RdbItem, { kind: "module" }>) => void;
-  /** Is told of commands and keys that cannot be taken, and why. */
+  /** Called with commands and keys that cannot be imported, and the reason. */
   readonly refused: (what: string, reason: string) => void;
-  /** Is told in a line what is missing at the end. */
+  /** Called with a description of what is missing at the end of a truncated file. */
   readonly cut: (line: string) => void;
 }
 
 /**
- * Makes an RDB file of what the commands of an append-only log lead to. Returns its path in
- * `directory`. Throws RdbFileError for a damaged file.
+ * Replays an append-only log and writes the result as an RDB file. Returns its path in `directory`.
+ * Throws RdbFileError for a damaged file.
  */
 export async function convertAof(options: ConvertAofOptions): Promise<string> {
   const { directory, driver } = options;
@@ -49,7 +49,7 @@ export async function convertAof(options: ConvertAofOptions): Promise<string> {
   return result;
 }
 
-/** Puts the name of its file before what is wrong with it. */
+/** Prefixes an error with the name of its file. */
 function* named<T, R>(name: string, items: Generator<T, R>): Generator<T, R> {
   try {
     return yield* items;
@@ -59,7 +59,7 @@ function* named<T, R>(name: string, items: Generator<T, R>): Generator<T, R> {
   }
 }
 
-/** Has the storage of a node take a new state.db, as a snapshot. */
+/** A target that installs the new state.db in a node's storage, as a snapshot. */
 function targetIn(made: NewDirectory): LoadingTarget {
   const { driver, storage: { disk, snapshots } } = made;
   const statePath = temporaryPath(snapshots.directory);
@@ -72,7 +72,7 @@ function targetIn(made: NewDirectory): LoadingTarget {
         index,
         term,
         configuration: toBuffer(configuration).toString("hex"),
-        // Nobody else gets this file, so it needs no more than a name.
+        // This file is never transferred, so the hash only serves as its name.
         sha256: randomBytes(32).toString("hex"),
       }),
   };

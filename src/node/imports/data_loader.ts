@@ -14,19 +14,19 @@ import type { Disk } from "../../storage/disk_interface.ts";
 import { type AppliedState, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { expiryAt, NO_OFFSETS, takeOffset } from "../../storage/wall_offsets.ts";
 
-/** The data are as of this entry; the log begins behind it. */
+/** The data are as of this entry; the log begins after it. */
 const POSITION = { index: 1, term: 1 };
 
-/** What a new state.db tells of itself. */
+/** The applied state of a new state.db. */
 export type LoadedState = Omit<AppliedState, "digest" | "origins">;
 
-/** Where a new state.db belongs. */
+/** The destination of a new state.db. */
 export interface LoadingTarget {
   readonly driver: SqliteDriver;
   readonly disk: Disk;
-  /** Where it is written. */
+  /** The path at which it is written. */
   readonly statePath: string;
-  /** Takes the whole file. */
+  /** Installs the complete file. */
   take(state: LoadedState): Promise<void>;
 }
 
@@ -117,7 +117,7 @@ export class DataLoader {
     return true;
   }
 
-  /** Completes the file, and puts it where it belongs. */
+  /** Completes the file, and installs it. */
   async finish(): Promise<void> {
     this.#ops.setApplied(this.#applied);
     this.#ops.flushAll();
@@ -126,7 +126,7 @@ export class DataLoader {
     await this.#target.take(this.#applied);
   }
 
-  /** Closes the file. Before `finish` it is of no use. */
+  /** Closes the file. Before `finish` it is unusable. */
   abandon(): void {
     if (!this.#isClosed) this.#sql.close();
     this.#isClosed = true;

@@ -39,7 +39,7 @@ export class LoadedDirectory implements LoadingTarget {
     return this.#directory.statePath;
   }
 
-  /** Begins the log behind the whole state.db, which is synced meanwhile. */
+  /** Starts the log after the index of the complete state.db, which is synced meanwhile. */
   async take(state: LoadedState): Promise<void> {
     const file = this.disk.open(this.statePath, "r+");
     const synced = this.disk.syncAside(file).finally(() => this.disk.close(file));
@@ -63,7 +63,7 @@ export class LoadedDirectory implements LoadingTarget {
     }
   }
 
-  /** Opens what was taken as a node does. Its `close` ends the work on the directory. */
+  /** Opens the storage as a node does. Its `close` releases the directory. */
   async open(): Promise<NodeStorage> {
     const { openNodeStorage, SYSTEM_STORAGE } = await import("../../server/node_storage.ts");
     return openNodeStorage(this.driver, {

@@ -8,10 +8,10 @@ import { ErrorReply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 
 const COMMANDS_PER_LOOK = 256;
-/** Changes are written when they take so much memory. */
+/** Changes are written when they take this much memory. */
 const CHANGED_BYTES_MAX = 48 * 1024 * 1024;
 
-/** The command that brings a library of an RDB file. */
+/** The command that loads a library of an RDB file. */
 export function libraryCommand({ content }: { readonly content: Bytes }): readonly Bytes[] {
   return ["FUNCTION", "RESTORE", withFooter(content), "REPLACE"];
 }
@@ -32,7 +32,7 @@ export class Replay {
     this.#context.logTimeMs = this.#context.nowMs = ops.applied.logTimeMs;
   }
 
-  /** Commands behind a MULTI without its EXEC, which have not run. */
+  /** Commands after a MULTI without its EXEC, which have not run. */
   get unfinished(): number {
     return this.#transaction?.length ?? 0;
   }
@@ -55,7 +55,7 @@ export class Replay {
     return undefined;
   }
 
-  /** Writes what is not written yet. */
+  /** Flushes the remaining changes. */
   finish(): void {
     this.#endEntry();
     this.#storage.ops.flushAll();
@@ -82,7 +82,7 @@ export class Replay {
 
   #endEntry(): void {
     const { ops, metadata } = this.#storage;
-    // The feed of changes begins with the new cluster.
+    // The change feed begins with the new cluster.
     metadata.changes.recorder.take();
     ops.setApplied(ops.applied);
     if (ops.memory.dirtyBytes > CHANGED_BYTES_MAX) ops.flushAll();

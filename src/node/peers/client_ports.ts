@@ -6,14 +6,14 @@ import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
-/** Where a node takes RESP clients. */
+/** The ports on which a node accepts RESP clients. */
 export interface NodePorts {
   readonly port: number;
-  /** For clients with TLS; 0: it takes none. */
+  /** The port for TLS clients; 0 if there is none. */
   readonly tlsPort: number;
 }
 
-/** Where the nodes take RESP clients, as each tells the others. */
+/** The RESP ports of all nodes, as each reports them to the others. */
 export class ClientPorts {
   readonly byNode = new Map<NodeId, NodePorts>();
   readonly #log: Pick<NodeStorage["log"], "identity">;
@@ -26,7 +26,7 @@ export class ClientPorts {
     this.#peers = peers;
   }
 
-  /** This node accepts RESP clients there. Reports the ports to the other nodes. */
+  /** Sets the RESP ports of this node, and reports them to the other nodes. */
   listensAt(ports: NodePorts): void {
     this.#own = ports;
     this.noteOwn();

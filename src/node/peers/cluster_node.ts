@@ -189,8 +189,8 @@ export class ClusterNode {
   }
 
   /**
-   * The reason why this node is not "ready" although it runs: it was told to join other nodes, but
-   * is alone in a cluster of its own.
+   * The reason why this node is not "ready" although it runs: it was started with --join, but is
+   * alone in a cluster of its own.
    */
   get apart(): string | undefined {
     const { join, bootstrapExpect } = this.#config;
@@ -234,7 +234,7 @@ export class ClusterNode {
     if (server === undefined || server.driver.raft.status().configuration.voters.length < 2) return;
     const deadlineMs = server.monotonicMs() + timeoutMs;
     while (server.leadership.isLeader && server.monotonicMs() < deadlineMs) {
-      // It refuses for a while after a transfer that failed.
+      // Raft refuses transfers for a while after a failed one.
       const refusal = server.transferLeader(0);
       if (refusal !== undefined && refusal !== "transferring") return;
       await sleep(this.#outside.clock, 5);
@@ -438,9 +438,12 @@ export class ClusterNode {
       : answer;
   }
 
-  /** Where members may be. This node's own address is left out: no other member is there. */
+  /**
+   * The addresses at which members may be. This node's own address is left out: no other member is
+   * there.
+   */
   #places(): ReadonlySet<string> {
-    // For the next search: this one goes on with what DNS said before.
+    // For the next search: this one continues with what DNS said before.
     void this.#targets.refresh();
     const known = this.#server?.driver.raft.status().configuration.addresses ?? {};
     const places = new Set([...this.#targets.known, ...Object.values(known)]);

@@ -15,12 +15,12 @@ import { NUMBER_BYTES, numbers } from "./link.ts";
 /** The size of an answer, and how long it may wait for entries. */
 const ANSWER_BYTES = 1024 * 1024;
 const ANSWER_MS = 500;
-/** How often a fed node tells the leader how far it is, and how long that counts. */
+/** How often a fed node reports its progress to the leader, and how long a report is valid. */
 const REPORT_MS = 500;
 const FED_MS = 2000;
 /**
- * A feeder that is silent, or behind the leader, for so long is given up for a while. A node that
- * has started looks for its feeder as long before the leader serves it.
+ * A feeder that is silent or lags for this long is not used for a while. After a start, a node also
+ * searches this long for its feeder before the leader serves it.
  */
 const LOST_MS = 5000;
 const REST_MS = 10_000;
@@ -38,14 +38,14 @@ export interface FeedOptions {
 }
 
 /**
- * Committed entries from one node to another, so that a replica costs the leader only heartbeats. A
- * fed node asks for what follows its commit index, and tells the leader how far it is. It gets a
- * snapshot where its feeder has purged the log. The leader serves it when its feeder is lost or
- * behind.
+ * Replicates committed entries from one node to another, so that a replica costs the leader only
+ * heartbeats. A fed node asks for what follows its commit index, and reports its progress to the
+ * leader. It gets a snapshot where its feeder has purged the log. The leader serves it when its
+ * feeder is unreachable or lags.
  */
 export class Feed {
   readonly #options: FeedOptions;
-  /** The nodes that wait for entries behind an index, and since when. */
+  /** The nodes that wait for entries after an index, and since when. */
   readonly #waiting = new Map<NodeId, { readonly after: number; readonly sinceMs: number }>();
   /** The node that feeds this one now; 0: the leader. */
   #feeder: NodeId = 0;
@@ -58,16 +58,16 @@ export class Feed {
   #feederIndex = 0;
   /** When this node began to look for its feeder. */
   #beganMs: number | undefined;
-  /** The commit index at the last question. */
+  /** The commit index at the last request. */
   #askedAt = 0;
-  /** The next question waits until this node has written what it got. */
+  /** The next request waits until this node has written what it got. */
   #isAskDue = false;
 
   constructor(options: FeedOptions) {
     this.#options = options;
   }
 
-  /** Call it often; `nowMs` on the monotonic clock. */
+  /** Call it regularly. `nowMs` is monotonic time. */
   tick(nowMs: number, server: Server): void {
     for (const [id, { after, sinceMs }] of this.#waiting) {
       const isIdle = server.ops.applied.index <= after ||
@@ -80,7 +80,7 @@ export class Feed {
     if (this.#options.from !== "") this.#follow(nowMs, server);
   }
 
-  /** Another node is connected. The leader shall send nothing before the feeder is found. */
+  /** Another node is connected. The leader must send nothing before the feeder is found. */
   connected(node: NodeId, server: Server): void {
     if (this.#isSearching(server.monotonicMs(), server)) this.#report(node, FED_MS, server);
   }
@@ -100,7 +100,7 @@ export class Feed {
     return type === FRAME.feed || type === FRAME.fed;
   }
 
-  /** Handles a question, or an answer to this node's. */
+  /** Handles a request, or the response to this node's request. */
   #receive(from: NodeId, payload: Buffer, nowMs: number, server: Server): void {
     if (payload.length === NUMBER_BYTES) {
       this.#waiting.set(from, { after: payload.readDoubleBE(0), sinceMs: nowMs });
@@ -163,7 +163,7 @@ export class Feed {
       peers().send(to, FRAME.feed, message);
       return;
     }
-    // Without entries, the answer shows that this node is there, and how far it is.
+    // Without entries, the answer shows that this node is alive, and its commit index.
     const commit = snapshot === "failed" ? 0 : ops.applied.index;
     this.#sendEntries(to, commit, { from, term, prevIndex: after, prevTerm: 0, entries: [] });
   }
@@ -216,7 +216,7 @@ export class Feed {
       nowMs - (this.#beganMs ?? nowMs) < LOST_MS && isReplica(configuration, id);
   }
 
-  /** Reports another node, which may lead, that this one needs no entries for a time. */
+  /** Informs another node, which may lead, that this one needs no entries for a time. */
   #report(to: NodeId, forMs: number, { driver }: Server): void {
     const { commit, persistedIndex } = driver.raft.status();
     const words = numbers(Math.min(commit, persistedIndex), forMs);

@@ -40,7 +40,7 @@ export const StandingSchema = v.variant("state", [
     address,
     /**
      * `seen`: the sorted boot ids that the node has seen, its own included. `plan`: the founding
-     * that it is told to expect.
+     * that it is configured to expect.
      */
     seen: v.array(hex32),
     plan: v.string(),
@@ -68,7 +68,7 @@ export const AdmissionSchema = v.variant("ok", [
 
 type Record_ = v.InferOutput<typeof RecordSchema>;
 
-/** What "still looking" says of the founding itself. */
+/** The key under which a problem of the bootstrap itself is logged. */
 const FOUNDING = "founding";
 const RECORD_FILE = "founding.json";
 const RETRY_MS = 250;

@@ -8,7 +8,7 @@ export interface Founder {
 export interface Candidate extends Founder {
   /** The sorted boot ids that it has seen, its own included. */
   readonly seen: readonly string[];
-  /** The founders that it has promised to found a cluster with; none: it is free. */
+  /** The founders that it has promised to found a cluster with; empty without a promise. */
   readonly promised: readonly Founder[];
 }
 
@@ -18,25 +18,25 @@ export interface Sight {
   readonly others: readonly Candidate[];
   /** How many nodes DNS may mean. */
   readonly nodes: number;
-  /** How long DNS has named no further place. */
+  /** The time since DNS last returned a new address. */
   readonly quietMs: number;
   readonly nowMs: number;
 }
 
 export type Step =
   | { readonly kind: "wait"; readonly why: string }
-  /** The node must make the promise durable before it tells of it. */
+  /** The node must make the promise durable before it announces it. */
   | { readonly kind: "promise" | "found"; readonly founders: readonly Founder[] };
 
-/** All must have seen the same nodes for so long. */
+/** All must have seen the same nodes for this long. */
 const AGREED_MS = 2000;
 
 /**
- * How nodes that find each other by DNS agree who founds the cluster. DNS may tell each of them
- * something else, and change its mind, so that seeing the same nodes is not enough. Each node
- * promises itself to one group of founders, for good, and a group founds a cluster when all of it
- * has promised. A node has only one promise, so two groups that share a node cannot both found one;
- * two that share none cannot both have more than half of the nodes that DNS names.
+ * The protocol by which nodes that find each other by DNS agree on the founders. DNS may give each
+ * a different answer, and its answers change, so seeing the same nodes is not enough. Each node
+ * promises itself to one group of founders, permanently, and a group founds a cluster when all of
+ * it has promised. A node has only one promise, so two groups that share a node cannot both found
+ * one; two that share none cannot both have more than half of the nodes that DNS names.
  */
 export class FoundingPact {
   readonly #expected: number;

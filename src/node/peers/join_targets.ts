@@ -6,19 +6,22 @@ import type { ServeConfig } from "../../server/config.ts";
 import type { Names } from "../../transport/names.ts";
 import type { Outside } from "../outside.ts";
 
-/** What is behind this is a name whose records list the nodes. */
+/** The prefix of a DNS name whose records list the nodes. */
 const BY_NAME = "dns:";
 /** The first label of a name with SRV records, as "_balsa._tcp.internal". */
 const SERVICE = /^_/;
-/** A place counts for this long after DNS has named it: some servers name only a few at a time. */
+/**
+ * An address stays valid for this long after DNS returned it: some servers return only a few at a
+ * time.
+ */
 const PLACE_MS = 15_000;
 
-/** The peer port of nodes whose records have none, unless this node has one of its own choice. */
+/** The peer port of nodes whose records have none, unless this node has a configured one. */
 const PORT_DEFAULT = 16_379;
 
 type JoinConfig = Pick<ServeConfig, "join" | "peerPort">;
 
-/** Where the nodes are that --join names. DNS is asked anew each time. */
+/** The addresses of the nodes that --join names. DNS is queried again each time. */
 export class JoinTargets {
   /** By target: why DNS did not answer. */
   readonly problems = new Map<string, string>();
@@ -27,9 +30,9 @@ export class JoinTargets {
   readonly #port: number;
   readonly #fixed: readonly string[];
   readonly #byName: readonly string[];
-  /** The places that DNS has named lately, and when it did so last. */
+  /** The addresses that DNS returned recently, each with the time of its last answer. */
   readonly #named = new Map<string, number>();
-  /** When DNS last named a place that was not known. */
+  /** When DNS last returned a new address. */
   #newsMs = 0;
   #asking: Promise<void> | undefined;
 
@@ -51,12 +54,12 @@ export class JoinTargets {
     return [...this.#fixed, ...this.#named.keys()];
   }
 
-  /** How long DNS has named no further place, milliseconds. */
+  /** The time since DNS last returned a new address, in milliseconds. */
   get quietMs(): number {
     return this.#clock.monotonicMs() - this.#newsMs;
   }
 
-  /** Asks DNS, once at a time. Never rejects. */
+  /** Queries DNS, with one query at a time. Never rejects. */
   refresh(): Promise<void> {
     if (!this.isByName) return Promise.resolve();
     this.#asking ??= Promise.all(this.#byName.map((target) => this.#ask(target))).then(() => {
@@ -100,8 +103,8 @@ export class JoinTargets {
 }
 
 /**
- * How many nodes there may be: those that answered, and one behind each other place. A node may
- * have an address of each family, so the places of either are counted by themselves.
+ * The possible number of nodes: those that answered, and one for each other address. A node may
+ * have an address of each family, so the families are counted separately.
  */
 export function nodesBehind(nodes: ReadonlyMap<string, string | undefined>): number {
   const families = new Map<number, Set<string>>();

@@ -89,7 +89,7 @@ export class PeerMemory {
     this.#isAhead = true;
   }
 
-  /** A node has disconnected, perhaps for long: makes durable what was heard from it. */
+  /** A node has disconnected, perhaps for a long time: makes durable what was heard from it. */
   lost(): void {
     if (this.#isAhead) this.#write();
   }

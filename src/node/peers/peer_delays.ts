@@ -9,12 +9,12 @@ import { NUMBER_BYTES, numbers } from "./link.ts";
 const ASK_MS = 1000;
 /** The same while the round trip to some voter is not known, or there is a change to report. */
 const ASK_FIRST_MS = 100;
-/** The shortest of so many round trips counts: a busy node may delay some. */
+/** The shortest of this many round trips counts: a busy node may delay some. */
 const SAMPLES = 8;
 
 /**
- * Measures the round trips between the voters, for their election timeouts. A question is the time
- * at which it is sent; the answer is the same time, negative. With each question goes a report of
+ * Measures the round trips between the voters, for their election timeouts. A request is the time
+ * at which it is sent; the response is the same time, negative. Each request comes with a report of
  * the sender's lag (see Lag) and of its lease.
  */
 export class PeerDelays {
@@ -22,11 +22,11 @@ export class PeerDelays {
   readonly #lagsMs = new Map<NodeId, number>();
   #askedMs = -Infinity;
   #isComplete = false;
-  /** This node's lag and leader at the last question. */
+  /** This node's lag and leader at the last request. */
   #lagMs = 0;
   #leader: NodeId = 0;
 
-  /** Call it often; `nowMs` on the monotonic clock. */
+  /** Call it regularly. `nowMs` is monotonic time. */
   tick(nowMs: number, peers: Peers, server: Server): void {
     const { driver: { raft, lag }, leadership: { leader } } = server;
     const isSettled = this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
@@ -52,7 +52,7 @@ export class PeerDelays {
     this.#setDelay(server);
   }
 
-  /** Answers a question, or notes an answer. */
+  /** Answers a request, or records a response. */
   receive(from: NodeId, payload: Buffer, nowMs: number, peers: Peers): void {
     if (payload.length !== NUMBER_BYTES) return;
     const sentMs = payload.readDoubleBE(0);

@@ -10,7 +10,7 @@ import { PeerDelays } from "./peer_delays.ts";
 const NOTHING = Buffer.alloc(0);
 
 /**
- * What nodes tell each other of time: round trips are measured, and pings carry log time. A node
+ * The exchange of times between nodes: round trips are measured, and pings carry log time. A node
  * whose machine was rebooted does not know log time, and the leader's log time counts for all.
  */
 export class PeerTimes {
@@ -27,7 +27,7 @@ export class PeerTimes {
     this.#clock = clock;
   }
 
-  /** Connects a server that has started to run, and tells it what was heard before. */
+  /** Attaches a server that has started, and passes it the times that were received before. */
   attach(peers: Peers, server: Server): void {
     this.#peers = peers;
     this.#server = server;
@@ -42,7 +42,7 @@ export class PeerTimes {
 
   heard(from: NodeId, word: Buffer): void {
     if (word.length < NUMBER_BYTES) return;
-    // Earlier releases tell of no guess.
+    // Earlier releases do not report whether their time is a guess.
     const guessedIn = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
     this.#told.set(from, { aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(), guessedIn });
     this.#pass(from);
@@ -69,7 +69,7 @@ export class PeerTimes {
     this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#server);
     const { leader } = this.#server.leadership;
     if (leader !== this.#leader) {
-      // Without a leader, what any peer has told may count.
+      // Without a leader, the time of any peer may be used.
       for (const peer of this.#told.keys()) if (leader === 0 || peer === leader) this.#pass(peer);
     }
     this.#leader = leader;

@@ -4,16 +4,16 @@ import type { Server } from "../../server/server.ts";
 
 /** A node asks to lead when it has been healthy for this long. */
 const CALM_MS = 3000;
-/** Each time that it loses leadership soon, it waits twice as long, up to this. */
+/** The wait doubles after each early loss of leadership, up to this. */
 const CALM_MS_MAX = 600_000;
-/** A leader for less time than this has lost leadership soon. */
+/** A term as leader that is shorter than this counts as an early loss. */
 const REIGN_MS = 60_000;
 /** How many committed entries a healthy node may have yet to apply. */
 const LAG_MAX = 64;
 
 /**
- * Has this node lead whenever it can: `--prefer-leader`. It asks the leader, which hands over unless
- * it is preferred too. A node that cannot stay leader asks less and less often.
+ * Makes this node the leader whenever possible: `--prefer-leader`. It asks the leader, which hands
+ * over unless it is preferred too. A node that cannot stay leader asks less and less often.
  */
 export class PreferredLeader {
   readonly #logger: Logger;
@@ -28,7 +28,7 @@ export class PreferredLeader {
     this.#logger = logger;
   }
 
-  /** Call it often; `nowMs` on the monotonic clock. */
+  /** Call it regularly. `nowMs` is monotonic time. */
   tick(nowMs: number, server: Server, cluster: ClusterView): void {
     const { isLeader } = server.leadership;
     if (isLeader !== this.#isLeader) {

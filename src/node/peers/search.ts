@@ -18,7 +18,7 @@ export type Whereabouts = v.InferOutput<typeof WhereaboutsSchema>;
 export interface MemberSearchOptions {
   readonly peers: () => Peers;
   readonly requests: PeerRequests;
-  /** Where members may be: addresses that the cluster knows, or that this node was told. */
+  /** The addresses at which members may be: those that the cluster knows, and those of --join. */
   readonly places: () => ReadonlySet<string>;
 }
 
@@ -37,7 +37,7 @@ export class MemberSearch {
     this.#options = options;
   }
 
-  /** Call it often. `nowMs` is monotonic time. */
+  /** Call it regularly. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     if (this.#options.peers().missing().length === 0) {
       this.#atMs = Infinity;

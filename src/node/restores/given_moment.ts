@@ -7,7 +7,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   h: 3_600_000,
   d: 86_400_000,
 };
-/** What a text must be to name a moment. */
+/** The syntax of a restore point, for error messages. */
 export const MOMENT_RULE =
   "must be a time, such as 2026-05-04T13:07:09Z, '2026-05-04 13:07' (local time), " +
   "@UNIXSECONDS or 15m (ago), or an index of the log";

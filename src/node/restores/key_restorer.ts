@@ -18,11 +18,11 @@ import { ReaderProcess } from "./reader_process.ts";
 import type { RestoreTask } from "./task.ts";
 
 const SERVICE = "key restores";
-/** The beginning of the names of directories for the data that are read. */
+/** The prefix of the directories for the restored data. */
 export const DIRECTORY = "restored-keys-";
-/** Is there while keys are written. */
+/** This file exists while keys are written. */
 const WRITING = "writing.json";
-/** The data are given up if nobody wants them written for so long. */
+/** The data are deleted if the restore is not confirmed within this time. */
 const UNDECIDED_MS = 15 * 60_000;
 
 export interface KeyRestorerOptions extends KeyWriterOptions {
@@ -39,8 +39,8 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
 }
 
 /**
- * Restores keys into the running cluster. A process of its own reads the backup, so that neither
- * the loop nor the memory of the node bears it; the keys go through the node as any client's do.
+ * Restores keys into the running cluster. A child process reads the backup, so that it uses neither
+ * the loop nor the memory of the node; the keys go through the node as any client's do.
  */
 export class KeyRestorer implements KeyRestores {
   readonly #options: KeyRestorerOptions;
@@ -96,7 +96,7 @@ export class KeyRestorer implements KeyRestores {
     return undefined;
   }
 
-  /** Ends the process. What was being written is told after the next start. */
+  /** Ends the process. What was being written is reported after the next start. */
   async stop(): Promise<void> {
     await this.#reader?.end();
   }
@@ -161,7 +161,7 @@ export class KeyRestorer implements KeyRestores {
         const { existing, written } = state;
         const isReplaced = existing === "replace";
         const more = await this.#writer.write(values, isReplaced, this.#access(), isMine);
-        // After a cancellation, too, what was written is told.
+        // The written keys are reported after a cancellation too.
         if (this.#state.id !== state.id) return;
         this.#update({
           written: {
@@ -187,7 +187,7 @@ export class KeyRestorer implements KeyRestores {
     this.#end("cancelled", "nobody decided what to do with them");
   }
 
-  /** Writes down that keys are being written, for the case that this node dies meanwhile. */
+  /** Records that keys are being written, in case this node crashes meanwhile. */
   #note(): void {
     const { data, logger } = this.#options;
     const path = join(data, DIRECTORY + this.#state.id, WRITING);
@@ -198,7 +198,9 @@ export class KeyRestorer implements KeyRestores {
     }
   }
 
-  /** Removes what an earlier run of this node has left. Returns the restore that it cut off. */
+  /**
+   * Removes what an earlier run of this node has left. Returns the restore that was interrupted.
+   */
   #left(): RestoreState {
     const { data } = this.#options;
     let state: RestoreState = { id: "", phase: "none" };
@@ -216,7 +218,7 @@ export class KeyRestorer implements KeyRestores {
   }
 }
 
-/** The part of a task that tells where the backup is, and where its data go. */
+/** The part of a task that says where the backup is, and where its data go. */
 export function taskOf(
   { place: { keys = [], ...place }, driver }: KeyRestorerOptions,
   path: string,

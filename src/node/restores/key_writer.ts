@@ -5,14 +5,14 @@ import type { Access, HttpUsers } from "../../listeners/http/auth.ts";
 import type { ExecuteOptions, HttpExecutor } from "../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 
-/** So many keys are shown before they are written. */
+/** This many keys are shown before they are written. */
 const SHOWN_KEYS = 20;
-/** Errors of a cluster that elects a leader, or is busy. They may pass. */
+/** Errors of a cluster that elects a leader, or is busy. They are temporary. */
 const IS_PASSING = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
 /** Errors that all further keys would get too. */
 const IS_FINAL = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
 const RETRY_MS = 250;
-/** A cluster without a leader for so long needs somebody's help. */
+/** The longest wait for a cluster without a leader. */
 const PATIENCE_MS = 120_000;
 
 export interface KeyWriterOptions {
@@ -22,17 +22,17 @@ export interface KeyWriterOptions {
 
 type Found = NonNullable<RestoreState["found"]>;
 
-/** What became of some keys. */
+/** The result of writing some keys. */
 export interface Written {
   readonly keys: number;
   readonly kept: number;
   readonly refused: number;
   readonly problems: readonly string[];
-  /** Why it makes no sense to go on. */
+  /** The error that ends the restore. */
   readonly failure: string | undefined;
 }
 
-/** Looks for keys in the cluster and writes them, as the user may. */
+/** Looks up and writes keys in the cluster, with the permissions of the user. */
 export class KeyWriter {
   readonly #options: KeyWriterOptions;
 
@@ -114,7 +114,7 @@ export class KeyWriter {
     return isAllowed(["restore", key, "0", ""]) && (db === 0 || isAllowed(["select", `${db}`]));
   }
 
-  /** Runs commands, and again those that came in a bad moment. */
+  /** Runs commands, and retries those that fail with a temporary error. */
   async #run(
     commands: readonly (readonly Bytes[])[],
     options: ExecuteOptions,

@@ -54,7 +54,7 @@ export class NewDirectory {
     return this.storage.close();
   }
 
-  /** Takes a whole state.db at this path in the directory of the snapshots. */
+  /** Installs the complete state.db at this path, which is in the snapshot directory. */
   async take(path: string, described: Omit<SnapshotInfo, "bytes">): Promise<void> {
     const { disk, snapshots } = this.storage;
     syncFile(disk, path);
@@ -118,14 +118,14 @@ export async function installCopy(
   );
 }
 
-/** Puts a snapshot in place of the data. */
+/** Replaces the data with a snapshot. */
 async function put(storage: NodeStorage, info: SnapshotInfo): Promise<void> {
   storage.snapshots.adopt(info);
   storage.log.reset(metaOf(info));
   await storage.installSnapshot();
 }
 
-/** Lets the log begin behind all that was applied, which must be in state.db. */
+/** Starts the log after the last applied entry, which must be in state.db. */
 export async function endLog(storage: NodeStorage): Promise<void> {
   const { ops, log } = storage;
   const { index, term, configuration } = ops.applied;

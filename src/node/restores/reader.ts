@@ -16,7 +16,7 @@ import { SavedKeys, type SavedName } from "./saved_keys.ts";
 import { KeyVersions } from "./key_versions.ts";
 import type { RestoreOrder, RestoreTask } from "./task.ts";
 
-/** Values that are sent together: so many, or fewer when they are large. */
+/** The number of values that are sent together; fewer when they are large. */
 const BATCH_KEYS = 500;
 const BATCH_BYTES = 2 ** 20;
 /** With less memory than needed, Linux ends this process and not the node. */
@@ -80,7 +80,7 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   });
 }
 
-/** Reports the names, and the values once they are wanted. */
+/** Sends the names, and then the values once the node asks for them. */
 async function tell({ storage }: NewDirectory, task: RestoreTask, orders: Orders): Promise<void> {
   const { pattern, db } = task;
   const saved = new SavedKeys(storage);
@@ -100,7 +100,7 @@ async function tell({ storage }: NewDirectory, task: RestoreTask, orders: Orders
     let bytes = 0;
     const flush = async () => {
       if (batch.length > 0) await orders.after("values", String(page[0].db), ...batch);
-      // The values that were read are not wanted again.
+      // The values that were read are not needed again.
       if (bytes >= BATCH_BYTES) storage.ops.reload();
       batch = [];
       bytes = 0;
@@ -115,7 +115,7 @@ async function tell({ storage }: NewDirectory, task: RestoreTask, orders: Orders
   }
 }
 
-/** The lines of the node. */
+/** The orders of the node, one on each line. */
 class Orders {
   #text = "";
   #wake: (() => void) | undefined;
@@ -172,7 +172,7 @@ function letNodeGoFirst(): void {
     giveWay(true);
     writeFileSync("/proc/self/oom_score_adj", OOM_SCORE);
   } catch {
-    // Not on this system.
+    // This system has no such file.
   }
 }
 

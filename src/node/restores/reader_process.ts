@@ -10,7 +10,7 @@ export const READER_COMMAND = "read-backup-for-node";
 
 const QUOTED_CHARS = 500;
 
-/** The process that reads a backup: the same program once more, with memory of its own. */
+/** The process that reads a backup: a second instance of this program, with memory of its own. */
 export class ReaderProcess {
   readonly #child: ChildProcess;
   readonly #ended: Promise<string>;
@@ -35,7 +35,7 @@ export class ReaderProcess {
     this.#line(JSON.stringify(task));
   }
 
-  /** What the process tells, until it is ended. Throws if it ends by itself. */
+  /** The messages of the process, until it is stopped. Throws if it exits by itself. */
   async *messages(): AsyncGenerator<Bytes[]> {
     const decoder = new RequestDecoder();
     for await (const chunk of this.#child.stdout!) {
@@ -51,7 +51,7 @@ export class ReaderProcess {
     this.#line(order);
   }
 
-  /** Ends the process, which leaves its directory. */
+  /** Stops the process. Its directory remains. */
   async end(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.#ended;

@@ -11,13 +11,13 @@ import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
 import { entryTimeMs } from "../backups/source.ts";
 
-/** state.db is written after so many bytes of entries. */
+/** state.db is written after this many bytes of entries. */
 const FLUSH_BYTES = 32 * 1024 * 1024;
 
 /** Where the replay ends: with the last entry up to an index, or up to a time of day. */
 export type Moment = { readonly index: number } | { readonly timeMs: number } | "latest";
 
-/** Is told of each entry before it is applied, and of the keys that it changes. */
+/** Called with each entry before it is applied, and with the keys that it changes. */
 export interface ReplayObserver extends TouchListener {
   begins(entry: Entry, storage: NodeStorage): void;
 }
@@ -91,7 +91,7 @@ export class Replay {
     );
   }
 
-  /** Writes all to state.db. */
+  /** Flushes all changes to state.db. */
   flush(): void {
     this.#storage.ops.flushAll();
     this.#storage.ops.reload();

@@ -11,7 +11,7 @@ import { type Plan, plans, type Selection } from "./selection.ts";
 
 /** Memory for values when only some keys are wanted: it is needed beside a running node. */
 export const KEYS_CACHE_BYTES = 8 * 1024 * 1024;
-/** Garbage is collected after so many bytes of entries. */
+/** Garbage is collected after this many bytes of entries. */
 const COLLECT_BYTES = 4 * 1024 * 1024;
 
 export interface RestoreOptions extends Selection {
@@ -22,14 +22,14 @@ export interface RestoreOptions extends Selection {
   readonly logger: Logger;
   /** Memory for values; has a default. */
   readonly cacheBytes?: number;
-  /** Called with how large the data are before they are copied. It may throw. */
+  /** Called with the size of the data before they are copied. It may throw. */
   readonly needs?: (bytes: number) => void;
-  /** Called with how much of the snapshot is copied. */
+  /** Called with the number of bytes of the snapshot that are copied. */
   readonly copied?: (bytes: number, total: number) => void;
-  /** Called with the index that is reached, and of the last one in the backup. */
+  /** Called with the index that is reached, and the last index of the backup. */
   readonly progress?: (index: number, last: number) => void;
   readonly observer?: ReplayObserver;
-  /** Looks at the data before the directory is closed. */
+  /** Inspects the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export interface RestoredMoment {
   readonly timeMs: number;
 }
 
-/** A snapshot cannot be installed. An older one may do. */
+/** A snapshot cannot be installed. An older one may work. */
 class SnapshotError extends BackupError {
   override name = "SnapshotError";
 }

@@ -14,9 +14,9 @@ export interface RestoreFileOptions {
   readonly driver: SqliteDriverName | "auto";
   /** The beginning of the id of the cluster that the file must be from. */
   readonly cluster?: string;
-  /** Looks at the data before the directory is closed. */
+  /** Inspects the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
-  /** Called with how much of the file is read. */
+  /** Called with the number of bytes that are read. */
   readonly progress?: (bytes: number, total: number) => void;
 }
 

@@ -12,7 +12,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 
-/** The keys that are looked at for one page. */
+/** The number of keys that one page examines. */
 const PAGE_KEYS = 1000;
 
 /** A key of restored data, without its value. */

@@ -4,8 +4,8 @@ import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import type { Selection } from "./selection.ts";
 
 /**
- * What a node asks of the process that reads a backup. It goes through a pipe, where no list of
- * processes shows the key.
+ * What a node asks of the process that reads a backup. It goes through a pipe, so that no process
+ * list shows the encryption key.
  */
 export interface RestoreTask {
   readonly place: Omit<BackupPlace, "keys">;

@@ -63,9 +63,7 @@ const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
 /** Pause between checks whether the log is written, before a snapshot replaces it. */
 const WRITE_WAIT_MS = 5;
-/**
- * For so long after its last question, the log that follows its snapshot is kept for a fed node.
- */
+/** The log after a fed node's snapshot is kept for this long after its last request. */
 const FED_HOLD_MS = 10_000;
 /** How long RAFT.SNAPSHOT waits until state.db has all applied entries. */
 const FLUSH_WAIT_MS = 30_000;
@@ -340,7 +338,7 @@ export class Snapshots implements SnapshotService {
     this.#server!.snapshotInstalled(index);
   }
 
-  /** Resets the log to the snapshot, for good. Returns false if the disk has no space now. */
+  /** Resets the log to the snapshot, durably. Returns false if the disk has no space now. */
   #resetLog(snapshot: SnapshotMeta): boolean {
     if (this.#isStopped) return true;
     try {

@@ -13,7 +13,7 @@ const RESERVES_KEPT = 2;
 const HELD_SHARE_KEPT = 1 / 4;
 /** Snapshots that hold less than this share of the reserve are not the cause of a shortage. */
 const HARMLESS_SHARE = 1 / 4;
-/** After snapshots are given up, checkpoints get this time to empty the -wal file. */
+/** After snapshots are closed, checkpoints get this time to empty the -wal file. */
 const RECOVERY_MS = 2000;
 
 export interface SnapshotSourceOptions {
@@ -25,7 +25,7 @@ export interface SnapshotSourceOptions {
   readonly onMade: () => void;
 }
 
-/** Opens snapshots of this node's data, and gives them up before they fill the disk. */
+/** Opens snapshots of this node's data, and closes them before they fill the disk. */
 export class SnapshotSource {
   /** The snapshot that is being made needs the log after this index. */
   hold = Infinity;
@@ -61,7 +61,7 @@ export class SnapshotSource {
     return await made;
   }
 
-  /** Gives up all snapshots. Resolves when nothing reads state.db for them any more. */
+  /** Closes all snapshots. Resolves when nothing reads state.db for them any more. */
   async giveUp(reason: string): Promise<void> {
     const { maker } = this.#options.storage;
     maker.giveUp(reason);

@@ -10,8 +10,8 @@ export interface DurableClaimsOptions {
 }
 
 /**
- * An entry counts as durable when its own write ends, not when the write of an earlier entry in its
- * place does: a truncation takes back the credit of writes in progress.
+ * An entry counts as durable when its own write ends, not when the write of an earlier entry at its
+ * index does: a truncation invalidates writes in progress.
  */
 export class DurableClaims {
   readonly #options: DurableClaimsOptions;

@@ -18,7 +18,7 @@ export class FollowerClaims {
   #compared = 0;
   /** "from/term/preVote" of requests for a vote: what the candidate's log lacks; "": nothing. */
   readonly #lacking = new Map<string, string>();
-  /** The last term whose leader has told this node to stand for election. */
+  /** The last term whose leader has asked this node to stand for election. */
   #reportedIn = 0;
 
   /** Observes what goes into the core and comes out of it. */

@@ -13,7 +13,7 @@ export interface LeaderClaimsOptions {
 /** A leader must have stepped down after this many election timeouts, with space for delays. */
 const TIMEOUTS = 3;
 
-/** A transfer may take so many round trips to the farthest voter (docs/cluster.md). */
+/** A transfer may take this many round trips to the farthest voter (docs/cluster.md). */
 const TRANSFER_ROUND_TRIPS = 5;
 
 const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_response"]);
@@ -34,7 +34,7 @@ export class LeaderClaims {
   #sinceMs = 0;
   /** Since when the leader has been handing over. */
   #transferMs = Infinity;
-  /** Identifies the leader's time in office with the same voters. */
+  /** Identifies the leader's leadership with the same voters. */
   #leadership = "";
 
   /** Observes what goes into the core. */
@@ -74,7 +74,7 @@ export class LeaderClaims {
     const status = raft.status();
     const { role, term, configuration, transferTarget, patienceMs } = status;
     this.#transferMs = transferTarget === 0 ? Infinity : Math.min(this.#transferMs, this.#nowMs);
-    // The leader itself may be the one that is far from the target: its patience is that for the
+    // The leader itself may be the one that is far from the target: its timeout is that for the
     // nearest majority.
     const limitMs = Math.max(patienceMs, TRANSFER_ROUND_TRIPS * raft.farthestMs);
     if (this.#nowMs - this.#transferMs > 2 * limitMs) {

@@ -49,7 +49,7 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   const { requestTimeoutMs } = rules;
   // By default, an idle snapshot is kept for longer than any run lasts.
   const snapshotIdleMs = requestTimeoutMs % 3 === 0 ? 50 + requestTimeoutMs / 2 : undefined;
-  // In a fifth of the seeds, regions are as far apart as the time-outs of requests allow.
+  // In a fifth of the seeds, regions are as far apart as the timeouts of requests allow.
   const regionMs = requestTimeoutMs % 5 === 0
     ? Math.min(electionTimeoutMs / 4, requestTimeoutMs / 12)
     : 0;

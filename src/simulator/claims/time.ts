@@ -6,7 +6,7 @@ const RESTART_MS = 50;
 /** Nodes that know log time may stay this far from a leader that had to guess it. */
 const GUESSED_MS = 500;
 
-/** The date of an entry, beside true time. */
+/** The date of an entry, and the true time. */
 interface Point {
   readonly atMs: number;
   /** How far log time has fallen behind true time since the start. */
@@ -20,7 +20,7 @@ interface Point {
 export class TimeClaims {
   /** How far clocks drift apart, as a share. */
   drift = 0;
-  /** Between regions: a node hears log time so much later, and may be the first to lead. */
+  /** Between regions: a node hears log time this much later, and may be the first to lead. */
   distanceMs = 0;
   readonly #violate: (invariant: string, detail: string) => void;
   #start: { readonly logTimeMs: number; readonly atMs: number } | undefined;
@@ -35,7 +35,7 @@ export class TimeClaims {
     this.#violate = violate;
   }
 
-  /** The leader of `term` could not tell how long all machines were off: time counts from here. */
+  /** The leader of `term` did not know how long all machines were off: time counts from here. */
   unknown(term: number): void {
     if (term < this.#termMin) return;
     this.#termMin = this.#guessedIn = term;
@@ -46,7 +46,8 @@ export class TimeClaims {
 
   /**
    * The leader of `term` has the log time that was guessed in an earlier term. If the cluster has
-   * used another one since, and all machines that knew of it are off, this leader cannot tell.
+   * used another one since, and all machines that knew of it are off, this leader cannot detect
+   * that.
    */
   inherited(term: number, guessedIn: number): void {
     if (term < this.#termMin || guessedIn === this.#guessedIn) return;

@@ -29,7 +29,7 @@ export interface ClientRules {
   readonly dbs: readonly number[];
 }
 
-/** A client: one connection at a time, requests one after the other, or a few at once. */
+/** A client: one connection at a time, requests in sequence, or a few at once. */
 export class SimClient {
   readonly #world: World;
   readonly #workload: Workload;
@@ -83,8 +83,8 @@ export class SimClient {
   }
 
   /**
-   * Opens a connection on which requests are sent, each behind those before it. With `isTracking`,
-   * it caches what it reads.
+   * Opens a connection on which requests are sent, in a pipeline. With `isTracking`, it caches what
+   * it reads.
    */
   static stream(
     world: World,
@@ -180,7 +180,7 @@ interface Kept {
   readonly at: number;
 }
 
-/** A client must be told of a change within this many checks. */
+/** A client must be notified of a change within this many checks. */
 const HEARING_MS = 50;
 const HEARING_LOOKS = 3;
 
@@ -203,12 +203,12 @@ class SimSession extends Session {
   /** What the next EXEC is checked against: since when each key is watched. */
   #held = new Map<Bytes, Position>();
   #snapshots = 0;
-  /** By key, the text that the client was told last; and how often it was told to forget keys. */
+  /** By key, the text that the client read last; and the number of invalidations. */
   readonly #kept = new Map<Bytes, Kept>();
   #told = 0;
   /** When the oldest request became the oldest. */
   #oldestMs = 0;
-  /** A stale read may not be older than this place in the log. */
+  /** A stale read may not be older than this position in the log. */
   #staleFloor = 0;
 
   constructor(world: World, workload: Workload, node: SimNode, process: Process) {
@@ -263,7 +263,7 @@ class SimSession extends Session {
     this.process.enter(() => this.release());
   }
 
-  /** The client caches what it reads, and is told when that changes. */
+  /** The client caches what it reads, and is notified when that changes. */
   track(): void {
     const rules = { bcast: false, optin: false, optout: false, noloop: false };
     this.node.server?.connections.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
@@ -271,7 +271,9 @@ class SimSession extends Session {
     this.#world.trackers.add(this);
   }
 
-  /** The node has applied an entry: the client must be told of the cached keys that it changed. */
+  /**
+   * The node has applied an entry: the client must be notified of the cached keys that it changed.
+   */
   changed(index: number, changes: readonly Change[]): void {
     for (const { kind, key } of changes) {
       if (kind === "swap") continue;
@@ -325,7 +327,7 @@ class SimSession extends Session {
     }
     if (this.closed) return;
     if (operation.argv[0] === "WATCH") {
-      // The WATCH may still take place, and nobody can tell what it would watch.
+      // The WATCH may still take place, and it is unknown what it would watch.
       if (reply instanceof ErrorReply) return this.close();
       this.#watches(operation);
     }

@@ -41,13 +41,13 @@ export interface Operation {
   readonly db: number;
   readonly token: string;
   readonly consistency: Session["consistency"];
-  /** When the request was sent, somebody knew of everything up to this place. */
+  /** When the request was sent, everything up to this position was known to some client. */
   floor: Position;
   /** The index that its node had applied when it took the request. */
   takenAt: number;
   /** The index that the data must have at least, by the age that the read allows. */
   indexMin?: number;
-  /** Whether it is a part of a transaction, whose EXEC tells the outcome. */
+  /** Whether it is a part of a transaction, whose EXEC reports the outcome. */
   readonly isPart?: boolean;
   /** The keys that a transaction reads before it writes, if it does. */
   readonly reads?: readonly Bytes[];
@@ -82,7 +82,7 @@ export class Workload {
   #next = 1;
   /** Requests with idempotency keys, to be repeated. */
   readonly #sentOnce: (Operation | undefined)[] = [];
-  /** The last place whose effect somebody has been told. */
+  /** The last position whose effect a client has seen. */
   #known: Position = 0;
   /** How far the cluster and its clients were when requests were sent, oldest first. */
   readonly #before: { readonly atMs: number; readonly known: Position; readonly commit: number }[] =
@@ -235,7 +235,7 @@ export class Workload {
     this.#truth.violate("stale reads are within their age", what);
   }
 
-  /** A client watches a key as it was at a place, which must not be in the client's past. */
+  /** A client watches a key as it was at a position, which must not be in the client's past. */
   watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
     const { reference } = this.#truth;
     reference.watches(db, key, version, at);
@@ -279,7 +279,7 @@ export class Workload {
     this.#truth.violate("WAIT counts those that hold it", what);
   }
 
-  /** Checks a reply. Returns the first place that it may come from. */
+  /** Checks a reply. Returns the first position that it may come from. */
   answered(operation: Operation, reply: string, staleFloor: number): number {
     const { counts } = this;
     if (operation.isPart || FREE_DBS.includes(operation.db)) return 0;
@@ -421,7 +421,7 @@ export class Workload {
     return found;
   }
 
-  /** The first place from `from` on at which the keys have exactly these values. */
+  /** The first position from `from` on at which the keys have exactly these values. */
   #firstMatch(
     histories: readonly (readonly Version[])[],
     reply: string,

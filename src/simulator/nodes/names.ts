@@ -15,8 +15,8 @@ export const NO_NAMES: Names = {
 };
 
 /**
- * What the nodes that found a cluster are told of each other: their addresses, or a name. Sets what
- * DNS says in this world.
+ * What the nodes that found a cluster know of each other: their addresses, or a name. Sets what DNS
+ * says in this world.
  */
 export function listOrName(
   places: readonly string[],

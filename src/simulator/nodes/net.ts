@@ -12,7 +12,7 @@ export interface NetRules {
   latencyMsMax: number;
   /** The machines are in three regions: this is added between two of them. */
   regionMs: number;
-  /** A frame may take much longer, and delay all frames behind it. */
+  /** A frame may take much longer, and delay all frames after it. */
   spikeShare: number;
   spikeMsMax: number;
   loseShare: number;
@@ -44,7 +44,7 @@ const ECHO_MS_MAX = 300;
 const DAMAGE_SHARE = 0.1;
 const CONNECT_TIMEOUT_MS = 1000;
 const FRAME_TYPE_AT = 4;
-/** Share of the reads that end within a frame or behind its header, and the rest's delay. */
+/** Share of the reads that end within a frame or after its header, and the rest's delay. */
 const CUT_SHARE = 0.05;
 const CUT_EARLY = 8;
 const UNREAD_MS_MAX = 2;
@@ -294,12 +294,12 @@ export class SimSocket implements PeerSocket {
     this.#close?.();
   }
 
-  /** Reports both ends that the connection has ended, though both processes live. */
+  /** Informs both ends that the connection has ended, though both processes live. */
   reset(): void {
     this.#breakLater();
   }
 
-  /** The process is dead. With `isSilent`, its machine is too, and tells nobody. */
+  /** The process is dead. With `isSilent`, its machine is too, and closes no connection. */
   died(isSilent: boolean): void {
     if (this.#isOver) return;
     this.#isOver = true;

@@ -35,7 +35,7 @@ export const PEER_PORT = 1;
 export const SETTLES = "settles";
 /** After less silence, a connection must stay: it gets three pings, one every two seconds. */
 const SILENCE_MS_MIN = 2000;
-/** Time for work in progress when a process is told to end. */
+/** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
 
 /** One machine with the production code of a node on it. */

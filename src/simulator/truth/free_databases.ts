@@ -3,7 +3,7 @@ import type { NodeStorage } from "../../../src/server/node_storage.ts";
 import { FREE_KEYS } from "../workload/free_databases.ts";
 import { keyText } from "./key_text.ts";
 
-/** Databases in which anything goes: no reference follows them, but the nodes are compared. */
+/** Databases that get arbitrary commands: no reference follows them, but the nodes are compared. */
 export const FREE_DBS: readonly number[] = [2, 3];
 
 /** The text of a key from an entry on; undefined: nobody has looked. */

@@ -4,7 +4,9 @@ import { endOf, type Reference, type Version, versionAt } from "./reference.ts";
 import { collectionText, sizeOf } from "./reference_collections.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
 
-/** A key, "db/key", that a node has not as the log says, or "some keys"; undefined: none. */
+/**
+ * A key, "db/key", that differs on a node from what the log says, or "some keys"; undefined: none.
+ */
 export function wrongKey(reference: Reference, { ops }: NodeStorage): string | undefined {
   const expected = reference.behind(ops.applied.index);
   for (const db of [0, 1]) expected.delete(`${db}/${CHANCE_KEY}`);

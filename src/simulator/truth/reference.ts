@@ -10,7 +10,7 @@ import { changeKey, type ReferenceKeys } from "./reference_keys.ts";
 import { calledBy, DEFECT_KEY } from "../workload/commands.ts";
 import { type Origin, ReferenceWaiters, type Waiter, waitName } from "./reference_waiters.ts";
 
-/** The place of a command in the log: the entry's index, plus its place there as a fraction. */
+/** The position of a command in the log: the entry's index, plus its number there as a fraction. */
 export type Position = number;
 
 /** The most commands that one entry may have. */
@@ -51,8 +51,8 @@ const NO_EXPIRY = Infinity;
 const NO_KEYS: ReadonlySet<string> = new Set();
 
 /**
- * The meaning of the committed log, told by another program than the one under test: few commands,
- * plain Maps, every version kept.
+ * The meaning of the committed log, computed by a second implementation: few commands, plain Maps,
+ * every version kept.
  */
 export class Reference {
   readonly outcomes = new Map<string, Outcome>();
@@ -148,7 +148,7 @@ export class Reference {
     return argv;
   }
 
-  /** A client was told that this command was not done, and never will be. */
+  /** A client got the reply that this command was not done, and never will be. */
   neverDone(token: string): void {
     this.#never.add(token);
     if (this.outcomes.has(token)) this.#violate("an error tells the truth", `${token} was done`);
@@ -187,7 +187,7 @@ export class Reference {
       after?.value !== undefined && before?.expireAtMs !== after.expireAtMs;
   }
 
-  /** A client watches a key, which had this version (0: it did not exist) at a place. */
+  /** A client watches a key, which had this version (0: it did not exist) at a position. */
   watches(db: number, key: Bytes, version: number, at: Position): void {
     const found = versionAt(this.versions(db, key), at);
     const name = `${db}/${key} ${version}`;
@@ -395,17 +395,17 @@ export class Reference {
   }
 }
 
-/** The last place in an entry. */
+/** The last position in an entry. */
 export function endOf(index: number): Position {
   return index + 1 - 1 / COMMANDS_MAX;
 }
 
-/** The place right before another one. */
+/** The position right before another one. */
 export function justBefore(at: Position): Position {
   return at - 1 / COMMANDS_MAX;
 }
 
-/** The version in effect at a place. */
+/** The version in effect at a position. */
 export function versionAt(versions: readonly Version[], at: Position): Version | undefined {
   let low = 0;
   let high = versions.length;

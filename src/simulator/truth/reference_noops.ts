@@ -5,7 +5,7 @@ import type { Version } from "./reference.ts";
 /** A reply that says that nothing was there to be changed. */
 export const NOTHING_DONE = /^(nil|:0)$/;
 
-/** Commands that need no place in the log where they change nothing. */
+/** Commands that need no log entry where they change nothing. */
 const MAY_BE_NOOP = /^(SET|DEL|PEXPIRE|PERSIST|LPOP|RPOP|LREM|SADD|SREM|HDEL|ZADD|ZREM)$/;
 
 /** The keys of a write that may change nothing; undefined for all other commands. */

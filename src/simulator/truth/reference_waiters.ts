@@ -18,7 +18,7 @@ export interface Waiter extends Origin {
 export class ReferenceWaiters {
   #waiters: Waiter[] = [];
   #last = 0;
-  /** By a command's name in the log: the place that it keeps when it is blocked again. */
+  /** By a command's name in the log: the queue position that it keeps when it is blocked again. */
   readonly #places = new Map<string, number>();
 
   get all(): readonly Waiter[] {
@@ -72,7 +72,7 @@ function nameInLog({ node, incarnation, sequence }: Origin): string {
   return `${node}/${incarnation}/${sequence}`;
 }
 
-/** The time-out of a blocking command identifies it. */
+/** The timeout of a blocking command identifies it. */
 export function waitName(argv: readonly Bytes[]): string {
   return `wait ${argv[argv.length - 1]}`;
 }

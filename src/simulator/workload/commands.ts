@@ -18,7 +18,7 @@ const WATCHED = [WAITED_KEY, WAITED_TOO, "v0", "v1"];
 export const CHANCE_KEY = "u0";
 /** Every command that writes this key throws, on every node, like a defect of the program. */
 export const DEFECT_KEY = "defect";
-/** Keys for reads. Their first letter tells their kind. */
+/** Keys for reads. Their first letter gives their kind. */
 const STRINGS = ["r0", "r1", "r2", "r3", "v0", "v1", "c0", "c1", "l0", "l1"];
 /** Reads of whole collections. */
 const READS: readonly (readonly Bytes[])[] = [
@@ -199,7 +199,7 @@ export function waitedKey(random: Prng): Bytes {
   return random.next() < 0.7 ? WAITED_KEY : WAITED_TOO;
 }
 
-/** A blocking pop. Each has another time-out, which identifies it. */
+/** A blocking pop. Each has another timeout, which identifies it. */
 export function waitWords(
   random: Prng,
   token: string,

@@ -184,7 +184,7 @@ function scriptWords(random: Prng, letter: string, key: Bytes): Bytes[] {
     n: "'INCR',KEYS[1]",
     j: `'JSON.ARRAPPEND',KEYS[1],'$.a','"'..string.rep('x',ARGV[2])..'"'`,
   };
-  // Some take several blocks of places, or more rows than are deleted at a time.
+  // Some take several pages, or more rows than are deleted at a time.
   const isLarge = "hszx".includes(letter) && random.next() < 0.08;
   const count = String(1 + random.below(isLarge ? 300 : 30));
   const script = `for i=1,ARGV[1] do redis.pcall(${call[letter]}) end`;

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 
-/** Collections that are renamed, copied, moved and expire. Their first letter tells their type. */
+/** Collections that are renamed, copied, moved and expire. Their first letter gives their type. */
 const KEYS = ["a0", "a1", "k0", "k1", "m0", "m1", "y0", "y1"];
 const LIFE_MS_MAX = 1500;
 

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 
-/** Values that depend on a run's place in memory, and on how much it has taken. */
+/** Values that depend on a run's address in memory, and on how much it has taken. */
 const SEEN = "{collectgarbage('count'), tostring({}), #redis.call('PING')}";
 const REMAINS = "#redis.call('GET', KEYS[1] .. 'long')";
 

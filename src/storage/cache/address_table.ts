@@ -16,7 +16,9 @@ export class AddressTable {
   readonly #sizes = new Int32Array(1 << SHARD_BITS);
   #lengthMax = 2 * SLOTS_MIN;
 
-  /** The pairs among which a hash is. Probing begins at `firstIndex` and goes on by `nextIndex`. */
+  /**
+   * The pairs among which a hash is. Probing begins at `firstIndex` and continues by `nextIndex`.
+   */
   shardOf(hash: number): Int32Array {
     return this.#shards[hash >>> (32 - SHARD_BITS)];
   }

@@ -209,7 +209,7 @@ export class CacheRecord {
     this.segment.view.setFloat64(this.detailsAt + 16, value, true);
   }
 
-  /** How often SCAN had to restart because an element changed its place. */
+  /** How often SCAN had to restart because an element changed its position. */
   get turns(): number {
     return this.segment.view.getFloat64(this.detailsAt + 24, true);
   }

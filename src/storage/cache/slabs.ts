@@ -3,7 +3,9 @@ import { freeMemory } from "../../base/bytes.ts";
 import { CacheRecord, FREE } from "./record.ts";
 import { aligned, Segment } from "./segment.ts";
 
-/** An address is the number of a segment, followed by so many bits of the offset in units of 8. */
+/**
+ * An address is the number of a segment, followed by this many bits of the offset in units of 8.
+ */
 const OFFSET_BITS = 14;
 const SEGMENT_BYTES = 8 << OFFSET_BITS;
 const SEGMENTS_MAX = 2 ** (32 - OFFSET_BITS);

@@ -61,8 +61,8 @@ function elementAt(value: PagedValue, { places, keys }: InsertionOrder, at: numb
 }
 
 /**
- * Notes a new element. If the same log entry has removed it, it has changed its place unseen, and
- * iterations in progress must start again.
+ * Notes a new element. If the same log entry has removed it, it has changed its position unnoticed,
+ * and iterations in progress must start again.
  */
 export function noteAdded(value: PagedValue, key: number, name: Bytes, place: number): void {
   const record = value.edit();

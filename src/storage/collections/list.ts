@@ -16,7 +16,7 @@ export const GAP = 256;
 const SPREAD_MIN = 16;
 const SPREAD_GAP = 64;
 
-/** An access by index counts one unit of work for so many elements before it. */
+/** An access by index counts one unit of work for this many elements before it. */
 const PASSED_PER_UNIT = 2048;
 
 /** A list. */
@@ -192,7 +192,7 @@ export class PagedList extends PagedValue implements ListOperations {
     return removed;
   }
 
-  /** In version 1 of the state machine, the positions begin anew. They affect later versions. */
+  /** In version 1 of the state machine, the positions start over. They affect later versions. */
   override copyTo(other: this): void {
     if (this.context.stateVersion > 1) super.copyTo(other);
     else other.append(this.range(0, this.size - 1));

@@ -56,7 +56,7 @@ export interface CombinedInput {
   score(name: Bytes): number | undefined;
 }
 
-/** A hash. A field keeps its place when it is set again. */
+/** A hash. A field keeps its position when it is set again. */
 export interface HashOperations extends PagedOperations {
   /** The number of stored fields, including expired ones that are not removed yet. */
   readonly size: number;

@@ -21,7 +21,7 @@ export interface ConversionOptions {
 }
 
 const STEP_BYTES = 4 * 1024 * 1024;
-/** What a row counts towards the size of a transaction, beside its strings. */
+/** What a row counts towards the size of a transaction, in addition to its strings. */
 const ROW_BYTES = 100;
 const KEYS_PER_READ = 64;
 const REPORT_MS = 5000;
@@ -183,7 +183,7 @@ class Conversion {
     // The size of a long string was the number of its rows.
     assertStored(type === "string" || totals.size === old.size, "a value has all its elements");
     const { size, lastPlace } = totals;
-    // The memory of a document is counted as before, and only parsing would tell it.
+    // The memory of a document is counted as before, and only parsing would reveal it.
     const { elementBytes } = type === "ReJSON-RL" ? old : totals;
     this.#record.encoding = old.encoding;
     setDetails(this.#record, { ...old, size, lastPlace, elementBytes });

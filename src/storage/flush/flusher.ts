@@ -20,7 +20,7 @@ const REMOTE_BYTES_MIN = 4 * 1024 * 1024;
 /** The rows that are deleted between two checks of the clock. */
 const PURGED_PER_CHECK = 64;
 
-/** The state as of one applied index, beside the frozen records. One transaction writes it. */
+/** The state as of one applied index, except for the frozen records. One transaction writes it. */
 export interface FrozenState {
   readonly applied: Readonly<AppliedState>;
   readonly version: number;
@@ -200,7 +200,7 @@ export class StateFlusher {
   }
 
   /**
-   * Call this regularly. `isShort` tells whether the disk has little free space. If so, the files'
+   * Call this regularly. `isShort` says whether the disk has little free space. If so, the files'
    * unused space is given back when no other work is due, and if a checkpoint has space.
    */
   economize(isShort: boolean, retry: FlushRetry): void {

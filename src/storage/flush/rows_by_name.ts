@@ -6,7 +6,7 @@ import type { SqlDatabase, SqlValue } from "../sqlite/types.ts";
 import type { KeyType, NameRange } from "../types.ts";
 import { SLOT_STRIDE } from "./schema.ts";
 
-/** A row of `keys`: its place in the slot, and its name. */
+/** A row of `keys`: its id in the slot, and its name. */
 export interface NamedRow {
   readonly id: number;
   readonly key: Bytes;
@@ -38,7 +38,7 @@ export class RowsByName {
     this.#matching = both(matching, "AND instr(key, ?) > 0 ORDER BY key LIMIT +?");
   }
 
-  /** Up to `limit` rows of a range, behind the first `skipped` ones. It reads the index only. */
+  /** Up to `limit` rows of a range, after the first `skipped` ones. It reads the index only. */
   names(slot: number, kind: NameKind, range: NameRange, limit: number, skipped = 0): NamedRow[] {
     const bounds = boundsOf(kind, range);
     return this.#names[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, limit, skipped)
@@ -75,7 +75,7 @@ function boundsOf(kind: NameKind, { from, to }: NameRange): SqlValue[] {
 
 /**
  * The text that divides all texts as a name does. Texts are ASCII without NUL: any other character
- * is above them, and the next text behind "a" is "a\x01".
+ * is above them, and the next text after "a" is "a\x01".
  */
 function textAt(name: Bytes): string {
   const end = name.indexOf("\0");

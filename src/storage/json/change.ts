@@ -62,8 +62,8 @@ export function readChange(text: Bytes): JsonChange {
 }
 
 /**
- * Applies a change below the root. The place must exist, but for the last name of a "set". Returns
- * the additional memory in bytes. The document owns the values of the change afterwards.
+ * Applies a change below the root. The location must exist, but for the last name of a "set".
+ * Returns the additional memory in bytes. The document owns the values of the change afterwards.
  */
 export function applyChange(root: JsonValue, change: JsonChange): number {
   const { place } = change;
@@ -96,7 +96,7 @@ function remove(parent: JsonValue, last: Bytes | number): number {
   return -heldBytesOf(removed);
 }
 
-/** The value after the first `steps` steps of a place. */
+/** The value after the first `steps` steps of a location. */
 function valueAt(root: JsonValue, place: JsonPlace, steps: number): JsonValue {
   let value = root;
   for (let i = 0; i < steps; i++) {

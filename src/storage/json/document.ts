@@ -46,7 +46,7 @@ interface Parsed {
 
 /**
  * A JSON document. A change is stored as an entry of its own. When the changes have become as long
- * as the text, the text is written anew.
+ * as the text, the text is written again.
  */
 export class PagedJson extends PagedValue implements JsonOperations {
   readonly type = "ReJSON-RL";

@@ -249,7 +249,7 @@ export class JsonReader {
     this.#fail("invalid number", 1);
   }
 
-  /** Throws. The error's place is `ahead` characters after the current one. */
+  /** Throws. The error's position is `ahead` characters after the current one. */
   #fail(what: string, ahead: number): never {
     const before = this.#text.slice(0, this.at + ahead);
     const line = before.split("\n").length;

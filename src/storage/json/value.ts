@@ -27,7 +27,7 @@ const SCANNED_NAMES_MAX = 8;
 
 /**
  * An object whose members keep the order in which they were added. As in RedisJSON, the last member
- * takes the place of a removed one.
+ * takes the position of a removed one.
  */
 export class JsonObject {
   readonly names: Bytes[] = [];

@@ -3,8 +3,8 @@ import type { CacheRecord } from "../cache/record.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 
 /**
- * The ids of a slot's keys, which are their places in SCAN. It assigns ids to new keys, and finds
- * the keys that are not in SQL yet by their ids.
+ * The ids of a slot's keys, which are their positions in SCAN. It assigns ids to new keys, and
+ * finds the keys that are not in SQL yet by their ids.
  */
 export class CreatedKeys {
   /** The highest assigned id. */
@@ -31,7 +31,7 @@ export class CreatedKeys {
 
   /**
    * Assigns an id to a new key: the next one, or its old one if the same entry deleted the key.
-   * Clients never saw such a key missing, so it keeps its place.
+   * Clients never saw such a key missing, so it keeps its position.
    */
   add(name: Bytes, hash: number): number {
     const id = this.#left.size === 0 ? undefined : this.#left.get(name);

@@ -12,7 +12,7 @@ const GAPS_MAX = 4096;
 /** The most keys in a page. */
 const FOUND_MAX = 5000;
 
-/** The first name behind all that begin with a prefix; undefined if there is none. */
+/** The first name after all that begin with a prefix; undefined if there is none. */
 export function nameBehind(prefix: Bytes): Bytes | undefined {
   let end = prefix.length;
   while (end > 0 && prefix.charCodeAt(end - 1) === 0xff) end--;

@@ -19,7 +19,7 @@ function sizeOf(record: CacheRecord): KeySize {
   return { type, size: record.has(TREE) ? record.size : record.valueBytes };
 }
 
-/** The keys of one slot by place. Records in memory override the rows in SQL. */
+/** The keys of one slot by id. Records in memory override the rows in SQL. */
 export class KeyPages {
   readonly #tables: StateTables;
   readonly #slot: number;
@@ -90,7 +90,7 @@ export class KeyPages {
 
   /**
    * Up to `limit` keys with an id above `after`, ascending. The returned cursor is the `after` of
-   * the next page, or 0 at the end. It checks at most `limit` places, so a page may have few keys.
+   * the next page, or 0 at the end. It checks at most `limit` ids, so a page may have few keys.
    */
   up(after: number, limit: number): ScanPage {
     const { lastId, storedLastId } = this.#created;

@@ -9,7 +9,7 @@ const USES_MAX = 255;
 /** Entries of the table: at first, and at most (32 MiB). */
 const ENTRIES_MIN = 4096;
 const ENTRIES_MAX = 2 ** 22;
-/** The entries where one key may be. The one that was unused for longest is given up. */
+/** The entries where one key may be. The one that was unused for longest is replaced. */
 const WAYS = 4;
 /**
  * An entry has the seconds of the last use in its upper bits, and the counter in the lower ones.
@@ -27,7 +27,7 @@ export interface LastUse {
 }
 
 /**
- * How keys are used, for evictions: beside the data, on this node only. Records in memory hold
+ * How keys are used, for evictions: apart from the data, on this node only. Records in memory hold
  * their own use. This table holds that of keys that left memory, and of keys read on other nodes.
  * It knows keys by a hash of their name, whatever their database, so a few are taken for others.
  */
@@ -127,7 +127,7 @@ export class KeyUse {
     this.#table[at + 1] = ((usedAtS & TIME_MASK) << COUNTER_BITS) | uses;
   }
 
-  /** The index of a hash, or of the entry to give up for it. */
+  /** The index of a hash, or of the entry to replace for it. */
   #placeOf(hash: number): number {
     const table = this.#table;
     const first = ((hash >>> 1) * 2 * WAYS) % table.length;

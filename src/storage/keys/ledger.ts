@@ -18,7 +18,7 @@ export class Ledger {
   /** The seed for the index of the cache. */
   readonly hashSeed: number;
 
-  /** `before` is the ledger of a state that is given up. Its counts since the start are kept. */
+  /** `before` is the ledger of a state that is discarded. Its counts since the start are kept. */
   constructor(version: number, hashSeed: number, before?: Ledger) {
     this.version = version;
     this.hashSeed = hashSeed;

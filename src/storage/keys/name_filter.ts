@@ -1,4 +1,4 @@
-/** The first layer has at least so many words of 32 bits, each later one four times as many. */
+/** The first layer has at least this many words of 32 bits, each later one four times as many. */
 const WORDS_MIN = 4096;
 const GROWTH = 4;
 const WORDS_MAX = 2 ** 20;

@@ -6,8 +6,8 @@ const RANDOM_PAGE = 64;
 
 /**
  * Picks a key of a database by `random`, the same on every node. Keys have the same probability if
- * all fit on one page. Otherwise the key is one of those before a random place, which takes O(log
- * n). Keys after a gap of deleted ones are more likely then.
+ * all fit on one page. Otherwise the key is one of those before a random id, which takes O(log n).
+ * Keys after a gap of deleted ones are more likely then.
  */
 export function randomKeyOf(
   ops: RedisOperations,

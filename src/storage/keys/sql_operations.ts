@@ -440,7 +440,7 @@ export class SqlRedisOperations implements RedisOperations {
     this.#state.cache.evictAll();
   }
 
-  /** Gives back the memory of SQLite's page cache, for when the keys are not used. */
+  /** Releases SQLite's page cache, for an idle node. */
   shrinkMemory(): void {
     if (!this.#isReplacing && !this.#isClosed) this.#state.tables.sql.exec("PRAGMA shrink_memory");
   }

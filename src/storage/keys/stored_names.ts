@@ -3,10 +3,10 @@ import { SLOT_STRIDE } from "../flush/schema.ts";
 import { StateTables } from "../flush/tables.ts";
 import { NameFilter } from "./name_filter.ts";
 
-/** After so many lookups that found nothing, this many names are read: that takes less time. */
+/** After this many lookups that found nothing, a page of names is read: that takes less time. */
 const LOOKUPS_PER_PAGE = 256;
 export const NAMES_PER_PAGE = 1024;
-/** Deleted names stay in the filter. With more of them than others, it begins anew. */
+/** Deleted names stay in the filter. With more of them than others, it is rebuilt. */
 const GONE_MIN = 100_000;
 
 /**

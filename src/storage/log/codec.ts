@@ -21,7 +21,7 @@ const KIND_CODES: Readonly<Record<EntryKind, number>> = { normal: 0, noop: 1, co
 /**
  * Encodes the entries [from, to) as the data of one row: a version byte, and for each entry its
  * kind, the increase of its term, its length (both LEB128) and its bytes. `allocate` returns the
- * memory for so many bytes; by default it is new.
+ * memory for this many bytes; by default it is new.
  */
 export function encodeEntries(
   entries: readonly Entry[],
@@ -69,8 +69,8 @@ const position = new DataView(new ArrayBuffer(6 * 8));
 const positionBytes = new Uint8Array(position.buffer);
 
 /**
- * The CRC-32 of a row. It covers the position too, so that a row in the wrong place does not match.
- * Each log has its own `salt`, so that rows of other logs do not match either.
+ * The CRC-32 of a row. It covers the position too, so that a row at the wrong position does not
+ * match. Each log has its own `salt`, so that rows of other logs do not match either.
  */
 export function rowChecksum(salt: number, header: RowHeader, data: Uint8Array): number {
   position.setFloat64(0, header.first);

@@ -16,7 +16,7 @@ export const DATABASES_MAX = 16;
 const CHECKPOINT_SHARE = 1 / 4;
 /** A larger database is emptied in steps, as one statement would block the loop for too long. */
 const CLEAR_BYTES_MAX = 32 * 1024 * 1024;
-/** The least space that `reclaim` gives back: usually, and when the disk is nearly full. */
+/** The least space that `reclaim` frees: usually, and when the disk is nearly full. */
 const SHRINK_BYTES_MIN = 2 * 1024 * 1024;
 const SHRINK_BYTES_MIN_FULL = 64 * 1024;
 /** The errors of a process that cannot open another file. */

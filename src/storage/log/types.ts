@@ -66,7 +66,7 @@ export interface LogJob {
 export interface LogWriter {
   /** Called when a job or the writer has ended. */
   onDone: () => void;
-  /** Called when the writer was idle for long, and gives up what it holds until the next job. */
+  /** Called when the writer was idle for long, and releases its resources until the next job. */
   onRest?: () => void;
   /** For the rows of the next job. A writer without it gets rows with memory of their own. */
   readonly memory?: RowMemory;

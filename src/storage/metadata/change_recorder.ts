@@ -32,7 +32,7 @@ export interface Change {
 const KINDS: readonly ChangeKind[] = ["set", "del", "expired", "flush", "swap"];
 /** The memory for the changes of an entry that is kept for the next one. */
 const KEPT_BYTES = 64 * 1024;
-/** Up to so many changes of a command are compared one by one; more are found by a Set. */
+/** Up to this many changes of a command are compared one by one; more are found by a Set. */
 const COMPARED_MAX = 16;
 
 /**
@@ -89,7 +89,7 @@ export class ChangeRecorder {
     this.#forget();
   }
 
-  /** Whether a later change of the command takes the place of this one. */
+  /** Whether a later change of the command replaces this one. */
   #comesAgain(at: number): boolean {
     for (let later = at + 1; later < this.#count; later++) {
       if (this.#marks[later] !== this.#marks[at] || this.#keys[later] !== this.#keys[at]) continue;

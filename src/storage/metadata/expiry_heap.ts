@@ -64,7 +64,7 @@ export class ExpiryHeap<T extends ExpiryItem> {
     return due;
   }
 
-  /** Moves `record` up from the free place at `at`. */
+  /** Moves `record` up from the free slot at `at`. */
   #rise(at: number, record: T, dueAtMs: number, id: number): void {
     while (at > 0) {
       const parentAt = (at - 1) >> CHILD_BITS;
@@ -75,7 +75,7 @@ export class ExpiryHeap<T extends ExpiryItem> {
     this.#put(at, record, dueAtMs, id);
   }
 
-  /** Moves the free place at `at` down until an item with this time and id fits or must rise. */
+  /** Moves the free slot at `at` down until an item with this time and id fits or must rise. */
   #sink(at: number, dueAtMs: number, id: number): number {
     const keys = this.#keys;
     for (;;) {

@@ -56,7 +56,7 @@ export class PiecesTable implements SideTable {
     return this.#frozenBytes;
   }
 
-  /** Pieces that have their rows do not count: nobody may ever send the rest. */
+  /** Pieces that have their rows do not count: the rest may never arrive. */
   get isUnfinished(): boolean {
     for (const { pieces } of this.#unfinished.values()) {
       if (pieces.length > 0 && !pieces[pieces.length - 1].isFrozen) return true;

@@ -10,7 +10,7 @@ export interface SourceState {
   readonly port: number;
   /** The source's replication id; "" before the first full sync. */
   readonly id: Bytes;
-  /** The place in the source's stream up to which the data have all its commands. */
+  /** The offset in the source's stream up to which the data have all its commands. */
   readonly offset: number;
   /** The database that is selected there. */
   readonly db: number;
@@ -42,7 +42,7 @@ const NONE: SourceState = {
 };
 
 /**
- * REPLICAOF is a part of the state, so each leader goes on where the one before has ended. It is
+ * REPLICAOF is a part of the state, so each leader continues where the one before has ended. It is
  * kept among the settings, as one more.
  */
 export class SourceTable {
@@ -73,7 +73,7 @@ export class SourceTable {
     return this.state.host !== "";
   }
 
-  /** The cluster follows nobody from now on. */
+  /** The cluster has no source from now on. */
   leave(): void {
     const { run, loads } = this.state;
     this.update({ ...NONE, run: run + 1, loads });

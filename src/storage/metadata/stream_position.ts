@@ -4,7 +4,7 @@ import type { SettingsTable } from "./settings.ts";
 export interface StreamPosition {
   /** Counts the streams. Each has a replication id of its own. */
   readonly run: number;
-  /** Whether entries add to the stream: somebody follows it, or did lately. */
+  /** Whether entries add to the stream: a Redis replica reads it, or did recently. */
   readonly isOn: boolean;
   /** The bytes of the stream. */
   readonly offset: number;

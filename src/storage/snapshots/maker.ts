@@ -68,7 +68,7 @@ export class SnapshotMaker {
     for (const snapshot of this.#open) snapshot.giveUp(reason);
   }
 
-  /** Call it before state.db is closed for good. */
+  /** Call it before state.db is closed permanently. */
   stop(): void {
     this.#isStopped = true;
     this.giveUp("the node stops");

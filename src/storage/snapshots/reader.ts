@@ -106,7 +106,7 @@ export class SnapshotReader {
     if (await this.#snapshot.hash(clock) !== this.info.sha256) throw this.reportDamage();
   }
 
-  /** Gives up a snapshot whose bytes do not match its hash, for all readers. */
+  /** Discards a snapshot whose bytes do not match its hash, for all readers. */
   reportDamage(): SnapshotGivenUp {
     const reason = "it has changed on this disk";
     this.#snapshot.giveUp(reason);

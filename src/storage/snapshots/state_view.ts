@@ -16,7 +16,7 @@ export interface ViewedDatabase {
 const CACHE_BYTES = 2 * 1024 * 1024;
 
 /**
- * Reads state.db as of one applied index on a connection of its own, while the state goes on
+ * Reads state.db as of one applied index on a connection of its own, while the state continues
  * changing. Until `close`, the -wal file cannot be reused and grows.
  */
 export class StateView {

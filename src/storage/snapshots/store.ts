@@ -18,7 +18,7 @@ export class SnapshotStore {
 
   /**
    * Finds the snapshot in `directory` at the log's snapshot position, or else the newest one.
-   * Removes all others and unfinished ones. A newer one may exist if it was given up for the other
+   * Removes all others and unfinished ones. A newer one may exist if it was discarded for the other
    * (see `adopt`) and a power failure undid its removal.
    */
   constructor(directory: string, disk: Disk = SYSTEM_DISK, log?: Position) {

@@ -143,8 +143,8 @@ class Statement implements SqlStatement {
 const NO_BYTES = new Uint8Array(new ArrayBuffer(1), 0, 0);
 
 /**
- * Node.js 22 binds empty bytes as NULL if there is no memory behind them, as in those that another
- * thread has sent.
+ * Node.js 22 binds empty bytes as NULL if there is no memory allocated for them, as in those that
+ * another thread has sent.
  */
 function bindable(params: SqlValue[]): SqlValue[] {
   for (let at = 0; at < params.length; at++) {

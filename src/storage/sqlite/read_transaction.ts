@@ -1,6 +1,6 @@
 import { type SqlDatabase, SqliteError } from "./types.ts";
 
-/** So many reads run by themselves first: a transaction costs as much as it saves for one. */
+/** This many reads run by themselves first: a transaction costs as much as it saves for one. */
 const ALONE_READS = 2;
 
 /**

@@ -31,7 +31,7 @@ import {
   type StreamGroup,
 } from "./types.ts";
 
-/** What maxmemory counts for a group, a consumer or a pending entry, beside its name. */
+/** What maxmemory counts for a group, a consumer or a pending entry, in addition to its name. */
 export const GROUP_ITEM_BYTES = 2 * ELEMENT_BYTES;
 
 /** A consumer group. Like its stream, it is a handle without data of its own. */

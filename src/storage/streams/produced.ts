@@ -31,7 +31,7 @@ export interface ProducedCounts {
 }
 
 export interface ProducedContents extends ProducedLimits, ProducedCounts {
-  /** By place. */
+  /** In the order of insertion. */
   readonly ids: readonly ProducedId[];
 }
 

@@ -83,7 +83,7 @@ export interface StreamGroup {
   /** Removes a pending entry. Returns false when it was not pending. */
   acknowledge(id: StreamId): boolean;
 
-  /** Takes an entry from its consumer, and keeps it pending behind those released before. */
+  /** Takes an entry from its consumer, and keeps it pending after those released before. */
   release(id: StreamId, deliveries: Uint64): void;
   /** The released entries, in the order of their release. */
   released(): Iterable<PendingEntry>;

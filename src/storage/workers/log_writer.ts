@@ -36,7 +36,7 @@ const SHARED_BYTES = 4.25 * 1024 * 1024;
 /** Runs the jobs on a worker with its own connection. The worker starts with the first job. */
 export class WorkerLogWriter implements LogWriter {
   onDone = (): void => {};
-  /** Without it, the worker never rests. */
+  /** Without it, the worker is never stopped. */
   onRest: (() => void) | undefined;
   readonly #idle: IdleTimer;
   /** Resolves when the workers that have rested have closed the file. */
@@ -94,7 +94,7 @@ export class WorkerLogWriter implements LogWriter {
     this.#memory = undefined;
     this.#resting = this.#resting.then(() => closed);
     this.onRest?.();
-    // The end of the last job may not have been noticed, and that worker does not tell any more.
+    // The end of the last job may not have been noticed, and that worker no longer reports it.
     this.onDone();
   }
 

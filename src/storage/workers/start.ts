@@ -2,8 +2,9 @@ import { URL } from "node:url";
 import { Worker } from "node:worker_threads";
 
 /**
- * Starts a worker beside the file whose `import.meta.url` is given, by default one of this folder.
- * Workers are JavaScript in the package and in executables, and stand all beside the program.
+ * Starts a worker from the folder of the file whose `import.meta.url` is given, by default this
+ * one. In the package and in executables, all workers are JavaScript files in the folder of the
+ * program.
  */
 export function startWorker(
   name: `${string}_worker.ts`,
