@@ -24,7 +24,7 @@ import { LISTED } from "./data/loads.ts";
 import { benchGrowth } from "./growth.ts";
 import { benchHttp } from "./http.ts";
 import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
-import { benchMillionKeys } from "./million_keys.ts";
+import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
 import { benchLargeKeys } from "./large_keys.ts";
 import { benchMixes } from "./mixes.ts";
 import { type Memory, renderTable, type Row, rowName, type Sample, summarize } from "./report.ts";
@@ -33,7 +33,9 @@ import type { Side } from "./report.ts";
 import { benchStart } from "./start.ts";
 import { benchStalls } from "./stalls.ts";
 import { benchSlowDisk } from "./slow_disk.ts";
+import { benchScaling } from "./scaling.ts";
 import { benchTls } from "./tls.ts";
+import { benchUncached } from "./uncached.ts";
 
 const ROUNDS = 3;
 const CLIENTS = 50;
@@ -48,8 +50,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover.
-BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md tells the rest.`;
+--failover, --uncached, --scaling, --bulk.
+BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
 type RowsOf = "strings" | "scripts" | "streams";
@@ -229,6 +231,9 @@ async function main(): Promise<void> {
       stalls: { type: "boolean", default: false },
       backups: { type: "boolean", default: false },
       files: { type: "boolean", default: false },
+      uncached: { type: "boolean", default: false },
+      scaling: { type: "boolean", default: false },
+      bulk: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
       costs: { type: "boolean", default: false },
       "large-keys": { type: "boolean", default: false },
@@ -290,6 +295,15 @@ async function main(): Promise<void> {
   }
   if (values.files) {
     console.log(`\n${await benchFiles(values.quick ? 0.2 : 1)}`);
+    return;
+  }
+  if (values.uncached) return console.log(`\n${await benchUncached()}`);
+  if (values.scaling) {
+    console.log(`\n${await benchScaling(values.quick ? 100_000 : 1_000_000)}`);
+    return;
+  }
+  if (values.bulk) {
+    console.log(`\n${await benchBulkLoad(values.quick ? 500_000 : 5_000_000)}`);
     return;
   }
   if (values.cold) {

@@ -69,6 +69,19 @@ export async function benchMillionKeys(keys: number, limitMb: number): Promise<s
   return table(["", "seconds", "peak RSS, MB", "of the second node"], rows);
 }
 
+/** Loads `keys` small keys into a node with default settings. Resolves to its time and memory. */
+export async function benchBulkLoad(keys: number): Promise<string> {
+  const server = await startBalsa({ http: false });
+  const startMs = performance.now();
+  await pipe(server.port, keys);
+  const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+  const memory = String(await ask(server.port, "INFO", "memory"));
+  const cacheMb = Number(/cache_bytes_max:(\d+)/.exec(memory)?.[1]) / 2 ** 20;
+  const row = [String(keys), seconds, String(cacheMb), peakMb(server.pid)];
+  await server.stop();
+  return table(["keys", "seconds", "cache, MB", "peak RSS, MB"], [row]);
+}
+
 async function startLimited(limitMb: number, args: readonly string[]): Promise<Limited> {
   const group = makeGroup(limitMb);
   if (group === undefined) throw new Error("no memory cgroup can be made here");
