@@ -138,7 +138,7 @@ export interface FuzzOptions {
 
 /**
  * Applies the same random entries to the model and to two databases: one that is never flushed, and
- * one with a small cache. It, and compares all results. After simulated crashes, the cache replays
+ * one with a small cache. Compares all results. After simulated crashes, the cache replays
  * entries from its durable index. Throws on a difference.
  */
 export function fuzzRedisOperations(options: FuzzOptions): void {
@@ -251,12 +251,25 @@ class Fuzz {
 
   #makeEntry(index: number): FuzzEntry {
     const count = this.#prng.below(5);
-    const changes = Array.from({ length: count }, () => this.#makeChange());
+    const changes = this.#chance(0.1)
+      ? this.#makeRecreation()
+      : Array.from({ length: count }, () => this.#makeChange());
     const digest = this.#prng.nextUint32();
     const term = 1 + (index >> 6);
     const version = 1 + this.#raisedAt.filter((from) => index >= from).length;
     const applied = { ...NOTHING_APPLIED, index, term, logTimeMs: 1000 + index, digest, version };
     return { changes, applied };
+  }
+
+  /** Uses one element of a key again and again, and deletes the key in between. */
+  #makeRecreation(): Change[] {
+    const [db, key, type] = [this.#prng.below(DATABASES), this.#key(), this.#pick(FUZZED_TYPES)];
+    const name = this.#values.name();
+    const values = { ...this.#values, name: () => name };
+    return Array.from({ length: 6 }, (_, at): Change => {
+      if (at % 2 === 1) return { call: "del", db, key };
+      return { call: "edit", db, key, type, steps: makeSteps(type, values) };
+    });
   }
 
   #makeChange(): Change {

@@ -53,7 +53,7 @@ interface Freeze {
 
 /**
  * Keys and pages in flat memory. A record is clean, dirty, or frozen: changed before the running
- * flush began. Its generation tells which. Only clean records are evicted.
+ * flush began. Its generation says which. Only clean records are evicted.
  */
 export class Cache {
   /** Increases whenever a record is moved or removed, which invalidates other pointers to it. */
