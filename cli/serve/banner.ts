@@ -1,3 +1,4 @@
+import { utf8Decode } from "../../src/base/bytes.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { clientHost } from "../peer_address.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
@@ -24,6 +25,9 @@ export function listenerLines(
   const { tlsAddress: tls, httpsAddress: https } = server;
   if (tls !== undefined) lines.push(`RESP with TLS on ${hostPort(tls.host, tls.port)}`);
   if (https !== undefined) lines.push(`HTTPS on https://${hostPort(https.host, https.port)}`);
+  if (config.sentinelPort) lines.push(`Sentinel on ${hostPort(resp.host, config.sentinelPort)}`);
+  const socket = config.parameters?.unixsocket;
+  if (socket) lines.push(`Unix socket at ${utf8Decode(socket)}`);
   const { host, port } = server.peerAddress;
   lines.push(`peers on ${hostPort(host, port)}`);
   const web = http ?? https;

@@ -46,6 +46,9 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     readonlyToken: settings["readonly-token"] ?? "",
     corsOrigin: settings["cors-origin"] ?? "",
     sentinelName: settings["sentinel-name"] ?? "",
+    sentinelPort: settings["sentinel-port"] || undefined,
+    sentinelAnnouncePort: settings["sentinel-announce-port"] || undefined,
+    isAlwaysMaster: settings["always-master"],
     hasConsole: settings.console === "on",
     httpHostNames: (settings["http-host-names"] ?? "").split(","),
     commandMemoryBytes: commandMemoryMb(memoryBytes(), valueBytesMax()) * MIB,
@@ -290,6 +293,7 @@ function refuseSamePort(config: ServeConfig): void {
     ["--port", config.port],
     ["--http-port", config.httpPort],
     ["--peer-port", config.peerPort],
+    ["--sentinel-port", config.sentinelPort ?? "off"],
     ["--tls-port", config.tls?.port ?? "off"],
     ["--https-port", config.tls?.httpPort ?? "off"],
   ] as const;

@@ -42,6 +42,11 @@ const DEPENDENT: readonly {
     reason: "there is no --tls-port or --https-port",
   },
   {
+    names: /^sentinel-announce-port$/,
+    isMet: (settings) => Boolean(settings["sentinel-port"]),
+    reason: "there is no --sentinel-port",
+  },
+  {
     names: /^unixsocketperm$/,
     isMet: (settings) => Boolean(settings.unixsocket) || settings.unixsocketperm === "0",
     reason: "there is no --unixsocket",

@@ -11,6 +11,10 @@ export interface ClientView {
   readonly localAddress: string;
   /** Whether the client speaks TLS. */
   readonly isSecure: boolean;
+  /** Whether the client is connected to --sentinel-port. */
+  readonly isSentinel?: boolean;
+  /** Whether the current request only serves to detect the server's mode. */
+  readonly isProbingMode?: boolean;
   /** The type that CLIENT LIST TYPE and CLIENT KILL TYPE filter by. "slave": a replica. */
   readonly type: "normal" | "pubsub" | "slave";
   readonly createdAtMs: number;

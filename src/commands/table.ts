@@ -199,7 +199,8 @@ export function arityFits(arity: number, count: number): boolean {
   return arity > 0 ? count === arity : count >= -arity;
 }
 
-function unknownCommand(argv: readonly Bytes[]): ErrorReply {
+/** Redis's error for a command that does not exist. */
+export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
   let args = "";
   for (let i = 1; i < argv.length && args.length < 128; i++) {
     args += `'${quoted(argv[i], 128 - args.length)}' `;

@@ -32,6 +32,7 @@ import { Settings } from "../server/settings.ts";
 import { SlowLog } from "../server/monitoring/slow_log.ts";
 import { EXEC_NAME } from "../server/writes/transaction_entry.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
+import { ANNOUNCE_PARAMETER, announcementOf } from "./announcement.ts";
 import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
 import { DescriptorBudget } from "./descriptor_budget.ts";
@@ -86,6 +87,7 @@ export class Node implements RunningServer {
   #secureResp: RespListener | undefined;
   /** On a Unix socket. */
   #localResp: RespListener | undefined;
+  #sentinelResp: RespListener | undefined;
   #http: HttpGateway | undefined;
   #certificates: CertificateFiles | undefined;
   /** For the server that is followed, if there are no certificates of the node. */
@@ -185,7 +187,7 @@ export class Node implements RunningServer {
   }
 
   get #respListeners(): readonly RespListener[] {
-    const all = [this.#resp, this.#secureResp, this.#localResp];
+    const all = [this.#resp, this.#secureResp, this.#localResp, this.#sentinelResp];
     return all.filter((listener) => listener !== undefined);
   }
 
@@ -264,7 +266,7 @@ export class Node implements RunningServer {
   }
 
   async #listen(): Promise<void> {
-    const { port, httpPort, tls } = this.#config;
+    const { port, httpPort, sentinelPort, tls } = this.#config;
     const certificate = this.#certificates?.material;
     if (port !== "off") this.#resp = await this.#listenResp(port);
     const httpPorts: HttpPort[] = httpPort === "off" ? [] : [{ port: httpPort }];
@@ -272,10 +274,12 @@ export class Node implements RunningServer {
       if (tls.port !== "off") this.#secureResp = await this.#listenResp(tls.port, certificate);
       if (tls.httpPort !== "off") httpPorts.push({ port: tls.httpPort, tls: certificate });
     }
-    this.#core.cluster.clientPorts.listensAt({
-      port: this.respAddress.port,
-      tlsPort: this.#secureResp?.port ?? 0,
-    });
+    if (sentinelPort !== undefined) {
+      const ifSecure = port === "off" ? certificate : undefined;
+      this.#sentinelResp = await this.#listenResp(sentinelPort, ifSecure, { isSentinel: true });
+    }
+    this.#announce();
+    this.#parameters.onChange((name) => ANNOUNCE_PARAMETER.test(name) && this.#announce());
     await this.#listenLocally(this.#parameters.text("unixsocket"));
     if (httpPorts.length === 0) return;
     this.#http = await HttpGateway.listen({
@@ -293,18 +297,30 @@ export class Node implements RunningServer {
     }, httpPorts);
   }
 
+  #announce(): void {
+    this.#core.cluster.clientPorts.listensAt({
+      port: this.respAddress.port,
+      tlsPort: this.#secureResp?.port ?? 0,
+      announcement: announcementOf(this.#config, this.#parameters, this.#sentinelResp?.port ?? 0),
+    });
+  }
+
   async #listenLocally(path: string): Promise<void> {
     if (path === "") return;
     removeOldSocket(path);
-    this.#localResp = await this.#listenResp(0, undefined, path);
+    this.#localResp = await this.#listenResp(0, undefined, { path });
     allowSocket(path, this.#parameters.text("unixsocketperm"));
   }
 
-  #listenResp(port: number, tls?: TlsMaterial, path?: string): Promise<RespListener> {
+  #listenResp(
+    port: number,
+    tls?: TlsMaterial,
+    kind: { path?: string; isSentinel?: boolean } = {},
+  ): Promise<RespListener> {
     return RespListener.listen(() => this.#server, {
       host: this.#config.host,
       port,
-      path,
+      ...kind,
       tls,
       logger: this.#logger,
       limits: this.#limits,
@@ -317,6 +333,7 @@ export class Node implements RunningServer {
   #certificateFiles(tls: TlsConfig): CertificateFiles {
     return new CertificateFiles(tls, this.#logger, (material) => {
       this.#secureResp?.renew(material);
+      if (this.#config.port === "off") this.#sentinelResp?.renew(material);
       this.#http?.renew(material);
     });
   }
@@ -414,7 +431,8 @@ export class Node implements RunningServer {
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
       return this.#parameters.flag("tls-replication") ? { ca, cert, key } : undefined;
     };
-    source.port = () => this.respAddress.port;
+    source.port = () => this.#parameters.number("replica-announce-port") || this.respAddress.port;
+    source.ip = () => this.#parameters.text("replica-announce-ip");
     source.initial = this.#config.replicaOf;
     dataLimits.follow(this.#parameters);
     const follow = () => {

@@ -85,6 +85,11 @@ export interface ServeConfig {
   readonly httpHostNames: readonly string[];
   /** The one name under which clients of Redis Sentinel know this cluster; "": any. */
   readonly sentinelName: string;
+  /** The port where the node is a Sentinel only, and the one that clients are given for it. */
+  readonly sentinelPort?: number;
+  readonly sentinelAnnouncePort?: number;
+  /** Whether the node reports the role "master" also as a follower. */
+  readonly isAlwaysMaster?: boolean;
   /** Memory for values in use, bytes. */
   readonly cacheBytes: number;
   /** The memory that this node can give a command, in bytes; absent: any amount. */

@@ -170,6 +170,7 @@ export class Connections {
   subscriptionOf(session: Session): Subscription {
     session.subscription ??= this.pubsub.open({
       isSecure: session.isSecure,
+      localAddress: session.localAddress,
       receive: (message) => {
         this.#answers.touch(session);
         session.deliver(message);

@@ -1,4 +1,5 @@
 import type { Clock } from "../base/clock.ts";
+import type { Announcement } from "../commands/server/cluster_view.ts";
 import type { Logger } from "../base/log.ts";
 import type { Prng } from "../base/prng.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
@@ -60,6 +61,7 @@ export interface RaftGroupOptions {
 export interface ClientPorts {
   readonly port: number;
   readonly tlsPort: number;
+  readonly announcement?: Announcement;
 }
 
 /**

@@ -55,6 +55,8 @@ export class Settings {
     for (const [name, value] of this.#own.values) config.adopt(name, value);
     metadata.settings.changed = (name) => {
       if (name === undefined) return this.#adoptAll();
+      // Earlier releases stored the announced addresses for all nodes.
+      if (config.isOfNode(name)) return;
       this.#adopted.add(name);
       config.adopt(name, metadata.settings.find(name));
     };
@@ -191,7 +193,7 @@ export class Settings {
 
   #adoptAll(): void {
     const { config, storage: { metadata: { settings } } } = this.#options;
-    for (const name of settings.names) this.#adopted.add(name);
+    for (const name of settings.names) if (!config.isOfNode(name)) this.#adopted.add(name);
     for (const name of this.#adopted) config.adopt(name, settings.find(name));
   }
 

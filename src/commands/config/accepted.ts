@@ -11,7 +11,6 @@ import {
 } from "./types.ts";
 
 const INT_MAX = 2147483647n;
-const PORT_MAX = 65535n;
 const LONG_MAX = 9223372036854775807n;
 const ULONG_MAX = 18446744073709551615n;
 
@@ -71,7 +70,6 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["cluster-allow-replica-migration", "yes", yesNo()],
     ["cluster-compatibility-sample-ratio", "0", integer(0n, 100n)],
     ["cluster-config-file", "nodes.conf", text(), FIXED],
-    ["cluster-enabled", "no", yesNo(), FIXED],
     ["cluster-link-sendbuf-limit", "0", memory(0n, ULONG_MAX)],
     ["cluster-migration-barrier", "1", integer(0n, INT_MAX)],
     ["cluster-node-timeout", "15000", integer(0n, INT_MAX)],
@@ -85,24 +83,14 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["cluster-slot-migration-write-pause-timeout", "10000", integer(0n, LONG_MAX)],
     ["cluster-slot-stats-enabled", "no", yesNo()],
   ]),
-  ...because("clients are given the host of --advertise and the ports that the nodes listen on", [
-    ["cluster-announce-bus-port", "0", integer(0n, PORT_MAX)],
-    ["cluster-announce-hostname", "", text()],
+  ...because("nodes are named by their IDs", [
     ["cluster-announce-human-nodename", "", text()],
-    ["cluster-announce-ip", "", text()],
-    ["cluster-announce-port", "0", integer(0n, PORT_MAX)],
-    ["cluster-announce-tls-port", "0", integer(0n, PORT_MAX)],
-    ["cluster-preferred-endpoint-type", "ip", choice("ip", "hostname", "unknown-endpoint")],
   ]),
   ...because("a cluster that follows a server evicts nothing", [
     ["replica-ignore-maxmemory", "yes", yesNo(), { alias: "slave-ignore-maxmemory" }],
   ]),
   ...because("a cluster that follows a server takes no writes", [
     ["replica-read-only", "yes", yesNo(), { alias: "slave-read-only" }],
-  ]),
-  ...because("a followed server sees the address of the leader and its RESP port", [
-    ["replica-announce-ip", "", text(), { alias: "slave-announce-ip" }],
-    ["replica-announce-port", "0", integer(0n, PORT_MAX), { alias: "slave-announce-port" }],
   ]),
   ...because("replication with Redis has no such option", [
     ["propagation-error-behavior", "ignore", choice("ignore", "panic", "panic-on-replicas")],

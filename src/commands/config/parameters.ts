@@ -39,6 +39,8 @@ const POLICY = choice(
   "noeviction",
 );
 const MAX_MEMORY = memory(0n, ULONG_MAX);
+const ANNOUNCED_HOST = { value: "", type: hostName(), isOfNode: true };
+const ANNOUNCED_PORT = { value: "0", type: integer(0n, 65535n), isOfNode: true };
 
 /**
  * All configuration parameters, with Redis's names, types, ranges and defaults.
@@ -200,12 +202,37 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   },
   { name: "unixsocket", value: "", type: text(), immutable: "after start" },
   { name: "unixsocketperm", value: "0", type: octal(), immutable: "after start" },
+
+  // Not Redis's default: every node answers clients of Redis Cluster.
+  { name: "cluster-enabled", value: "yes", type: yesNo(), immutable: "after start" },
+  { name: "replica-announce-ip", alias: "slave-announce-ip", ...ANNOUNCED_HOST },
+  { name: "replica-announce-port", alias: "slave-announce-port", ...ANNOUNCED_PORT },
+  { name: "cluster-announce-ip", ...ANNOUNCED_HOST },
+  { name: "cluster-announce-hostname", ...ANNOUNCED_HOST },
+  { name: "cluster-announce-port", ...ANNOUNCED_PORT },
+  { name: "cluster-announce-tls-port", ...ANNOUNCED_PORT },
+  { name: "cluster-announce-bus-port", ...ANNOUNCED_PORT },
+  {
+    name: "cluster-preferred-endpoint-type",
+    value: "ip",
+    type: choice("ip", "hostname", "unknown-endpoint"),
+  },
   ...ACCEPTED_PARAMETERS,
 ];
 
 /** A limit on requests cannot be raised above its default. */
 function above(defaultBytes: bigint): ConfigParameter["whyNoEffect"] {
   return (value) => BigInt(value) > defaultBytes ? "a request is limited to 512 MiB" : undefined;
+}
+
+/** A host name or an IP address, or "" for none. */
+function hostName(): ConfigType {
+  return {
+    parse: (text) =>
+      /^([\w.-]{0,255}|[\da-f.]*(:[\da-f.]*){2,7})$/i.test(text)
+        ? { value: text }
+        : { error: "argument must be a host name or an IP address, without port or brackets" },
+  };
 }
 
 /** The dump stands in the data directory, beside the node's own files. */

@@ -124,6 +124,11 @@ export class ConfigStore {
     }
   }
 
+  /** Whether each node has its own value of a parameter. */
+  isOfNode(name: string): boolean {
+    return this.#byName.get(name)?.isOfNode === true;
+  }
+
   /** Lowers a value to what the system allows. */
   #fitted({ name }: ConfigParameter, value: Bytes): Bytes {
     return name === "maxclients" ? String(Math.min(Number(value), this.#clientsMax)) : value;

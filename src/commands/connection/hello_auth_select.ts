@@ -83,8 +83,8 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
     ["version", REDIS_VERSION],
     ["proto", client.protocol],
     ["id", client.id],
-    ["mode", "standalone"],
-    ["role", node.role.role === "master" ? "master" : "replica"],
+    ["mode", client.isSentinel ? "sentinel" : "standalone"],
+    ["role", client.isSentinel || node.role.role === "master" ? "master" : "replica"],
     ["modules", []],
   ]);
 }

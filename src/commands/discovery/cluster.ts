@@ -8,7 +8,7 @@ import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import { keySlot, SLOTS } from "../key_slot.ts";
-import { asksForKind, ownIdOf, type Place, placesFor } from "./places.ts";
+import { asksForKind, type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const SELF_MANAGED = err("the cluster manages its slots and members itself: see RAFT.NODE");
 const NO_CLUSTER = err("This instance has cluster support disabled");
@@ -16,73 +16,108 @@ const INVALID_SLOT = err("Invalid or out of range slot");
 const INVALID_COUNT = err("Invalid slot or number of keys");
 const LEADS_ALREADY = err("You should send CLUSTER FAILOVER to a replica");
 
-/** Returns the members if there is a leader. Without one, the cluster serves no slots. */
-function served(context: LocalContext): readonly Place[] {
-  const places = placesFor(context);
-  return places[0]?.member.isLeader === true ? places : [];
+/**
+ * Returns the members, with the master first. During an election the last leader stays the master,
+ * as in Redis Cluster: some clients never recover from an empty map of slots. A node that has not
+ * seen a leader yet names itself.
+ */
+function shard(context: LocalContext): readonly Endpoint[] {
+  const endpoints = endpointsFor(context, "cluster");
+  const { lastLeader } = context.node.sentinel;
+  const master = endpoints.find(({ member }) => member.isLeader) ??
+    endpoints.find(({ member }) => member.id === lastLeader) ??
+    endpoints.find(({ isThisNode }) => isThisNode);
+  return master === undefined ? [] : [master, ...endpoints.filter((each) => each !== master)];
+}
+
+function parameter({ node }: LocalContext, name: Bytes): Bytes | undefined {
+  return node.configGet(name)[0]?.[1];
+}
+
+function hostnameOf({ member }: Endpoint): Bytes {
+  return member.announcement?.clusterHostname ?? "";
+}
+
+/** The host that a client should connect to; null: the one to which it sent the request. */
+function preferredHost(context: LocalContext, endpoint: Endpoint): Bytes | null {
+  const type = parameter(context, "cluster-preferred-endpoint-type");
+  if (type === "unknown-endpoint") return null;
+  return (type === "hostname" && hostnameOf(endpoint)) || endpoint.host;
 }
 
 /** CLUSTER SLOTS: one range of all slots, with the leader as its master. */
 function slots(context: LocalContext): Reply {
-  const places = served(context);
-  if (places.length === 0) return [];
-  const reachable = places.filter(({ member }) => member.isConnected);
-  return [[0, SLOTS - 1, ...reachable.map(({ host, port, id }) => [host, port, id, []])]];
+  const listed = shard(context).filter(({ member }, i) => i === 0 || member.isConnected);
+  if (listed.length === 0) return [];
+  const nodes = listed.map((endpoint) => {
+    const host = preferredHost(context, endpoint);
+    const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
+      .filter(([, name]) => name !== "" && name !== host);
+    return [host, endpoint.port, endpoint.id, others.length === 0 ? [] : new MapReply(others)];
+  });
+  return [[0, SLOTS - 1, ...nodes]];
 }
 
 /** CLUSTER SHARDS: a single shard with all members. */
 function shards(context: LocalContext): Reply {
-  const places = served(context);
-  if (places.length === 0) return [];
-  const nodes = places.map(({ id, host, port, member }) =>
+  const nodes = shard(context).map((endpoint, i) =>
     new MapReply([
-      ["id", id],
-      ["port", port],
-      ["ip", host],
-      ["endpoint", host],
-      ["role", member.isLeader ? "master" : "replica"],
-      ["replication-offset", member.match ?? 0],
-      ["health", member.isConnected ? "online" : "fail"],
+      ["id", endpoint.id],
+      ["port", endpoint.port],
+      ["ip", endpoint.host],
+      ["endpoint", preferredHost(context, endpoint) ?? ""],
+      ...(hostnameOf(endpoint) === "" ? [] : [["hostname", hostnameOf(endpoint)] as const]),
+      ["role", i === 0 ? "master" : "replica"],
+      ["replication-offset", endpoint.member.match ?? 0],
+      ["health", endpoint.member.isConnected ? "online" : "fail"],
     ])
   );
-  return [new MapReply([["slots", [0, SLOTS - 1]], ["nodes", nodes]])];
+  return nodes.length === 0 ? [] : [new MapReply([["slots", [0, SLOTS - 1]], ["nodes", nodes]])];
 }
 
-function nodeLine({ node }: LocalContext, place: Place, leader: Place | undefined): string {
-  const { id, host, port, peerPort, member, isThisNode } = place;
+function nodeLine({ node }: LocalContext, endpoint: Endpoint, master: Endpoint): string {
+  const { id, host, port, peerPort, member, isThisNode } = endpoint;
+  const isMaster = endpoint === master;
   const flags = [
     ...(isThisNode ? ["myself"] : []),
-    member.isLeader ? "master" : "slave",
+    isMaster ? "master" : "slave",
     ...(member.role === "replica" ? ["nofailover"] : []),
     ...(member.isConnected ? [] : ["fail"]),
   ].join();
+  const hostname = hostnameOf(endpoint);
+  const address = `${host}:${port}@${peerPort}${hostname === "" ? "" : `,${hostname}`}`;
   const link = member.isConnected ? "connected" : "disconnected";
-  const master = member.isLeader ? "-" : leader?.id ?? "-";
-  const range = member.isLeader ? ` 0-${SLOTS - 1}` : "";
+  const range = isMaster ? ` 0-${SLOTS - 1}` : "";
   const { term } = node.cluster.status();
-  return `${id} ${host}:${port}@${peerPort} ${flags} ${master} 0 0 ${term} ${link}${range}`;
+  return `${id} ${address} ${flags} ${isMaster ? "-" : master.id} 0 0 ${term} ${link}${range}`;
 }
 
 /** CLUSTER NODES: one line per member. */
 function nodes(context: LocalContext): Reply {
-  const places = placesFor(context);
-  const leader = places.find(({ member }) => member.isLeader);
-  return places.map((place) => `${nodeLine(context, place, leader)}\n`).join("");
+  if (context.client.isProbingMode) return NO_CLUSTER;
+  const endpoints = shard(context);
+  return endpoints.map((endpoint) => `${nodeLine(context, endpoint, endpoints[0])}\n`).join("");
 }
 
-/** CLUSTER REPLICAS id: the lines of the other members. `id` must be the leader's. */
+/** CLUSTER REPLICAS id: the lines of the other members. `id` must be the master's. */
 function replicas(context: LocalContext, argv: readonly Bytes[]): Reply {
-  const places = placesFor(context);
-  const asked = places.find(({ id }) => id === argv[2]);
+  const endpoints = shard(context);
+  const asked = endpoints.find(({ id }) => id === argv[2]);
   if (asked === undefined) return errQuoting(`Unknown node ${quoted(argv[2], 128)}`);
-  if (!asked.member.isLeader) return err("The specified node is not a master");
-  return places.filter((place) => place !== asked).map((place) => nodeLine(context, place, asked));
+  if (asked !== endpoints[0]) return err("The specified node is not a master");
+  return endpoints.slice(1).map((endpoint) => nodeLine(context, endpoint, asked));
+}
+
+/** With `cluster-enabled no`, the commands that describe the cluster fail as in Redis. */
+function ifEnabled(run: LocalRun): LocalRun {
+  return (context, argv) =>
+    parameter(context, "cluster-enabled") === "no" ? NO_CLUSTER : run(context, argv);
 }
 
 function info(context: LocalContext): Reply {
   if (asksForKind(context)) return NO_CLUSTER;
   const { term, members } = context.node.cluster.status();
-  const assigned = served(context).length > 0 ? SLOTS : 0;
+  const assigned = shard(context)[0]?.member.isLeader ? SLOTS : 0;
   return [
     `cluster_state:${assigned > 0 ? "ok" : "fail"}`,
     `cluster_slots_assigned:${SLOTS}`,
@@ -98,7 +133,7 @@ function info(context: LocalContext): Reply {
 }
 
 function myId({ node }: LocalContext): Reply {
-  return ownIdOf(node.cluster.status());
+  return idOf(node.cluster.status());
 }
 
 /** CLUSTER MYSHARDID: derived from the cluster ID, as all members form one shard. */
@@ -197,17 +232,17 @@ export const clusterCommands: readonly Command[] = [
   localContainer("cluster", [
     ["count-failure-reports", 3, () => 0],
     ["failover", -2, failover],
-    ["info", 2, info],
+    ["info", 2, ifEnabled(info)],
     ["keyslot", 3, (_context, argv) => keySlot(argv[2])],
     ["links", 2, () => []],
     ["myid", 2, myId],
     ["myshardid", 2, myShardId],
-    ["nodes", 2, nodes],
-    ["replicas", 3, replicas],
+    ["nodes", 2, ifEnabled(nodes)],
+    ["replicas", 3, ifEnabled(replicas)],
     ["saveconfig", 2, () => OK],
-    ["shards", 2, shards],
-    ["slaves", 3, replicas],
-    ["slots", 2, slots],
+    ["shards", 2, ifEnabled(shards)],
+    ["slaves", 3, ifEnabled(replicas)],
+    ["slots", 2, ifEnabled(slots)],
     ...MANAGING.map(([name, arity]) => [name, arity, refuse] as const),
     ["help", 2, () => helpReply("CLUSTER", HELP)],
   ], [

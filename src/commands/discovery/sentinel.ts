@@ -5,7 +5,7 @@ import { localContainer, type LocalRun } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { asksForKind, ownIdOf, type Place, placesFor } from "./places.ts";
+import { asksForKind, type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
 const NO_GOOD_REPLICA = new ErrorReply("NOGOODSLAVE No suitable replica to promote");
@@ -26,10 +26,12 @@ function withLeader(run: LocalRun): LocalRun {
 }
 
 /** Runs the command if argv[2] is a name of this cluster, or else returns Sentinel's error. */
-function forMaster(run: (context: LocalContext, places: readonly Place[]) => ReturnType<LocalRun>) {
+function forMaster(
+  run: (context: LocalContext, endpoints: readonly Endpoint[]) => ReturnType<LocalRun>,
+) {
   return (context: LocalContext, argv: readonly Bytes[]): ReturnType<LocalRun> => {
     if (!context.node.sentinel.isMaster(argv[2])) return NO_SUCH_MASTER;
-    return run(context, placesFor(context));
+    return run(context, endpointsFor(context, "sentinel"));
   };
 }
 
@@ -37,14 +39,14 @@ function forMaster(run: (context: LocalContext, places: readonly Place[]) => Ret
  * SENTINEL GET-MASTER-ADDR-BY-NAME master: the leader's address for clients; nil without a leader.
  */
 function masterAddress(context: LocalContext, argv: readonly Bytes[]): Reply {
-  const [leader] = placesFor(context);
+  const [leader] = endpointsFor(context, "sentinel");
   const isKnown = leader?.member.isLeader === true && context.node.sentinel.isMaster(argv[2]);
   return isKnown ? [leader.host, String(leader.port)] : null;
 }
 
 function masterReply(name: Bytes, context: LocalContext): Reply {
-  const places = placesFor(context);
-  const [leader] = places;
+  const endpoints = endpointsFor(context, "sentinel");
+  const [leader] = endpoints;
   const isThere = leader?.member.isLeader === true;
   return new MapReply([
     ["name", name],
@@ -55,9 +57,9 @@ function masterReply(name: Bytes, context: LocalContext): Reply {
     ...LINK,
     ["role-reported", "master"],
     ["config-epoch", String(context.node.cluster.status().term)],
-    ["num-slaves", String(places.length - (isThere ? 1 : 0))],
-    ["num-other-sentinels", String(places.length - 1)],
-    ["quorum", String(majorityOf(places))],
+    ["num-slaves", String(endpoints.length - (isThere ? 1 : 0))],
+    ["num-other-sentinels", String(otherSentinels(context, endpoints).length)],
+    ["quorum", String(majorityOf(endpoints))],
     ["failover-timeout", "180000"],
     ["parallel-syncs", "1"],
   ]);
@@ -76,13 +78,13 @@ const LINK: readonly (readonly [string, string])[] = [
   ["info-refresh", "0"],
 ];
 
-function replicaReply(place: Place, leader: Place | undefined): Reply {
-  const isUp = place.member.isConnected;
+function replicaReply(endpoint: Endpoint, leader: Endpoint | undefined): Reply {
+  const isUp = endpoint.member.isConnected;
   return new MapReply([
-    ["name", `${place.host}:${place.port}`],
-    ["ip", place.host],
-    ["port", String(place.port)],
-    ["runid", place.id],
+    ["name", `${endpoint.host}:${endpoint.port}`],
+    ["ip", endpoint.host],
+    ["port", String(endpoint.port)],
+    ["runid", endpoint.id],
     ["flags", isUp ? "slave" : "s_down,slave,disconnected"],
     ...LINK,
     ["role-reported", "slave"],
@@ -91,19 +93,19 @@ function replicaReply(place: Place, leader: Place | undefined): Reply {
     ["master-host", leader?.host ?? "?"],
     ["master-port", String(leader?.port ?? 0)],
     // Priority 0 means never promote, which is true for learners and replicas.
-    ["slave-priority", place.member.role === "voter" ? "100" : "0"],
-    ["slave-repl-offset", String(place.member.match ?? 0)],
+    ["slave-priority", endpoint.member.role === "voter" ? "100" : "0"],
+    ["slave-repl-offset", String(endpoint.member.match ?? 0)],
     ["replica-announced", "1"],
   ]);
 }
 
-function sentinelReply(place: Place): Reply {
+function sentinelReply(endpoint: Endpoint): Reply {
   return new MapReply([
-    ["name", place.id],
-    ["ip", place.host],
-    ["port", String(place.port)],
-    ["runid", place.id],
-    ["flags", place.member.isConnected ? "sentinel" : "s_down,sentinel,disconnected"],
+    ["name", endpoint.id],
+    ["ip", endpoint.host],
+    ["port", String(endpoint.port)],
+    ["runid", endpoint.id],
+    ["flags", endpoint.member.isConnected ? "sentinel" : "s_down,sentinel,disconnected"],
     ...LINK,
     ["last-hello-message", "0"],
     ["voted-leader", "?"],
@@ -111,19 +113,32 @@ function sentinelReply(place: Place): Reply {
   ]);
 }
 
-const replicas = forMaster((_context, places) => {
-  const leader = places.find(({ member }) => member.isLeader);
-  return places.filter((place) => place !== leader).map((place) => replicaReply(place, leader));
+const replicas = forMaster((_context, endpoints) => {
+  const leader = endpoints.find(({ member }) => member.isLeader);
+  return endpoints.filter((endpoint) => endpoint !== leader).map((endpoint) =>
+    replicaReply(endpoint, leader)
+  );
 });
 
-const sentinels = forMaster((_context, places) =>
-  places.filter(({ isThisNode }) => !isThisNode).map(sentinelReply)
+/** The other nodes as Sentinels. A client of --sentinel-port is given their ports of that kind. */
+function otherSentinels(
+  { client }: LocalContext,
+  endpoints: readonly Endpoint[],
+): readonly Endpoint[] {
+  const others = endpoints.filter(({ isThisNode }) => !isThisNode);
+  if (!client.isSentinel) return others;
+  return others.map((each) => ({ ...each, port: each.member.announcement?.sentinelPort ?? 0 }))
+    .filter(({ port }) => port !== 0);
+}
+
+const sentinels = forMaster((context, endpoints) =>
+  otherSentinels(context, endpoints).map(sentinelReply)
 );
 
 /** SENTINEL CKQUORUM master: whether enough nodes are connected to elect a leader. */
-const checkQuorum = forMaster((_context, places) => {
-  const usable = votersOf(places).filter(({ member }) => member.isConnected).length;
-  if (usable >= majorityOf(places)) {
+const checkQuorum = forMaster((_context, endpoints) => {
+  const usable = votersOf(endpoints).filter(({ member }) => member.isConnected).length;
+  if (usable >= majorityOf(endpoints)) {
     const text = `OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`;
     return new Status(text);
   }
@@ -134,18 +149,18 @@ const checkQuorum = forMaster((_context, places) => {
 });
 
 /** SENTINEL FAILOVER master: transfers the leadership to the most up-to-date voter. */
-const failover = forMaster(async ({ node }, places) => {
-  if (votersOf(places).length < 2) return NO_GOOD_REPLICA;
+const failover = forMaster(async ({ node }, endpoints) => {
+  if (votersOf(endpoints).length < 2) return NO_GOOD_REPLICA;
   const answer = await node.cluster.request({ kind: "transfer", id: 0 });
   return answer.ok ? OK : err(utf8Encode(answer.error));
 });
 
-function votersOf(places: readonly Place[]): readonly Place[] {
-  return places.filter(({ member }) => member.role === "voter");
+function votersOf(endpoints: readonly Endpoint[]): readonly Endpoint[] {
+  return endpoints.filter(({ member }) => member.role === "voter");
 }
 
-function majorityOf(places: readonly Place[]): number {
-  return Math.floor(votersOf(places).length / 2) + 1;
+function majorityOf(endpoints: readonly Endpoint[]): number {
+  return Math.floor(votersOf(endpoints).length / 2) + 1;
 }
 
 function masters(context: LocalContext): Reply {
@@ -158,7 +173,7 @@ function master(context: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 function myId({ node }: LocalContext): Reply {
-  return ownIdOf(node.cluster.status());
+  return idOf(node.cluster.status());
 }
 
 /** SENTINEL RESET pattern: returns the number of matching masters. There is no state to reset. */

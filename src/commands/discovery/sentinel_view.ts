@@ -5,4 +5,6 @@ export interface SentinelView {
   /** Whether the name belongs to this cluster. */
   isMaster(name: Bytes): boolean;
   names(): readonly Bytes[];
+  /** The ID of the latest leader that this node has seen; absent before the first. */
+  readonly lastLeader?: number;
 }

@@ -42,7 +42,8 @@ function shutdown({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promi
 }
 
 /** ROLE */
-function role({ node }: LocalContext): Reply {
+function role({ client, node }: LocalContext): Reply {
+  if (client.isSentinel) return ["sentinel", node.sentinel.names()];
   const view = node.role;
   if (view.role === "slave") {
     return ["slave", view.leaderHost, view.leaderPort, view.state, view.offset];

@@ -1,6 +1,24 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RdbTarget, WrittenCounts } from "../rdb/value.ts";
 
+/** How a node presents itself to clients. "" and 0 stand for settings that are not set. */
+export interface Announcement {
+  /** The address that its RESP listeners bind to. */
+  readonly listenHost?: string;
+  /** --always-master */
+  readonly isAlwaysMaster?: boolean;
+  /** Where clients reach its --sentinel-port. */
+  readonly sentinelPort?: number;
+  /** The parameters `replica-announce-*` and `cluster-announce-*`. */
+  readonly replicaIp?: Bytes;
+  readonly replicaPort?: number;
+  readonly clusterIp?: Bytes;
+  readonly clusterHostname?: Bytes;
+  readonly clusterPort?: number;
+  readonly clusterTlsPort?: number;
+  readonly clusterBusPort?: number;
+}
+
 /** A member of the cluster, as this node knows it. */
 export interface MemberView {
   readonly id: number;
@@ -30,6 +48,8 @@ export interface MemberView {
   readonly clientPort?: number;
   /** The same for clients with TLS; 0: it takes none. */
   readonly clientTlsPort?: number;
+  /** Absent until the member has reported it, which earlier releases do not. */
+  readonly announcement?: Announcement;
   /** Whether the member has reported that its disk is nearly full. */
   readonly isDiskFull?: boolean;
   /** The member's version of Balsa; absent unless it is connected and has reported it. */

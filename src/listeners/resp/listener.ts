@@ -33,6 +33,8 @@ export interface RespListenerOptions {
   readonly turns: OutputTurns;
   /** Listens on this Unix socket instead of a port. */
   readonly path?: string;
+  /** Serves only the commands of Redis Sentinel. */
+  readonly isSentinel?: boolean;
   /** Clients speak TLS. */
   readonly tls?: TlsMaterial;
 }

@@ -13,6 +13,8 @@ import { PROTOCOL_ERROR_PREFIX } from "../../resp/errors.ts";
 import { ErrorReply, PushReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import type { OutputLimit } from "../../commands/config/types.ts";
+import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
+import { unknownCommand } from "../../commands/table.ts";
 import type { Limits } from "../../server/limits.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import { NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
@@ -20,6 +22,7 @@ import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputTurns } from "../output_turns.ts";
 import type { ClientSocket } from "../stream_server.ts";
+import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
@@ -31,12 +34,21 @@ const DISCARDED_BYTES_MAX = 1024 * 1024;
  */
 const STALLED_MS = 10_000;
 
+/** What the sessions of one listener share. */
+interface ListenerOptions {
+  readonly limits: Limits;
+  readonly turns: OutputTurns;
+  readonly isSentinel?: boolean;
+}
+
 /** A RESP client. */
 export class RespSession extends Session {
+  readonly isSentinel: boolean;
   readonly #server: Server;
   readonly #socket: ClientSocket;
   readonly #limits: Limits;
   readonly #decoder = new RequestDecoder();
+  readonly #probe = new ModeProbe();
   readonly #turn = new TurnOutput();
   /** Long output and everything that follows it. */
   readonly #queue: OutputQueue;
@@ -63,13 +75,18 @@ export class RespSession extends Session {
     server: Server,
     socket: ClientSocket,
     options: SessionOptions,
-    { limits, turns }: { readonly limits: Limits; readonly turns: OutputTurns },
+    { limits, turns, isSentinel = false }: ListenerOptions,
   ) {
     super(options);
+    this.isSentinel = isSentinel;
     this.#server = server;
     this.#socket = socket;
     this.#limits = limits;
     this.#queue = new OutputQueue(socket, turns, () => this.#goOn());
+  }
+
+  get isProbingMode(): boolean {
+    return this.#probe.isComplete;
   }
 
   get queryBufferBytes(): number {
@@ -195,7 +212,10 @@ export class RespSession extends Session {
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(true);
       this.#held = undefined;
-      if (!this.#server.execute(this, argv)) {
+      const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
+        ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
+        : this.#server.execute(this, argv);
+      if (!isTaken) {
         this.#held = argv;
         break;
       }
@@ -237,6 +257,7 @@ export class RespSession extends Session {
     try {
       const argv = this.#decoder.next();
       this.#exhausted = argv === undefined;
+      if (argv !== undefined) this.#probe.see(argv);
       return argv;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;

@@ -1,4 +1,6 @@
-import type { Buffer } from "node:buffer";
+import { Buffer } from "node:buffer";
+import * as v from "valibot";
+import type { Announcement } from "../../commands/server/cluster_view.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { PeerRun } from "../../server/cluster/peer_run.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
@@ -11,7 +13,29 @@ export interface NodePorts {
   readonly port: number;
   /** The port for TLS clients; 0 if there is none. */
   readonly tlsPort: number;
+  readonly announcement?: Announcement;
 }
+
+/** The announcement follows the two ports as JSON. Earlier releases read only the ports. */
+const PORTS_BYTES = 2 * NUMBER_BYTES;
+const HOST = v.optional(v.string());
+const PORT = v.optional(v.pipe(v.number(), v.integer()));
+const ANNOUNCEMENT = v.pipe(
+  v.string(),
+  v.parseJson(),
+  v.object({
+    listenHost: HOST,
+    isAlwaysMaster: v.optional(v.boolean()),
+    sentinelPort: PORT,
+    replicaIp: HOST,
+    replicaPort: PORT,
+    clusterIp: HOST,
+    clusterHostname: HOST,
+    clusterPort: PORT,
+    clusterTlsPort: PORT,
+    clusterBusPort: PORT,
+  }),
+);
 
 /** The RESP ports of all nodes, as each reports them to the others. */
 export class ClientPorts {
@@ -44,15 +68,23 @@ export class ClientPorts {
   tell({ nodeId, knows }: PeerRun): void {
     // The first release does not know this frame.
     if (this.#own === undefined || knows < 2) return;
-    this.#peers().send(nodeId, FRAME.clientPort, numbers(this.#own.port, this.#own.tlsPort));
+    const { port, tlsPort, announcement = {} } = this.#own;
+    const json = Buffer.from(JSON.stringify(announcement));
+    this.#peers().send(nodeId, FRAME.clientPort, Buffer.concat([numbers(port, tlsPort), json]));
   }
 
   heard(peer: NodeId, payload: Buffer): void {
     const [port = 0, tlsPort = 0] = Array.from(
-      { length: Math.floor(payload.length / NUMBER_BYTES) },
+      { length: Math.floor(Math.min(payload.length, PORTS_BYTES) / NUMBER_BYTES) },
       (_, i) => payload.readDoubleBE(i * NUMBER_BYTES),
     );
     const isPort = (value: number) => Number.isInteger(value) && value >= 0;
-    if (isPort(port) && port > 0 && isPort(tlsPort)) this.byNode.set(peer, { port, tlsPort });
+    if (!isPort(port) || port === 0 || !isPort(tlsPort)) return;
+    const parsed = v.safeParse(ANNOUNCEMENT, payload.subarray(PORTS_BYTES).toString());
+    this.byNode.set(peer, {
+      port,
+      tlsPort,
+      ...(parsed.success && { announcement: parsed.output }),
+    });
   }
 }

@@ -7,6 +7,8 @@ import { PushReply } from "../../resp/reply.ts";
 export interface Subscriber {
   /** Whether it listens by TLS; not if absent. */
   readonly isSecure?: boolean;
+  /** The "host:port" at which it has reached this node. */
+  readonly localAddress?: string;
   /**
    * Gets a message. Its items are `message channel payload`, `pmessage pattern channel payload` or
    * `smessage channel payload`.
@@ -164,6 +166,7 @@ export class Subscription implements SubscriptionView {
     this.#changed = changed;
     this.#subscriber = {
       isSecure: subscriber.isSecure,
+      localAddress: subscriber.localAddress,
       receive: (message) => {
         if (this.#isWaiting) this.#held.push(message);
         else subscriber.receive(message);

@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { placesOf } from "../../commands/discovery/places.ts";
+import { endpointsOf, type Viewpoint } from "../../commands/discovery/endpoints.ts";
 import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
-import type { ClusterView } from "../../commands/server/cluster_view.ts";
-import type { PubSub, Subscriber } from "../clients/pubsub.ts";
+import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
+import type { PubSub } from "../clients/pubsub.ts";
 
 /** What Redis's documentation calls its master. */
 const NAME_DEFAULT = "mymaster";
@@ -17,12 +17,11 @@ const SWITCHED = "+switch-master";
 export class SentinelNames implements SentinelView {
   /** The only name; "": any. */
   readonly #only: Bytes;
-  readonly #asked = new Set<Bytes>();
+  readonly #asked = new Set<Bytes>([NAME_DEFAULT]);
   readonly #pubsub: PubSub;
   readonly #cluster: ClusterView;
-  #leader = 0;
-  /** Its address for clients in clear, and for those with TLS. */
-  #places: readonly string[] = [];
+  /** The cluster when the latest leader was first seen. */
+  #status: ClusterStatus | undefined;
 
   constructor(only: Bytes, pubsub: PubSub, cluster: ClusterView) {
     this.#only = only;
@@ -32,36 +31,46 @@ export class SentinelNames implements SentinelView {
 
   isMaster(name: Bytes): boolean {
     if (this.#only !== "") return name === this.#only;
-    if (this.#asked.size < NAMES_MAX) this.#asked.add(name);
+    if (this.#asked.size <= NAMES_MAX) this.#asked.add(name);
     return true;
   }
 
   names(): readonly Bytes[] {
-    if (this.#only !== "") return [this.#only];
-    return this.#asked.size > 0 ? [...this.#asked] : [NAME_DEFAULT];
+    return this.#only === "" ? [...this.#asked] : [this.#only];
   }
 
-  /** Call it often: tells subscribers when another node leads. `leader`: 0 when none is known. */
+  get lastLeader(): number | undefined {
+    return this.#status?.leader;
+  }
+
+  /** Call it often: notifies subscribers of a new leader. `leader`: 0 when none is known. */
   follow(leader: number): void {
-    if (leader === 0 || leader === this.#leader) return;
+    if (leader === 0 || leader === this.lastLeader) return;
     const status = this.#cluster.status();
-    const [first] = placesOf(status);
-    // Its port is told a moment after its connection.
-    if (first === undefined || first.member.id !== leader) return;
-    this.#leader = leader;
-    const before = this.#places;
-    this.#places = [false, true].map((isSecure) => {
-      const places = placesOf(status, isSecure);
-      const { host, port } = places.find(({ member }) => member.isLeader) ?? first;
-      return `${host} ${port}`;
+    // Its port is reported a moment after its connection.
+    if (masterOf(status, {}) === undefined) return;
+    const before = this.#status;
+    this.#status = status;
+    if (before === undefined) return;
+    const switchFor = (viewpoint: Viewpoint) =>
+      [before, status].map((each) => masterOf(each, viewpoint) ?? masterOf(each, {})).join(" ");
+    // Subscribers may be given different addresses. The first pass only collects those.
+    const switches = new Set<string>();
+    this.#pubsub.publishHere("channel", SWITCHED, "", (subscriber) => {
+      switches.add(switchFor(subscriber));
+      return false;
     });
-    if (before.length === 0 || before[0] === this.#places[0]) return;
-    for (const [i, place] of this.#places.entries()) {
+    for (const addresses of switches) {
+      const isFor = (subscriber: Viewpoint) => switchFor(subscriber) === addresses;
       for (const name of this.names()) {
-        const text = `${name} ${before[i]} ${place}`;
-        const isFor = ({ isSecure = false }: Subscriber) => isSecure === (i === 1);
-        this.#pubsub.publishHere("channel", SWITCHED, text, isFor);
+        this.#pubsub.publishHere("channel", SWITCHED, `${name} ${addresses}`, isFor);
       }
     }
   }
+}
+
+/** The leader's address as "host port"; undefined if it is not known. */
+function masterOf(status: ClusterStatus, viewpoint: Viewpoint): string | undefined {
+  const leader = endpointsOf(status, "sentinel", viewpoint).find(({ member }) => member.isLeader);
+  return leader && `${leader.host} ${leader.port}`;
 }

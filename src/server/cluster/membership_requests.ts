@@ -103,6 +103,7 @@ export class Cluster implements ClusterView {
         }),
         clientPort: server.group.clientPorts.get(id)?.port,
         clientTlsPort: server.group.clientPorts.get(id)?.tlsPort,
+        announcement: server.group.clientPorts.get(id)?.announcement,
         knows: server.group.versions.knownBy(id),
         isDiskFull: id === identity.nodeId
           ? server.isDiskFull

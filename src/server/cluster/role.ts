@@ -1,4 +1,6 @@
+import { splitAddress } from "../../commands/discovery/endpoints.ts";
 import type { RoleView } from "../../commands/local_context.ts";
+import { isReplica } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Server } from "../server.ts";
 
@@ -23,9 +25,11 @@ export function roleOf(server: Server): RoleView {
       offset,
     };
   }
-  const placeOf = (id: NodeId) => {
-    const { host, port } = splitPeerAddress(configuration.addresses[id] ?? "");
-    return { host, port: server.group.clientPorts.get(id)?.port ?? port };
+  const addressOf = (id: NodeId) => {
+    const { host, port } = splitAddress(configuration.addresses[id] ?? "");
+    const reported = server.group.clientPorts.get(id);
+    const { replicaIp, replicaPort } = reported?.announcement ?? {};
+    return { host: replicaIp || host, port: replicaPort || (reported?.port ?? port) };
   };
   if (isLeader) {
     const { replicas: { id, offset, online } } = server.group;
@@ -34,24 +38,23 @@ export function roleOf(server: Server): RoleView {
     const silentSeconds = (heardMs: number) =>
       Math.max(0, Math.floor((server.monotonicMs() - heardMs) / 1000));
     const nodes = peers.map(({ id, match, heardMs }) => ({
-      ...placeOf(id),
+      ...addressOf(id),
       offset: offsetAt(match),
       silentSeconds: silentSeconds(heardMs),
     }));
     const others = online.map(({ session, port, offset }) => {
-      const { host } = splitPeerAddress(session.remoteAddress);
+      const { host } = splitAddress(session.remoteAddress);
       const silent = silentSeconds(session.lastActiveMs);
       return { host, port, offset: Math.max(0, offset), silentSeconds: silent };
     });
     return { role: "master", offset: offsetAt(applied), replicas: [...nodes, ...others] };
   }
-  const { host, port } = placeOf(leader);
+  const { nodeId } = server.identity;
+  const { isAlwaysMaster } = server.group.clientPorts.get(nodeId)?.announcement ?? {};
+  if (isAlwaysMaster && !isReplica(configuration, nodeId)) {
+    return { role: "master", offset: applied, replicas: [] };
+  }
+  const { host, port } = addressOf(leader);
   const state = leader === 0 ? "connect" : applied < commit ? "sync" : "connected";
   return { role: "slave", leaderHost: host, leaderPort: port, state, offset: applied };
-}
-
-function splitPeerAddress(address: string): { host: string; port: number } {
-  const at = address.lastIndexOf(":");
-  const host = address.slice(0, Math.max(0, at)).replace(/^\[(.*)\]$/, "$1");
-  return { host, port: Number(address.slice(at + 1)) || 0 };
 }

@@ -387,9 +387,8 @@ function errorStatsSection({ server }: InfoSources): Lines {
 }
 
 /** Clients of Redis Cluster look here before they ask for slots. */
-function clusterSection({ server }: InfoSources): Lines {
-  const { voters, learners } = server.driver.raft.status().configuration;
-  return [["cluster_enabled", voters.length + learners.length > 1 ? 1 : 0]];
+function clusterSection({ config }: InfoSources): Lines {
+  return [["cluster_enabled", config.parameters?.["cluster-enabled"] === "no" ? 0 : 1]];
 }
 
 function raftSection({ server, log }: InfoSources): Lines {

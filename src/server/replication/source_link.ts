@@ -49,6 +49,8 @@ export class SourceLink {
   tls: () => ConnectionOptions | undefined = () => undefined;
   /** This node's port for clients. */
   port: () => number = () => 0;
+  /** replica-announce-ip; "": the source sees the address of the connection. */
+  ip: () => Bytes = () => "";
   /** --replicaof, for a cluster that has never got a REPLICAOF. */
   initial: readonly [host: Bytes, port: number] | undefined;
   /** Whether clients may read while there is no connection (replica-serve-stale-data). */
@@ -196,6 +198,7 @@ export class SourceLink {
       credentials: this.credentials(),
       tls: this.tls(),
       port: this.port(),
+      ip: this.ip(),
       timeoutMs: () => this.timeoutMs,
       logger,
       limitBytes: this.#options.limitBytes,

@@ -24,6 +24,8 @@ export interface SourceSessionOptions {
   readonly tls?: ConnectionOptions;
   /** This node's port for clients, which the source shows. */
   readonly port: number;
+  /** The address that the source is to show for this node. */
+  readonly ip?: string;
   /** How long the source may send nothing. */
   readonly timeoutMs: () => number;
   readonly logger: Logger;
@@ -122,7 +124,7 @@ export class SourceSession {
   }
 
   async #greet(): Promise<void> {
-    const { credentials, port } = this.#options;
+    const { credentials, port, ip } = this.#options;
     await this.#socket.connected();
     const pong = await this.#ask(["PING"]);
     const isThere = pong.startsWith("+") || /^-(NOAUTH|NOPERM|ERR operation not)/.test(pong);
@@ -133,6 +135,7 @@ export class SourceSession {
     }
     // Old servers know none of these, and go on.
     await this.#ask(["REPLCONF", "listening-port", String(port)]);
+    if (ip) await this.#ask(["REPLCONF", "ip-address", ip]);
     await this.#ask(["REPLCONF", "capa", "eof", "capa", "psync2"]);
     await this.#ask(["REPLCONF", "version", VALKEY_VERSION]);
   }

@@ -20,6 +20,7 @@ const READERS = [
     /\bConfigStore\b/.test(text)
   ),
   ...sourcesOf("cli/serve/serve.ts"),
+  ...sourcesOf("src/commands/discovery/cluster.ts"),
 ].join("\n");
 /** INFO shows its value to dashboards. */
 const ONLY_SHOWN = ["hz"];

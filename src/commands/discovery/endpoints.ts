@@ -1,0 +1,112 @@
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { isWildcard } from "../../base/wildcard.ts";
+import type { LocalContext } from "../local_context.ts";
+import type { ClusterStatus, MemberView } from "../server/cluster_view.ts";
+
+/** A member of the cluster, with the address that one client is given for it. */
+export interface Endpoint {
+  /** 40 hexadecimal digits, the same on every node. Redis calls this a run ID or a node ID. */
+  readonly id: string;
+  readonly host: Bytes;
+  readonly port: number;
+  readonly peerPort: number;
+  readonly member: MemberView;
+  readonly isThisNode: boolean;
+}
+
+/** The properties of a connection that decide which addresses it is given. */
+export interface Viewpoint {
+  readonly isSecure?: boolean;
+  /** The "host:port" at which the client reached this node. */
+  readonly localAddress?: string;
+}
+
+/** The protocol by which a client asks. Each has its own announce settings. */
+export type Protocol = "sentinel" | "cluster";
+
+const CLUSTER_DIGITS = 26;
+const MEMBER_DIGITS = 14;
+const LOOPBACK = /^(127\.[\d.]+|::1|localhost)$/;
+
+/** Returns the members with a known port for clients: the leader first, the others sorted by ID. */
+export function endpointsOf(
+  status: ClusterStatus,
+  protocol: Protocol,
+  viewpoint: Viewpoint,
+): readonly Endpoint[] {
+  return status.members
+    .map((member): Endpoint => ({
+      id: idOf(status, member.id),
+      host: announcedHost(member, protocol) || defaultHost(member, viewpoint),
+      port: portOf(member, protocol, viewpoint.isSecure === true),
+      peerPort: member.announcement?.clusterBusPort || splitAddress(member.address).port,
+      member,
+      isThisNode: member.id === status.nodeId,
+    }))
+    .filter(({ port }) => port !== 0)
+    .sort((a, b) => Number(b.member.isLeader) - Number(a.member.isLeader));
+}
+
+/** The same for the client of a command. */
+export function endpointsFor(
+  { client, node }: LocalContext,
+  protocol: Protocol,
+): readonly Endpoint[] {
+  return endpointsOf(node.cluster.status(), protocol, client);
+}
+
+/** The settings of the other protocol apply where those of this one are not set. */
+function announcedHost({ announcement }: MemberView, protocol: Protocol): Bytes {
+  const { replicaIp, clusterIp, clusterHostname } = announcement ?? {};
+  const ofCluster = clusterIp || clusterHostname;
+  return (protocol === "sentinel" ? replicaIp || ofCluster : ofCluster || replicaIp) ?? "";
+}
+
+/**
+ * The host of the member's peer address. A loopback address there says only that the member is on
+ * this machine: it is then reached where it listens, or where the client has reached this node.
+ */
+function defaultHost({ address, announcement }: MemberView, { localAddress }: Viewpoint): Bytes {
+  const host = utf8Encode(splitAddress(address).host);
+  const listenHost = announcement?.listenHost;
+  if (!LOOPBACK.test(host) || listenHost === undefined) return host;
+  if (!isWildcard(listenHost)) return LOOPBACK.test(listenHost) ? host : listenHost;
+  const reached = splitAddress(localAddress ?? "");
+  // A Unix socket has no port.
+  return reached.port === 0 ? host : reached.host;
+}
+
+function portOf(member: MemberView, protocol: Protocol, isSecure: boolean): number {
+  const { clientPort = 0, clientTlsPort = 0 } = member;
+  const { replicaPort, clusterPort, clusterTlsPort } = member.announcement ?? {};
+  const announced = protocol === "sentinel"
+    ? replicaPort || clusterPort
+    : clusterPort || replicaPort;
+  if (!isSecure) return clientPort && (announced || clientPort);
+  // A node with TLS alone reports that port twice.
+  const only = clientPort === clientTlsPort ? announced : undefined;
+  const secure = protocol === "sentinel" ? only || clusterTlsPort : clusterTlsPort || only;
+  return clientTlsPort && (secure || clientTlsPort);
+}
+
+/** Splits "host:port". The host has no brackets, and a missing port is 0. */
+export function splitAddress(address: string): { host: string; port: number } {
+  const at = address.lastIndexOf(":");
+  const host = address.slice(0, Math.max(0, at)).replace(/^\[(.*)\]$/, "$1");
+  return { host, port: Number(address.slice(at + 1)) || 0 };
+}
+
+/**
+ * Whether the client asks only to learn what kind of server this is. RedisInsight takes one that
+ * knows SENTINEL MASTERS for a Sentinel without data, and one with a CLUSTER INFO for a cluster
+ * whose nodes it must reach at their own addresses.
+ */
+export function asksForKind({ client }: LocalContext): boolean {
+  return !client.isSentinel && client.name.startsWith("redisinsight-");
+}
+
+/** The ID of a member, by default this node, as Sentinel and Cluster clients see it. */
+export function idOf({ clusterId, nodeId }: ClusterStatus, memberId: number = nodeId): string {
+  return clusterId.slice(0, CLUSTER_DIGITS).padEnd(CLUSTER_DIGITS, "0") +
+    memberId.toString(16).padStart(MEMBER_DIGITS, "0");
+}

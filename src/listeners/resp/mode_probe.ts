@@ -1,0 +1,34 @@
+import type { Bytes } from "../../base/bytes.ts";
+
+const SENTINEL_LENGTH = "sentinel".length;
+
+/**
+ * Recognizes a client that tries each mode in turn to detect the server's: SENTINEL MASTERS, INFO,
+ * then CLUSTER NODES. It reads a successful CLUSTER NODES as "Redis Cluster" and then refuses
+ * commands on several keys. Requests count even if an ACL denies them.
+ */
+export class ModeProbe {
+  #seen: "nothing" | "sentinel" | "info" | "cluster" = "nothing";
+
+  /** Whether the latest request is the CLUSTER NODES of such a sequence. */
+  get isComplete(): boolean {
+    return this.#seen === "cluster";
+  }
+
+  /** Call it with each request of the connection. */
+  see(argv: readonly Bytes[]): void {
+    const before = this.#seen;
+    if (before === "nothing" && argv[0].length !== SENTINEL_LENGTH) return;
+    this.#seen = "nothing";
+    if (is(argv[0], "sentinel") && is(argv[1], "masters")) this.#seen = "sentinel";
+    else if (is(argv[0], "info") && (before === "sentinel" || before === "info")) {
+      this.#seen = "info";
+    } else if (is(argv[0], "cluster") && is(argv[1], "nodes") && before === "info") {
+      this.#seen = "cluster";
+    }
+  }
+}
+
+function is(word: Bytes | undefined, name: string): boolean {
+  return word?.length === name.length && word.toLowerCase() === name;
+}
