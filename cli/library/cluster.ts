@@ -1,8 +1,6 @@
 import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
-import { sleep } from "../../src/base/clock.ts";
-import { SYSTEM } from "../../src/node/outside.ts";
 import { ClusterProcess } from "./cluster_process.ts";
 import { addressOf, dataDirectory, randomToken } from "./node.ts";
 import type { BalsaCluster, StartCluster } from "./types.ts";
@@ -78,17 +76,20 @@ async function leaderOf(
   nodes: BalsaCluster["nodes"],
   processes: readonly ClusterProcess[],
 ): Promise<number> {
-  const { clock } = SYSTEM;
-  const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
-  while (clock.monotonicMs() < deadlineMs) {
+  for (let waitedMs = 0; waitedMs < LEADER_WAIT_MS; waitedMs += LOOK_MS) {
     const terms = await Promise.all(
       nodes.map((_, i) => processes[i].isRunning && ledTerm(nodes[i])),
     );
     const latest = maxOf(terms.map(Number));
     if (latest > 0) return terms.indexOf(latest);
-    await sleep(clock, LOOK_MS);
+    await sleep(LOOK_MS);
   }
   throw new Error("There is no leader: a majority of the nodes must be running");
+}
+
+/** Waits without timers, which the host's tests may have faked. */
+async function sleep(delayMs: number): Promise<void> {
+  await Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, delayMs).value;
 }
 
 /** The term in which the node leads; 0 when it does not lead. */

@@ -1,49 +1,60 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { randomHex } from "../../src/base/entropy.ts";
-import type { Logger } from "../../src/base/log.ts";
-import { SYSTEM } from "../../src/node/outside.ts";
-import { startServer } from "../../src/node/start.ts";
-import { formatTextLine } from "../../src/server/log.ts";
-import { parseCommandLine } from "../flags.ts";
-import { serveConfig } from "../serve/config.ts";
-import { SERVE_FLAGS } from "../serve/flags.ts";
-import type { Balsa, BalsaAddress, BalsaOptions, StartBalsa } from "./types.ts";
+import { randomBytes } from "node:crypto";
+import { URL } from "node:url";
+import { Worker } from "node:worker_threads";
+import type { NodeReport, NodeTask } from "./node_worker.ts";
+import type { BalsaAddress, StartBalsa } from "./types.ts";
 
-/** Starts a node in this process. Resolves when it is ready, and rejects when it cannot start. */
+/** The package has it as JavaScript. */
+const WORKER = import.meta.url.endsWith(".ts") ? "./node_worker.ts" : "./node_worker.js";
+
+/** Starts a node in a thread. Resolves when it is ready, and rejects when it cannot start. */
 export const startBalsa: StartBalsa = async (options = {}) => {
-  const token = options.token ?? randomToken();
+  const { password, log, token = randomToken(), port = 0, httpPort = 0 } = options;
   const data = await dataDirectory(options.data);
-  try {
-    const server = await startServer(configOf(options, data.path, token), loggerTo(options.log));
-    const close = async () => {
-      await server.stop();
+  const isLogged = log !== undefined;
+  const workerData: NodeTask = { data: data.path, port, httpPort, password, token, isLogged };
+  // The host's flags, such as --input-type or a test runner's loader, are not for the node.
+  const worker = new Worker(new URL(WORKER, import.meta.url), { workerData, execArgv: [] });
+  const ready = Promise.withResolvers<{ readonly port: number; readonly httpPort: number }>();
+  const ended = Promise.withResolvers<void>();
+  const end = (error: Error) => {
+    ready.reject(error);
+    ended.resolve();
+  };
+  worker.on("message", (report: NodeReport) => {
+    if (report.kind === "log") log?.(report.line);
+    else if (report.kind === "ready") ready.resolve(report);
+    else if (report.kind === "stopped") ended.resolve();
+    else end(Object.assign(new Error(report.message), { name: report.name, code: report.code }));
+  });
+  worker.on("error", (error: Error) => {
+    log?.(`the node has failed: ${error.stack}`);
+    end(error);
+  });
+  worker.on("exit", () => end(new Error("The node ended before it was ready")));
+  let closing: Promise<void> | undefined;
+  const close = () =>
+    closing ??= (async () => {
+      worker.postMessage("stop");
+      await ended.promise;
+      await worker.terminate();
       await data.remove();
-    };
-    try {
-      await server.ready;
-    } catch (error) {
-      await close();
-      throw error;
-    }
-    const { respAddress, httpAddress } = server;
-    const ports = { port: respAddress.port, httpPort: httpAddress?.port ?? 0 };
-    const balsa: Balsa = {
-      ...addressOf(ports, options.password, token),
-      close,
-      [Symbol.asyncDispose]: close,
-    };
-    return balsa;
+    })();
+  try {
+    const address = addressOf(await ready.promise, password, token);
+    return { ...address, close, [Symbol.asyncDispose]: close };
   } catch (error) {
-    await data.remove();
+    await close();
     throw error;
   }
 };
 
 /** Returns a random token for HTTP clients. */
 export function randomToken(): string {
-  return randomHex(SYSTEM.entropy, 16);
+  return randomBytes(16).toString("hex");
 }
 
 /** Returns the address of a node on this machine. */
@@ -65,24 +76,4 @@ export async function dataDirectory(
   if (asked !== undefined) return { path: resolve(asked), remove: () => Promise.resolve() };
   const path = await mkdtemp(join(tmpdir(), "balsa-"));
   return { path, remove: () => rm(path, { recursive: true, force: true }) };
-}
-
-function configOf(options: BalsaOptions, data: string, token: string) {
-  // Environment variables of the host process are not settings of the node.
-  const { settings } = parseCommandLine(SERVE_FLAGS, { args: [] });
-  return serveConfig({
-    ...settings,
-    data,
-    port: options.port ?? 0,
-    "http-port": options.httpPort || "auto",
-    "peer-port": 0,
-    password: options.password,
-    token,
-  });
-}
-
-function loggerTo(write: ((line: string) => void) | undefined): Logger {
-  const log = (level: string): Logger["info"] => (message, fields) =>
-    write?.(formatTextLine(level, message, fields ?? {}, SYSTEM.clock.wallMs()));
-  return { debug: () => {}, info: log("info"), warn: log("warn"), error: log("error") };
 }

@@ -27,6 +27,7 @@ async function bundle(): Promise<readonly string[]> {
     entrypoints: [
       join(ROOT, "cli/main.ts"),
       join(ROOT, "cli/library/index.ts"),
+      join(ROOT, "cli/library/node_worker.ts"),
       ...workers,
     ],
     outdir: OUT,

@@ -31,6 +31,7 @@ test("startBalsa keeps data where it is told to, and nodes do not see each other
   const other = new Redis(two.url);
   expect(await other.get("key")).toBeNull();
   other.disconnect();
+  await expect(startBalsa({ data })).rejects.toThrow("is in use by another Balsa process");
   await Promise.all([one.close(), two.close()]);
   const again = await startBalsa({ data });
   const reader = new Redis(again.url);
