@@ -8,7 +8,8 @@ import { UsageError } from "./usage_error.ts";
 
 /**
  * Reads a configuration file: a JSON object with the names of `table`, or a redis.conf, in any
- * encoding that editors and systems use. `report` gets each ineffective setting. Throws a
+ * encoding that editors and systems use. `report` gets each ineffective setting, and "" as the
+ * name of an ignored line. Throws a
  * UsageError that names the position and the correction.
  */
 export function readConfigFile(
@@ -50,7 +51,7 @@ function readDirectives(
   report: (name: string, difference: string) => void,
 ): Record<string, unknown> {
   try {
-    const given = settingsOf(directivesOf(path, text, readText));
+    const given = settingsOf(directivesOf(path, text, readText), (warning) => report("", warning));
     return Object.fromEntries(
       [...given].map(([name, { value, where, difference }]) => {
         if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);

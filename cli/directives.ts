@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { utf8Decode, utf8Encode } from "../src/base/bytes.ts";
@@ -18,6 +19,16 @@ const REFUSED: ReadonlyMap<string, string> = new Map([
   ["loadmodule", "there are no modules; the commands of RedisJSON are built in"],
   ["rename-command", "take commands away with ACL SETUSER, such as: ACL SETUSER default -flushall"],
   ["user", "make users with ACL SETUSER: all nodes keep them"],
+]);
+/** The modules that come with Redis 8. Its image loads them, and CONFIG REWRITE records that. */
+const BUNDLED_MODULE = /(^|[/\\])(rejson|redisbloom|redisearch|redistimeseries)\.so$|rejson/i;
+/** The rules of a default user that has only a password, as CONFIG REWRITE writes them. */
+const DEFAULT_RULE =
+  /^(on|sanitize-payload|~\*|allkeys|&\*|allchannels|alldbs|\+@all|allcommands)$/;
+/** Valkey's names of Redis's parameters. */
+const RENAMED: ReadonlyMap<string, string> = new Map([
+  ["primaryauth", "masterauth"],
+  ["primaryuser", "masteruser"],
 ]);
 /** Lines that add to earlier ones of the same name. */
 const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
@@ -48,7 +59,8 @@ export function directivesOf(
     if (/^\s*(#|$)/.test(line)) return [];
     const words = splitInline(utf8Encode(line))?.map(utf8Decode);
     if (words === undefined) throw new DirectiveError(`${where}: a quote is not closed`);
-    if (/\s#/.test(line) && words.slice(2).some((word) => word.startsWith("#"))) {
+    // In the rules of a user, "#" begins the hash of a password.
+    if (/\s#/.test(line) && words.slice(2).some((word) => /^#(?![0-9a-f]{64}$)/.test(word))) {
       throw new DirectiveError(`${where}: a comment needs a line of its own`);
     }
     const directive = { name: words[0].toLowerCase(), words: words.slice(1), where };
@@ -81,13 +93,26 @@ export interface DirectiveSetting {
   readonly difference?: string;
 }
 
-/** The settings of a redis.conf, by name. */
+/** Whether `settingsOf` treats a directive specially, because it is no setting of Balsa. */
+export function isSpecialDirective(name: string): boolean {
+  return REFUSED.has(name);
+}
+
+/** The settings of a redis.conf, by name. `warn` gets each directive that is ignored. */
 export function settingsOf(
   directives: readonly Directive[],
+  warn: (warning: string) => void = () => {},
 ): ReadonlyMap<string, DirectiveSetting> {
   const settings = new Map<string, DirectiveSetting>();
-  for (const { name, words, where } of directives) {
-    if (name === "loadmodule" && /rejson/i.test(words[0] ?? "")) continue;
+  const password = directives.findLast(({ name }) => name === "requirepass")?.words.join(" ") ?? "";
+  for (const { name: given, words, where } of directives) {
+    const name = RENAMED.get(given) ?? given;
+    if (name === "user" && isDefaultUser(words, password)) continue;
+    if (name === "loadmodule" && BUNDLED_MODULE.test(words[0] ?? "")) {
+      if (/rejson/i.test(words[0])) continue;
+      warn(`loadmodule ${words[0]} has no effect: only the built-in commands are available`);
+      continue;
+    }
     const advice = REFUSED.get(name);
     if (advice !== undefined && words.join("") !== "") {
       throw new DirectiveError(`${where}: "${name}" cannot be used here: ${advice}`);
@@ -104,6 +129,16 @@ export function settingsOf(
     settings.set(name, { value: isAdded ? `${former} ${value}` : value, where });
   }
   return settings;
+}
+
+/** Whether the words of a `user` line say no more than `requirepass` does. */
+function isDefaultUser([name, ...rules]: readonly string[], password: string): boolean {
+  const hash = createHash("sha256").update(password).digest("hex");
+  const same = password === "" ? ["nopass"] : [`#${hash}`, `>${password}`];
+  const others = rules.filter((rule) => !DEFAULT_RULE.test(rule));
+  const has = (pattern: RegExp) => rules.some((rule) => pattern.test(rule));
+  return name === "default" && others.length === 1 && same.includes(others[0]) &&
+    has(/^on$/) && has(/^(~\*|allkeys)$/) && has(/^(\+@all|allcommands)$/);
 }
 
 /**
@@ -133,6 +168,8 @@ export function editDirectives(text: string, values: ReadonlyMap<string, string>
   const left = new Map(values);
   const edited = lines.flatMap((line) => {
     const name = nameOf(line);
+    // It repeats the former password.
+    if (name === "user" && values.has("requirepass")) return [];
     if (name === undefined || !values.has(name)) return [line];
     const value = left.get(name);
     left.delete(name);

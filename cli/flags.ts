@@ -19,6 +19,10 @@ export interface SettingSources {
   readonly environment?: Readonly<Record<string, string | undefined>>;
   /** Reads a configuration file. Called when the flag `config` is set. */
   readonly readFile?: (path: string) => Uint8Array;
+  /** Whether the file overrides the environment. */
+  readonly prefersFile?: boolean;
+  /** Whether a flag's value may begin with "-". */
+  readonly takesAnyValue?: boolean;
   /** Whether flags may also follow positional arguments. */
   readonly mixed?: boolean;
 }
@@ -47,7 +51,12 @@ export function parseCommandLine<const T extends FlagTable>(
   sources: SettingSources,
 ): ParsedCommandLine<T> {
   const named = withAliases(table);
-  const { values, positionals, help } = parseTokens(named, sources.args, sources.mixed);
+  const { values, positionals, help } = parseTokens(
+    named,
+    sources.args,
+    sources.mixed,
+    sources.takesAnyValue,
+  );
   const settings: Record<string, unknown> = {};
   // --help must work even if the environment has invalid settings.
   const differences: string[] = [];
@@ -66,11 +75,15 @@ export function parseCommandLine<const T extends FlagTable>(
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
     const warnings = new Map<string, string>();
     const file = readConfigFile(named, settings.config, sources.readFile, (name, difference) => {
-      warnings.set(name, difference);
+      if (name === "") differences.push(difference);
+      else warnings.set(name, difference);
     });
     for (const [name, flag] of Object.entries(table)) {
       const each = namesOf(name, flag).find((each) => file[each] !== undefined);
-      if (each === undefined || settings[name] !== undefined) continue;
+      const isOverridden = sources.prefersFile
+        ? namesOf(name, flag).some((each) => values.has(each))
+        : settings[name] !== undefined;
+      if (each === undefined || isOverridden) continue;
       settings[name] = file[each];
       if (warnings.has(each)) differences.push(warnings.get(each)!);
     }

@@ -18,6 +18,7 @@ export function parseTokens(
   table: FlagTable,
   args: readonly string[],
   mixed = false,
+  takesAnyValue = false,
 ): TokenResult {
   const positionals: string[] = [];
   const values = new Map<string, string | undefined>();
@@ -53,7 +54,7 @@ export function parseTokens(
       throw new UsageError(
         `${token.rawName} needs a value: ${token.rawName} ${flag.kind.placeholder}`,
       );
-    } else if (!token.inlineValue && /^-[^\d]/.test(token.value)) {
+    } else if (!takesAnyValue && !token.inlineValue && /^-[^\d]/.test(token.value)) {
       throw new UsageError(
         `${token.rawName} needs a value (one that starts with "-" is written ` +
           `--${token.name}=VALUE)`,

@@ -5,6 +5,7 @@ import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recove
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { type Flag, type FlagTable } from "./flag.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
+import { dataDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
 
@@ -43,7 +44,7 @@ export async function recover(args: readonly string[]): Promise<number> {
   const { Recovery } = await import("../src/node/recover.ts");
   let recovery: OpenRecovery | undefined;
   try {
-    recovery = await Recovery.open(settings.data, settings["sqlite-driver"]);
+    recovery = await Recovery.open(dataDirectoryIn(settings.data), settings["sqlite-driver"]);
     for (const line of consequences(recovery.facts)) console.log(line);
     if (!settings.yes && process.stdin.isTTY && !await confirmed()) {
       console.log("nothing was changed");

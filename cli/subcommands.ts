@@ -1,6 +1,8 @@
+import { basename } from "node:path";
 import process from "node:process";
 import { nearest } from "./nearest.ts";
 import { envFileWarnings } from "./env_files.ts";
+import { isConfigPath } from "./serve/redis_arguments.ts";
 import { UsageError } from "./usage_error.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
@@ -10,6 +12,21 @@ interface Subcommand {
   /** Returns the exit code. */
   readonly run: (args: readonly string[]) => Promise<number>;
 }
+
+const REDIS_SERVER: Subcommand = {
+  run: async (args) => (await import("./serve/serve.ts")).serve(args, true),
+};
+const REDIS_CLI: Subcommand = {
+  run: async (args) => (await import("./client/cli.ts")).cli(args, true),
+};
+
+/** The programs that Balsa replaces, when it is called by their name or with it as the command. */
+const OTHER_NAMES: Readonly<Record<string, Subcommand>> = {
+  "redis-server": REDIS_SERVER,
+  "valkey-server": REDIS_SERVER,
+  "redis-cli": REDIS_CLI,
+  "valkey-cli": REDIS_CLI,
+};
 
 const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   serve: {
@@ -51,6 +68,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   status: {
     summary: "show the members, the leader, replication lag and health problems",
     run: async (args) => (await import("./admin/status.ts")).status(args),
+  },
+  healthcheck: {
+    summary: "check that the node on this machine answers, without a password",
+    run: async (args) => (await import("./healthcheck.ts")).healthcheck(args),
   },
   add: {
     summary: "add a node to the cluster",
@@ -103,12 +124,21 @@ const VERSION_WORDS = ["-v", "-V", "--version"];
 export async function runCommandLine(args: readonly string[]): Promise<number> {
   for (const line of envFileWarnings()) console.error(`balsa: ${line}`);
   try {
-    return await dispatch(args);
+    return await dispatch([...calledName(), ...args]);
   } catch (error) {
     if (!(error instanceof UsageError) && !isFileError(error)) throw error;
     console.error(`balsa: ${error.message}`);
     return error instanceof UsageError ? 2 : 1;
   }
+}
+
+/** The name by which the executable or script was called, if it is that of another program. */
+function calledName(): readonly string[] {
+  // A node that starts itself again names the command.
+  if (/^(redis-server|read-backup-for-node)$/.test(process.argv[2] ?? "")) return [];
+  return [process.argv0, process.argv[1]]
+    .map((path = "") => basename(path).replace(/\.exe$/i, ""))
+    .filter((name) => Object.hasOwn(OTHER_NAMES, name)).slice(0, 1);
 }
 
 /** Whether this is a file system error. Its message names the file and the reason. */
@@ -124,7 +154,10 @@ async function dispatch(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (first !== undefined && VERSION_WORDS.includes(first)) return SUBCOMMANDS.version.run([]);
-  if (first === undefined || first.startsWith("-")) return SUBCOMMANDS.serve.run(args);
+  if (first === undefined || first.startsWith("-") || isConfigPath(first)) {
+    return SUBCOMMANDS.serve.run(args);
+  }
+  if (Object.hasOwn(OTHER_NAMES, first)) return OTHER_NAMES[first].run(rest);
   if (Object.hasOwn(SUBCOMMANDS, first)) {
     if (first !== "serve" && first !== "dev") await warnOfMisspeltVariables();
     return SUBCOMMANDS[first].run(rest);
@@ -157,6 +190,7 @@ function usage(): string {
     "",
     ...rows,
     "",
-    "balsa COMMAND --help shows the flags of a command.",
+    "balsa COMMAND --help shows the flags of a command. Under the names redis-server, redis-cli,",
+    "valkey-server and valkey-cli, or with one as COMMAND, Balsa takes their command lines.",
   ].join("\n");
 }

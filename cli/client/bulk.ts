@@ -7,10 +7,15 @@ import type { CliSession } from "./session.ts";
 import { asUtf8 } from "../../src/base/decode_text.ts";
 
 /** Writes all keys that match a pattern, one per line, in the order of SCAN. */
-export async function scanKeys(session: CliSession, pattern: Bytes): Promise<boolean> {
+export async function scanKeys(
+  session: CliSession,
+  pattern: Bytes,
+  count: number,
+): Promise<boolean> {
+  const client = await session.connect();
   let cursor: Reply = "0";
   do {
-    const reply: Reply = await (await session.connect()).call("SCAN", cursor, "MATCH", pattern);
+    const reply: Reply = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);
     if (!Array.isArray(reply) || typeof reply[0] !== "string") {
       session.show(reply);
       return false;

@@ -6,6 +6,11 @@ import process from "node:process";
 import { type Bytes, fromUint8Array } from "../../src/base/bytes.ts";
 import { CLI_FLAGS } from "./flags.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { REDIS_VERSION } from "../../src/constants.ts";
+import { isLoopback } from "../peer_address.ts";
+import { versionText } from "../version.ts";
+import { bigKeys } from "./big_keys.ts";
+import { latency, stat } from "./monitoring.ts";
 import { evalCommand, pipeRequests, scanKeys } from "./bulk.ts";
 import { rawArguments, rawValue } from "./raw_arguments.ts";
 import { ConnectionError } from "./resp_client.ts";
@@ -16,18 +21,30 @@ import { UsageError } from "../usage_error.ts";
 import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts";
 import { streamAsUtf8 } from "../../src/base/decode_text.ts";
 
-/** `balsa cli [FLAGS] [COMMAND…]`. Returns the exit code: 1 after an error reply. */
-export async function cli(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(CLI_FLAGS, {
-    args,
-    environment: process.env,
-  });
-  if (help) {
-    console.log(cliHelp());
+/** redis-cli exits with 0 after an error reply, unless it is given -e. */
+const REDIS_CLI_FLAGS = {
+  ...CLI_FLAGS,
+  "exit-code": { ...CLI_FLAGS["exit-code"], default: false },
+};
+
+/**
+ * `balsa cli [FLAGS] [COMMAND…]`. Returns the exit code: 1 after an error reply. `isRedisCli`: the
+ * program was called by that name, and behaves as scripts expect of it.
+ */
+export async function cli(args: readonly string[], isRedisCli = false): Promise<number> {
+  const { settings, positionals, help } = parseCommandLine(
+    isRedisCli ? REDIS_CLI_FLAGS : CLI_FLAGS,
+    { args, environment: process.env, takesAnyValue: isRedisCli },
+  );
+  if (help || settings.version) {
+    const name = isRedisCli ? `redis-cli ${REDIS_VERSION} ` : "";
+    console.log(help ? cliHelp() : name + versionText());
     return 0;
   }
-  const session = new CliSession(sessionOptions(settings));
+  const options = sessionOptions(settings);
+  const session = new CliSession(isRedisCli ? asRedisCli(options) : options);
   try {
+    if (settings["connect-timeout"] > 0) await connectWithin(session, settings["connect-timeout"]);
     const isGood = await runAsked(session, settings, positionals);
     return isGood || !settings["exit-code"] ? 0 : 1;
   } catch (error) {
@@ -39,6 +56,24 @@ export async function cli(args: readonly string[]): Promise<number> {
   }
 }
 
+function asRedisCli(options: SessionOptions): SessionOptions {
+  const { host, tls } = options;
+  // redis-cli checks no host names, so its health checks reach 127.0.0.1 with any name.
+  const isLocal = tls !== undefined && isLoopback(host);
+  return {
+    ...options,
+    ...(isLocal && { tls: { ...tls, checkServerIdentity: () => undefined } }),
+    warn: (bytes) => void writeSync(2, Buffer.from(bytes, "latin1")),
+  };
+}
+
+async function connectWithin(session: CliSession, timeoutMs: number): Promise<void> {
+  const late = Promise.withResolvers<never>();
+  const error = new ConnectionError("Could not connect to Balsa: no answer in time");
+  const timer = setTimeout(() => late.reject(error), timeoutMs);
+  await Promise.race([session.connect(), late.promise]).finally(() => clearTimeout(timer));
+}
+
 type CliSettings = Settings<typeof CLI_FLAGS>;
 
 /** Runs what the command line requests. Returns whether there was no error reply. */
@@ -47,7 +82,14 @@ async function runAsked(
   settings: CliSettings,
   words: readonly string[],
 ): Promise<boolean> {
-  if (settings.scan) return await scanKeys(session, rawValue("pattern", settings.pattern));
+  const { count, interval, memkeys } = settings;
+  const pattern = () => rawValue("pattern", settings.pattern);
+  if (settings.scan) return await scanKeys(session, pattern(), count);
+  if (settings.bigkeys || memkeys) {
+    return await bigKeys(session, { pattern: pattern(), count, isByMemory: memkeys });
+  }
+  if (settings.stat) return await stat(session, interval);
+  if (settings.latency) return await latency(session, outputFormat(settings), interval);
   if (settings.pipe) return await pipeRequests(session, streamAsUtf8(process.stdin));
   const raw = rawArguments(words);
   const args = settings["quoted-input"] ? raw.map(unquoted) : raw;
@@ -74,7 +116,8 @@ export function cliHelp(): string {
     "",
     flagHelp(CLI_FLAGS),
     "",
-    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD (or REDISCLI_AUTH) are read from the environment.",
+    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD (or REDISCLI_AUTH) are read from the environment,",
+    "and REDIS_PASSWORD for a server on this machine.",
   ].join("\n");
 }
 
@@ -82,6 +125,9 @@ function sessionOptions(settings: CliSettings): SessionOptions {
   const address = serverAddress(settings);
   return {
     ...address,
+    ...(address.tls && settings.sni && { tls: { ...address.tls, servername: settings.sni } }),
+    socket: settings.socket,
+    followsRedirects: settings["follow-redirects"],
     db: address.db ?? settings.db,
     resp3: !settings.resp2 && (settings.resp3 || settings.json),
     format: outputFormat(settings),

@@ -6,6 +6,12 @@ import * as kinds from "../value_kinds.ts";
 export const CLI_FLAGS = {
   host: { kind: kinds.name("ADDRESS"), short: "h", default: "127.0.0.1", help: "server address" },
   port: { kind: kinds.integer("PORT", 1, 65_535), short: "p", default: 6379, help: "RESP port" },
+  socket: {
+    kind: kinds.name("PATH"),
+    short: "s",
+    help: "Unix socket, instead of host and port",
+    notInEnvironment: true,
+  },
   password: { kind: kinds.text("TEXT"), short: "a", help: "server password", secret: true },
   pass: {
     kind: kinds.text("TEXT"),
@@ -22,6 +28,21 @@ export const CLI_FLAGS = {
     notInEnvironment: true,
   },
   ...TLS_FLAGS,
+  sni: { kind: kinds.name("HOST"), help: "server name for TLS", notInEnvironment: true },
+  "follow-redirects": {
+    kind: kinds.toggle(),
+    short: "c",
+    default: false,
+    help: "follow MOVED and ASK of a Redis Cluster",
+    notInEnvironment: true,
+  },
+  "connect-timeout": {
+    kind: kinds.duration(),
+    short: "t",
+    default: 0,
+    help: "give up connecting after this time; 0 = after 10s",
+    notInEnvironment: true,
+  },
   db: {
     kind: kinds.integer("N", 0, 2 ** 31 - 1),
     short: "n",
@@ -103,7 +124,37 @@ export const CLI_FLAGS = {
   pattern: {
     kind: kinds.text("PATTERN"),
     default: "*",
-    help: "key pattern for --scan",
+    help: "key pattern for --scan and --bigkeys",
+    notInEnvironment: true,
+  },
+  count: {
+    kind: kinds.integer("N", 1, 2 ** 31 - 1),
+    default: 100,
+    help: "COUNT of each SCAN",
+    notInEnvironment: true,
+  },
+  bigkeys: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "find the largest key of each type",
+    notInEnvironment: true,
+  },
+  memkeys: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "the same by memory usage",
+    notInEnvironment: true,
+  },
+  stat: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "print keys, memory, clients and requests every second, or every -i",
+    notInEnvironment: true,
+  },
+  latency: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "measure the round trip of PING; into a pipe, for 1s or -i",
     notInEnvironment: true,
   },
   eval: {
@@ -128,6 +179,13 @@ export const CLI_FLAGS = {
     kind: kinds.toggle(),
     default: false,
     help: "ignored; accepted for redis-cli compatibility",
+    notInEnvironment: true,
+  },
+  version: {
+    kind: kinds.toggle(),
+    short: "v",
+    default: false,
+    help: "print the version",
     notInEnvironment: true,
   },
   history: {

@@ -39,13 +39,28 @@ export class RespClient {
 
   /** Connects. Throws ConnectionError. */
   static connect(host: string, port: number, tls?: ConnectionOptions): Promise<RespClient> {
-    return new Promise((resolve, reject) => {
-      const socket = tls === undefined
+    const open = () =>
+      tls === undefined
         ? connect({ host, port })
-        : connectTls({ host, port, ...tls, ...isIP(host) ? {} : { servername: host } });
+        : connectTls({ host, port, ...isIP(host) ? {} : { servername: host }, ...tls });
+    return RespClient.#connect(open, hostPort(host, port), tls);
+  }
+
+  /** Connects to a Unix socket. Throws ConnectionError. */
+  static connectToSocket(path: string): Promise<RespClient> {
+    return RespClient.#connect(() => connect({ path }), path);
+  }
+
+  static #connect(
+    open: () => Socket,
+    address: string,
+    tls?: ConnectionOptions,
+  ): Promise<RespClient> {
+    return new Promise((resolve, reject) => {
+      const socket = open();
       const fail = (reason: string) => {
         socket.destroy();
-        const message = `Could not connect to Balsa at ${hostPort(host, port)}: ${reason}`;
+        const message = `Could not connect to Balsa at ${address}: ${reason}`;
         reject(new ConnectionError(message));
       };
       let timeoutReason = "no answer";

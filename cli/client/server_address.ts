@@ -6,7 +6,8 @@ import type { Settings } from "../flags.ts";
 import type { CLI_FLAGS } from "./flags.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
 import { tlsOptions, type TlsSettings } from "./tls_flags.ts";
-import { clientHost } from "../peer_address.ts";
+import { clientHost, isLoopback } from "../peer_address.ts";
+import { redisPassword } from "../redis_environment.ts";
 import { parseServerUri } from "./server_uri.ts";
 
 type CliSettings = Settings<typeof CLI_FLAGS>;
@@ -37,10 +38,17 @@ export function serverAddress(
     host: clientHost(host),
     port: uri.port ?? settings.port,
     tls: tlsOptions(settings, settings.tls || uri.isSecure),
-    password: uri.password ?? settings.pass ?? settings.password ?? process.env.REDISCLI_AUTH ?? "",
+    password: uri.password ?? settings.pass ?? settings.password ?? passwordFor(clientHost(host)),
     user: uri.user ?? settings.user ?? "",
     db: uri.db,
   };
+}
+
+/** The variables of a Redis image describe the local server, so no other one is sent them. */
+function passwordFor(host: string): string {
+  const { env } = process;
+  return env.REDISCLI_AUTH ?? env.VALKEYCLI_AUTH ??
+    (isLoopback(host) ? redisPassword(env)?.password : undefined) ?? "";
 }
 
 /** Connects and logs in. Throws ConnectionError, also when the server refuses the password. */

@@ -7,12 +7,19 @@ import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
 
+const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
+const REDIRECTS_MAX = 16;
+
 /** The output format of replies: formatted for a terminal, or as raw bytes, CSV or JSON. */
 export type OutputFormat = "formatted" | "raw" | "csv" | "json";
 
 export interface SessionOptions {
   readonly host: string;
   readonly port: number;
+  /** A Unix socket, used instead of host and port. */
+  readonly socket?: string;
+  /** Whether to follow the redirections of a Redis Cluster. */
+  readonly followsRedirects?: boolean;
   /** Absent without TLS. */
   readonly tls?: ConnectionOptions;
   readonly password: string;
@@ -25,6 +32,8 @@ export interface SessionOptions {
   readonly intervalMs: number;
   /** Writes output bytes. */
   readonly write: (bytes: Bytes) => void;
+  /** Writes errors of the connection's setup; by default as output. */
+  readonly warn?: (bytes: Bytes) => void;
 }
 
 /**
@@ -47,7 +56,7 @@ export class CliSession {
   get promptText(): string {
     if (!this.#client?.open) return "not connected> ";
     const db = this.#db === 0 ? "" : `[${this.#db}]`;
-    const address = hostPort(this.#options.host, this.#options.port);
+    const address = this.#options.socket ?? hostPort(this.#options.host, this.#options.port);
     return `${address}${db}${this.#inTransaction ? "(TX)" : ""}> `;
   }
 
@@ -60,8 +69,11 @@ export class CliSession {
   }
 
   async #open(): Promise<RespClient> {
-    const { host, port, tls, password, user, write } = this.#options;
-    const client = await RespClient.connect(host, port, tls);
+    const { host, port, tls, password, user, socket, write, warn = write } = this.#options;
+    const client =
+      await (socket === undefined
+        ? RespClient.connect(host, port, tls)
+        : RespClient.connectToSocket(socket));
     client.onMessage = (reply) => write(this.#format(reply, false));
     const greetings: Bytes[][] = [];
     if (password !== "") {
@@ -71,7 +83,7 @@ export class CliSession {
     if (this.#db !== 0) greetings.push(["SELECT", String(this.#db)]);
     for (const greeting of greetings) {
       const reply = await client.call(...greeting);
-      if (reply instanceof ErrorReply) write(`${greeting[0]} failed: ${reply.text}\n`);
+      if (reply instanceof ErrorReply) warn(`${greeting[0]} failed: ${reply.text}\n`);
     }
     return client;
   }
@@ -79,7 +91,7 @@ export class CliSession {
   /** Disconnects, and uses another server from then on. */
   async reconnectTo(host: string, port: number): Promise<void> {
     this.close();
-    this.#options = { ...this.#options, host, port };
+    this.#options = { ...this.#options, host, port, socket: undefined };
     this.#db = 0;
     await this.connect();
   }
@@ -106,8 +118,16 @@ export class CliSession {
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
-    const client = await this.connect();
-    const [reply] = await client.callAll([args]);
+    let client = await this.connect();
+    let [reply] = await client.callAll([args]);
+    for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
+      const match = reply instanceof ErrorReply ? REDIRECT.exec(reply.text) : null;
+      if (match === null) break;
+      const [, kind, host, port] = match;
+      await this.reconnectTo(host || this.#options.host, Number(port));
+      client = await this.connect();
+      reply = (await client.callAll(kind === "ASK" ? [["ASKING"], args] : [args])).at(-1)!;
+    }
     this.#follow(args, reply);
     this.#options.write(this.#format(reply, showsText(args)));
     if (!streams(args) || reply instanceof ErrorReply) return !(reply instanceof ErrorReply);

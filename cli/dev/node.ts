@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
 import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { DevNodePlan } from "./plan.ts";
+import { REDIS_VARIABLE } from "../redis_environment.ts";
 import { READY_TEXT } from "../serve/banner.ts";
 import { passHangup, STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
 
@@ -45,6 +46,7 @@ export class DevNode {
     const { program, args } = selfCommand();
     const env: Record<string, string | undefined> = { ...process.env, ...this.#environment };
     for (const name of DROPPED) delete env[name];
+    for (const name of Object.keys(env)) if (REDIS_VARIABLE.test(name)) delete env[name];
     env[STOP_AT_STDIN_END] = "1";
     const child = spawn(program, [...args, ...this.plan.args], { env, stdio: "pipe" });
     this.#child = child;

@@ -66,7 +66,11 @@ function importHelp(): string {
   ].join("\n");
 }
 
-class Import {
+/** One import, which prints its progress and its result. */
+export class Import {
+  /** Whether all keys were imported. As in Redis, a log may end in an incomplete command. */
+  isComplete = false;
+  readonly #scratch: string | undefined;
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
   readonly #progress = new Progress();
@@ -74,7 +78,9 @@ class Import {
   /** Whether the end of an append-only file is missing. */
   #isCut = false;
 
-  constructor(settings: ImportSettings, address: ServerAddress | undefined) {
+  /** `scratch`: the directory for temporary files, when a starting node imports. */
+  constructor(settings: ImportSettings, address: ServerAddress | undefined, scratch?: string) {
+    this.#scratch = scratch;
     this.#settings = settings;
     this.#address = address;
   }
@@ -116,14 +122,14 @@ class Import {
       return 1;
     }
     const code = this.#report(undefined);
-    console.log(`start it:  balsa serve --data ${data}`);
+    if (this.#scratch === undefined) console.log(`start it:  balsa serve --data ${data}`);
     return code;
   }
 
   /** Imports an append-only log by replaying it into a temporary RDB file. */
   async convert(source: Source, driver: Driver): Promise<number> {
     const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
-    const directory = mkdtempSync(join(tmpdir(), "balsa-import-"));
+    const directory = mkdtempSync(join(this.#scratch ?? tmpdir(), "balsa-import-"));
     const remove = () => rmSync(directory, { recursive: true, force: true });
     process.once("exit", remove);
     try {
@@ -177,6 +183,7 @@ class Import {
       console.error("balsa: --skip-modules leaves them out without error");
     }
     const isLeftOut = tally.omitted("exists") + tally.omitted("refused") > 0;
-    return isModuleError || isLeftOut || this.#isCut ? 1 : 0;
+    this.isComplete = !isModuleError && !isLeftOut;
+    return this.isComplete && !this.#isCut ? 0 : 1;
   }
 }

@@ -151,15 +151,19 @@ function ofDirectory(path: string): Source {
   if (log === undefined && dump === undefined) {
     throw new UsageError(`${path} has no dump.rdb, appendonly.aof or appendonlydir of Redis`);
   }
-  const dumpPath = dump === undefined ? undefined : join(path, dump);
-  if (log === undefined) return ofFiles([dumpPath!], false, dumpPath);
+  return ofRedisFiles(log, dump === undefined ? undefined : join(path, dump));
+}
+
+/** The source for the log and the dump of a redis-server, of which at least one is given. */
+export function ofRedisFiles(log: string | undefined, dump: string | undefined): Source {
+  if (log === undefined) return ofFiles([dump!], false, dump);
   const source = log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], true);
-  if (dumpPath === undefined) return { ...source, note: log };
-  const note = `${log}, as Redis does with appendonly yes; to import ${dumpPath}, name that file`;
+  if (dump === undefined) return { ...source, note: log };
+  const note = `${log}, as Redis does with appendonly yes; to import ${dump}, name that file`;
   const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
   // A copy only makes the time of the log later, and leaves the time within the dump as it is.
-  const isDumpLater = createdAtMs(dumpPath) > changedAtMs;
-  return { ...source, note, laterDump: isDumpLater ? dumpPath : undefined };
+  const isDumpLater = createdAtMs(dump) > changedAtMs;
+  return { ...source, note, laterDump: isDumpLater ? dump : undefined };
 }
 
 /** The time that an RDB file states, to the second; 0 if it states none. */

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
 import { BUN_WITHOUT_FILES } from "../../src/runtime/self_command.ts";
 import { environmentName } from "../flags.ts";
+import { REDIS_VARIABLE } from "../redis_environment.ts";
 import { READY_TEXT } from "../serve/banner.ts";
 import { STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
 
@@ -96,5 +97,7 @@ function programOf(): string[] {
 /** The environment of this process, without settings for another Balsa server. */
 function hostEnvironment(): Record<string, string | undefined> {
   const entries = Object.entries(process.env);
-  return Object.fromEntries(entries.filter(([name]) => !name.startsWith("BALSA_")));
+  return Object.fromEntries(
+    entries.filter(([name]) => !name.startsWith("BALSA_") && !REDIS_VARIABLE.test(name)),
+  );
 }

@@ -6,6 +6,9 @@ import { hostPort } from "../../src/runtime/listen_error.ts";
 /** The line printed when the node accepts connections. */
 export const READY_TEXT = "balsa is ready to accept connections";
 
+/** The line before it, which Testcontainers and scripts for Redis wait for. */
+export const REDIS_READY_TEXT = "* Ready to accept connections tcp";
+
 /**
  * Returns the lines printed at the start: one for each listener, then example commands. They
  * contain no secrets.
@@ -37,7 +40,10 @@ export function listenerLines(
   }
   const auth = config.password === "" ? "" : " -a PASSWORD";
   const tlsFlags = isClear ? "" : " --tls --cacert FILE";
-  const client = `redis-cli -h ${clientHost(resp.host)} -p ${resp.port}${tlsFlags}${auth}`;
+  const target = isClear || tls !== undefined
+    ? `-h ${clientHost(resp.host)} -p ${resp.port}${tlsFlags}`
+    : `-s ${utf8Decode(socket ?? "")}`;
+  const client = `redis-cli ${target}${auth}`;
   lines.push("", `  ${client} SET hello world`);
   if (http !== undefined) {
     const bearer = config.token === "" ? "" : "-H 'Authorization: Bearer TOKEN' ";

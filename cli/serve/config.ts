@@ -6,7 +6,7 @@ import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
 import type { Settings } from "../flags.ts";
 import { SERVE_FLAGS } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
-import { bareHost, hostOf, parseAddress } from "../peer_address.ts";
+import { bareHost, hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
 
@@ -263,7 +263,8 @@ function refuseOpenDoor(settings: Settings<typeof SERVE_FLAGS>): void {
   if (!settings.password) {
     throw new UsageError(
       `--host ${settings.host} is reachable from other machines and there is no password: ` +
-        "set --password (or BALSA_PASSWORD), or pass --insecure to allow anyone in",
+        "set --password (or BALSA_PASSWORD). To allow anyone in, set BALSA_INSECURE=true " +
+        "(or pass --insecure)",
     );
   }
   if (settings.token === "" && settings["http-port"] !== 0) {
@@ -304,14 +305,4 @@ function refuseSamePort(config: ServeConfig): void {
       }
     }
   }
-}
-
-/** Whether the address is only reachable from this machine: 127.0.0.0/8, ::1, localhost. */
-export function isLoopback(host: string): boolean {
-  const name = host.toLowerCase();
-  if (name === "localhost") return true;
-  if (isIP(name) === 4) return name.startsWith("127.");
-  if (isIP(name) !== 6) return false;
-  if (name.startsWith("::ffff:127.")) return true;
-  return /^[0:]*:0*1$/.test(name);
 }

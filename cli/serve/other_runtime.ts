@@ -66,7 +66,7 @@ export function serveElsewhere(
   args: readonly string[],
   stopping: Promise<unknown>,
 ): Promise<number> {
-  const child = spawn(program, [...words, "serve", ...args], {
+  const child = spawn(program, [...words, ...args], {
     // The child stops when its standard input ends, also when this process is killed.
     env: { ...process.env, [STOP_AT_STDIN_END]: "1" },
     stdio: ["pipe", "inherit", "inherit"],

@@ -89,7 +89,7 @@ function replaceFile(path: string, text: string): void {
 }
 
 /** Makes a directory's entries durable, where the system supports it. */
-function syncDirectory(path: string): void {
+export function syncDirectory(path: string): void {
   try {
     const fd = openSync(path, "r");
     fsyncSync(fd);

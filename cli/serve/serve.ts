@@ -5,7 +5,7 @@ import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
-import { listenerLines, READY_TEXT } from "./banner.ts";
+import { listenerLines, READY_TEXT, REDIS_READY_TEXT } from "./banner.ts";
 import { serveConfig } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
@@ -14,19 +14,32 @@ import { settingsWithoutEffect } from "./without_effect.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
+import { recordListeners } from "./listeners_file.ts";
+import { redisArguments } from "./redis_arguments.ts";
+import { examineVolume, type RedisFiles } from "./volume.ts";
+import { REDIS_VERSION } from "../../src/constants.ts";
+import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
+import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
 
 const HELP_WIDTH = 92;
 const READY_POLL_MS = 100;
 
-/** `balsa serve`: runs a node until it is stopped. Returns the exit code. */
-export async function serve(args: readonly string[]): Promise<number> {
+/**
+ * `balsa serve`: runs a node until it is stopped. Returns the exit code. `isRedisServer`: the
+ * program was called by that name, and takes its defaults.
+ */
+export async function serve(args: readonly string[], isRedisServer = false): Promise<number> {
+  if (isRedisServer && /^(-v|--version)$/.test(args[0] ?? "")) {
+    console.log(`Redis server v=${REDIS_VERSION} ${versionText()}`);
+    return 0;
+  }
   // A node outlives its terminal: neither the signal nor failing output ends it.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
   const unknown = unknownVariables(process.env).map(describeUnknown);
   try {
-    return await serveWith(args, unknown);
+    return await serveWith(args, unknown, isRedisServer);
   } catch (error) {
     // A misspelt variable may be the reason for the error.
     if (error instanceof UsageError) {
@@ -36,13 +49,22 @@ export async function serve(args: readonly string[]): Promise<number> {
   }
 }
 
-async function serveWith(args: readonly string[], unknown: readonly string[]): Promise<number> {
+/** A redis-server uses its working directory, and takes no port that an application may need. */
+const REDIS_SERVER_DEFAULTS = { BALSA_DATA: ".", BALSA_HTTP_PORT: "0" };
+
+async function serveWith(
+  args: readonly string[],
+  unknown: readonly string[],
+  isRedisServer: boolean,
+): Promise<number> {
+  const line = redisArguments(args, isRedisServer);
   const { settings, positionals, help, differences } = parseCommandLine(
     { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
     {
-      args: withWholeAddress(args),
-      environment: process.env,
-      readFile: (path) => readFileSync(path),
+      args: line.args,
+      environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
+      readFile: line.file === undefined ? (path) => readFileSync(path) : readRedisConf,
+      prefersFile: line.file !== undefined,
     },
   );
   if (help) {
@@ -50,37 +72,55 @@ async function serveWith(args: readonly string[], unknown: readonly string[]): P
     return 0;
   }
   if (positionals.length > 0) throw new UsageError(`serve takes flags only: ${positionals[0]}`);
-  const { config: file } = settings;
+  const file = line.file === "-" ? undefined : settings.config;
+  const all: Readonly<Record<string, unknown>> = settings;
+  if (isRedisServer && all.daemonize === "yes" && line.file !== "-") {
+    return await (await import("./daemonize.ts")).daemonize(args);
+  }
   const parameters = givenParameters(settings);
   // In Redis, this lets clients of other machines in without a password.
-  const isOpen = settings.insecure || parameters["protected-mode"] === "no";
+  const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
+    allowsEmptyPassword(process.env);
+  const inherited = settings.password === undefined ? redisPassword(process.env) : undefined;
+  const password = settings.password ?? inherited?.password;
+  const volume = examineVolume(settings.data, settings, isRedisServer || line.file !== undefined);
+  const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
+    Boolean(parameters.unixsocket);
+  const host = isSocketOnly && !settings["http-port"] ? SERVE_FLAGS.host.default : settings.host;
   const withoutEffect = settingsWithoutEffect(settings);
-  const config = {
-    ...serveConfig({ ...settings, insecure: isOpen }),
+  const config: ServeConfig = {
+    ...serveConfig({ ...settings, host, insecure, password, data: volume.dataDirectory }),
+    ...(isSocketOnly && { port: "off" }),
     program: selfCommand(),
     parameters,
     withoutEffect,
     ...(file === undefined ? {} : { configFile: resolve(file) }),
     rewriteFile: file === undefined ? undefined : rewriteConfigFile.bind(undefined, file),
   };
-  return await run(config, args, [
-    ...unknown,
-    ...differences,
-    ...withoutEffect.map(noEffectWarning),
-  ]);
+  return await run(config, {
+    command: [isRedisServer ? "redis-server" : "serve", ...args],
+    toImport: volume.toImport,
+    passwordVariable: inherited?.variable,
+    warnings: [
+      ...unknown,
+      ...line.differences,
+      ...differences,
+      ...withoutEffect.map(noEffectWarning),
+    ],
+  });
 }
 
-/** Joins `--replicaof HOST PORT`, as redis-server takes it, to one value. */
-function withWholeAddress(args: readonly string[]): readonly string[] {
-  const at = args.findIndex((word) => /^--(replica|slave)of$/.test(word));
-  if (at < 0 || !/^\d+$/.test(args[at + 2] ?? "")) return args;
-  return [...args.slice(0, at + 1), `${args[at + 1]} ${args[at + 2]}`, ...args.slice(at + 3)];
+/** Reads the file of the first argument, which may be standard input, and may be empty. */
+function readRedisConf(path: string): Uint8Array {
+  const content = readFileSync(path === "-" ? 0 : path);
+  return content.toString().trim() === "" ? new TextEncoder().encode("#") : content;
 }
 
 /** The text of `balsa serve --help`. */
 export function serveHelp(): string {
   return [
     "Usage: balsa [serve] [FLAGS]",
+    "       redis-server [FILE] [FLAGS]",
     "",
     "Runs a node. Defaults are in parentheses. -h or --help shows this help.",
     "",
@@ -94,7 +134,7 @@ export function serveHelp(): string {
     "",
     "Each flag is also an environment variable (--http-port: BALSA_HTTP_PORT) and a key in the",
     '--config file (JSON: {"http-port": 8080}, or a redis.conf). Flags override the environment,',
-    "which overrides the file.",
+    "which overrides the file. A FILE as the first argument overrides the environment.",
   ].join("\n");
 }
 
@@ -108,11 +148,18 @@ function wrapped(words: readonly string[]): string[] {
   return lines;
 }
 
-async function run(
-  config: ServeConfig,
-  args: readonly string[],
-  warnings: readonly string[],
-): Promise<number> {
+/** What a start needs besides the node's configuration. */
+interface Start {
+  /** The arguments that repeat this start on another runtime. */
+  readonly command: readonly string[];
+  readonly toImport: RedisFiles | undefined;
+  /** The variable of a Redis image that gave the password. */
+  readonly passwordVariable: string | undefined;
+  readonly warnings: readonly string[];
+}
+
+async function run(config: ServeConfig, start: Start): Promise<number> {
+  const { command, toImport, passwordVariable, warnings } = start;
   const [{ createLogger }, { configToJoin, startServer }, { limitGarbage }] = await Promise.all([
     import("../../src/server/log.ts"),
     import("../../src/node/start.ts"),
@@ -120,6 +167,7 @@ async function run(
   ]);
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
+  if (passwordVariable) logger.info(`the password is that of ${passwordVariable}`);
   const crash = (error: unknown) => {
     logger.error("stopped by an uncaught error", { error: describeError(error) });
     process.exit(1);
@@ -129,7 +177,15 @@ async function run(
 
   const signalled = stopRequested();
   try {
+    if (toImport !== undefined) {
+      logger.info("importing the data of a redis-server, whose files stay unchanged", {
+        from: toImport.log ?? toImport.dump,
+        to: config.dataDirectory,
+      });
+      await (await import("./first_import.ts")).importAtFirstStart(config, toImport);
+    }
     let server = await startServer(config, logger);
+    const removeRecord = recordListeners(config, server);
     limitGarbage(config.cacheBytes);
     process.on("SIGHUP", () => {
       logger.info("received SIGHUP");
@@ -157,6 +213,7 @@ async function run(
       server = await startServer(configToJoin(config, server), logger);
       await Promise.race([server.stopped, signalled.then(() => server.stop())]);
     }
+    removeRecord();
     logger.info("stopped");
     return 0;
   } catch (error) {
@@ -167,7 +224,7 @@ async function run(
         logger.info("SQLite of this runtime is too old: continuing on another runtime", {
           on: runtime[0],
         });
-        return await serveElsewhere(runtime, args, signalled);
+        return await serveElsewhere(runtime, command, signalled);
       }
     }
     logger.error(describeStartError(error), errorFields(error));
@@ -184,7 +241,7 @@ async function reportReady(server: RunningServer): Promise<void> {
   while (!await server.answers()) {
     await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
   }
-  console.log(READY_TEXT);
+  console.log(`${REDIS_READY_TEXT}\n${READY_TEXT}`);
 }
 
 function describeError(error: unknown): string {

@@ -9,14 +9,18 @@ RUN ./compile.sh --with bun
 
 FROM debian:13-slim
 COPY --from=build /src/dist/balsa /usr/local/bin/balsa
+COPY deploy/docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin balsa \
-  && install -d -o balsa -g balsa -m 0700 /data
-USER balsa
+  && install -d -o balsa -g balsa -m 1777 /data \
+  && for name in redis-server redis-cli valkey-server valkey-cli; do \
+    ln -s balsa /usr/local/bin/$name; done
 ENV BALSA_DATA=/data BALSA_HOST=0.0.0.0
 VOLUME /data
+WORKDIR /data
 EXPOSE 6379 8080 16379
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["balsa", "cli", "PING"]
-# SIGTERM hands leadership over before the node stops.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["balsa", "healthcheck"]
+# SIGTERM transfers leadership before the node stops.
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["balsa"]
+# It drops root's rights: the node runs as the owner of the volume's data, or as balsa.
+ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["serve"]

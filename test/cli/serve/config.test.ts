@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseCommandLine } from "../../../cli/flags.ts";
-import { defaultCacheMb, isLoopback, serveConfig } from "../../../cli/serve/config.ts";
+import { isLoopback } from "../../../cli/peer_address.ts";
+import { defaultCacheMb, serveConfig } from "../../../cli/serve/config.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
 import { memoryBytes } from "../../../src/runtime/memory.ts";
 

@@ -1,0 +1,93 @@
+import { readFileSync } from "node:fs";
+import { get } from "node:http";
+import process from "node:process";
+import { ErrorReply } from "../src/resp/reply.ts";
+import { readPemFile } from "../src/runtime/text_file.ts";
+import { RespClient } from "./client/resp_client.ts";
+import { flagHelp, parseCommandLine } from "./flags.ts";
+import { clientHost } from "./peer_address.ts";
+import { SERVE_FLAGS } from "./serve/flags.ts";
+import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
+import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
+import { dataDirectoryIn } from "./serve/volume.ts";
+import { UsageError } from "./usage_error.ts";
+
+const FLAGS = { data: SERVE_FLAGS.data, config: SERVE_FLAGS.config };
+const TIMEOUT_MS = 10_000;
+
+/** `balsa healthcheck`. Returns 0 if the node on this machine answers clients, and else 1. */
+export async function healthcheck(args: readonly string[]): Promise<number> {
+  const { help, positionals } = parseCommandLine(FLAGS, { args });
+  if (help) {
+    console.log(
+      "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
+        "clients. Needs no password. Finds the ports\nin the node's data directory, or else in " +
+        `the settings of balsa serve.\n\n${flagHelp(FLAGS)}`,
+    );
+    return 0;
+  }
+  if (positionals.length > 0) {
+    throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
+  }
+  const listeners = findListeners(args);
+  const late = new Promise<never>((_, reject) =>
+    setTimeout(() => reject(new Error("no answer")), TIMEOUT_MS)
+  );
+  try {
+    await Promise.race([probe(listeners), late]);
+    console.log("healthy");
+    return 0;
+  } catch (error) {
+    console.error(`unhealthy: ${(error as Error).message}`);
+    return 1;
+  }
+}
+
+function findListeners(args: readonly string[]): Listeners {
+  const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+    args,
+    environment: process.env,
+    readFile: (path) => readFileSync(path),
+  });
+  const httpPort = settings["http-port"];
+  return recordedListeners(dataDirectoryIn(settings.data)) ?? {
+    host: settings.host,
+    port: settings.port || undefined,
+    httpPort: httpPort === "auto" ? undefined : httpPort || undefined,
+    tlsPort: settings["tls-port"] || undefined,
+    certFile: settings["tls-cert-file"],
+    keyFile: settings["tls-key-file"],
+  };
+}
+
+/** Tries TLS last, because the node's certificate may not be valid for a client. */
+async function probe(listeners: Listeners): Promise<void> {
+  const { port, socket, httpPort, tlsPort, certFile, keyFile } = listeners;
+  const host = clientHost(listeners.host);
+  if (port !== undefined) return await ping(await RespClient.connect(host, port));
+  if (socket !== undefined) return await ping(await RespClient.connectToSocket(socket));
+  if (httpPort !== undefined) return await getHealth(host, httpPort);
+  if (tlsPort === undefined) throw new Error("the node's ports are unknown: set --data");
+  const [cert, key] = [certFile, keyFile].map((path) => path ? readPemFile(path) : undefined);
+  // No secret is sent, so the server's identity does not matter.
+  await ping(await RespClient.connect(host, tlsPort, { cert, key, rejectUnauthorized: false }));
+}
+
+async function ping(client: RespClient): Promise<void> {
+  const reply = await client.call("PING");
+  client.close();
+  // Only a node that serves checks permissions.
+  if (reply instanceof ErrorReply && !/^(NOAUTH|NOPERM)/.test(reply.text)) {
+    throw new Error(reply.text);
+  }
+}
+
+/** Not with `fetch`, which would use a proxy of the environment. */
+function getHealth(host: string, port: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    get({ host, port, path: "/health" }, ({ statusCode }) => {
+      if (statusCode === 200) resolve();
+      else reject(new Error(`GET /health returned ${statusCode}`));
+    }).on("error", reject);
+  });
+}

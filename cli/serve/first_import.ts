@@ -1,0 +1,44 @@
+import { mkdirSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { ServeConfig } from "../../src/server/config.ts";
+import { IMPORT_FLAGS } from "../data/flags.ts";
+import { parseCommandLine } from "../flags.ts";
+import { Import } from "../import/import.ts";
+import { ofRedisFiles } from "../import/source.ts";
+import { syncDirectory } from "./rewrite_file.ts";
+import type { RedisFiles } from "./volume.ts";
+
+/**
+ * Creates the node's data directory from Redis's files. It appears complete or not at all, so the
+ * start after an interruption imports again. Throws if any data would be left out.
+ */
+export async function importAtFirstStart(config: ServeConfig, files: RedisFiles): Promise<void> {
+  const { dataDirectory, sqliteDriver } = config;
+  const volume = dirname(dataDirectory);
+  if (config.join.length > 0 && config.bootstrapExpect !== 1) {
+    throw new Error(
+      `${volume} has the data of a redis-server, which a node with --join cannot import: start ` +
+        "one node on it without --join and --bootstrap-expect, and join empty nodes to that one",
+    );
+  }
+  const work = `${dataDirectory}.importing`;
+  rmSync(work, { recursive: true, force: true });
+  mkdirSync(work, { mode: 0o700 });
+  try {
+    const data = join(work, "data");
+    const { settings } = parseCommandLine(IMPORT_FLAGS, { args: [`--data=${data}`] });
+    const run = new Import(settings, undefined, work);
+    const source = ofRedisFiles(files.log, files.dump);
+    await (source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver));
+    if (!run.isComplete) {
+      throw new Error(
+        `cannot import all Redis data in ${volume}, and has changed nothing. To choose the file ` +
+          `or accept the loss, run: balsa import FILE --data ${dataDirectory}`,
+      );
+    }
+    renameSync(data, dataDirectory);
+    syncDirectory(volume);
+  } finally {
+    rmSync(work, { recursive: true, force: true });
+  }
+}

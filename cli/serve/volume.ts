@@ -1,0 +1,93 @@
+import { accessSync, constants, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { UsageError } from "../usage_error.ts";
+
+/** The node's data directory inside a directory that has Redis's files, which stay as they are. */
+const INNER = "balsa-data";
+/** The file that marks a data directory. */
+const MARKER = "format";
+
+/** The data files of a redis-server. */
+export interface RedisFiles {
+  /** The manifest of an append-only log, or its only file. */
+  readonly log?: string;
+  readonly dump?: string;
+}
+
+/** Where a node keeps its data, and what it imports before its first start. */
+export interface Volume {
+  readonly dataDirectory: string;
+  readonly toImport?: RedisFiles;
+}
+
+/** The data directory of a node that has run with `--data path`. */
+export function dataDirectoryIn(path: string): string {
+  const isInner = !isFile(join(path, MARKER)) && isFile(join(path, INNER, MARKER));
+  return isInner ? join(path, INNER) : path;
+}
+
+/**
+ * Examines the directory of --data. `settings` has Redis's parameters for file names. `isShared`:
+ * the directory may have unrelated files, as that of a redis-server may. Throws UsageError.
+ */
+export function examineVolume(
+  path: string,
+  settings: Readonly<Record<string, unknown>>,
+  isShared: boolean,
+): Volume {
+  const dataDirectory = dataDirectoryIn(path);
+  if (isFile(join(dataDirectory, MARKER))) return { dataDirectory };
+  const named = (name: string, fallback: string) => String(settings[name] ?? fallback);
+  const logName = named("appendfilename", "appendonly.aof");
+  const logDirectory = join(path, named("appenddirname", "appendonlydir"));
+  const log = [join(logDirectory, `${logName}.manifest`), join(path, logName)].find(isFile);
+  const dump = [join(path, named("dbfilename", "dump.rdb"))].find(isFile);
+  if (log === undefined && dump === undefined) {
+    // An unreadable log must not pass for a missing one.
+    if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);
+    const hasOthers = namesIn(path).some((name) => name !== "lost+found");
+    return { dataDirectory: isShared && hasOthers ? join(path, INNER) : path };
+  }
+  requireAccess(path, constants.W_OK);
+  requireAccess(logDirectory, constants.R_OK | constants.X_OK);
+  const toImport = settings.appendonly === "yes" && log !== undefined
+    ? { log }
+    : settings.appendonly === "no" && dump !== undefined
+    ? { dump }
+    : { log, dump };
+  for (const file of Object.values(toImport)) if (file) requireAccess(file, constants.R_OK);
+  return { dataDirectory: join(path, INNER), toImport };
+}
+
+/** Throws a UsageError that names the owner of a path that exists and denies this access. */
+function requireAccess(path: string, mode: number): void {
+  try {
+    accessSync(path, mode);
+  } catch (error) {
+    if ((error as { code?: string }).code !== "EACCES") return;
+    const { uid } = statSync(path);
+    throw new UsageError(
+      `${path} belongs to user ${uid}, and user ${process.getuid?.()} may not ` +
+        `${mode === constants.W_OK ? "write" : "read"} it: run Balsa as its owner ` +
+        `(docker run --user ${uid}), or change the owner`,
+    );
+  }
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+/** The node itself reports a directory that cannot be listed. */
+function namesIn(path: string): readonly string[] {
+  try {
+    return readdirSync(path);
+  } catch {
+    return [];
+  }
+}
