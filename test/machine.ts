@@ -44,7 +44,15 @@ function turnOf(runtime: Runtime): Turn {
 }
 
 /** Servers that Debian does not package, by the variable that has the path of the executable. */
-const SERVERS = { REDIS8: "Redis 8.8", VALKEY: "Valkey", WEED: "SeaweedFS" } as const;
+const SERVERS = {
+  REDIS8: "Redis 8.8",
+  VALKEY: "Valkey",
+  WEED: "SeaweedFS",
+  HELM: "Helm",
+  KUBE_APISERVER: "kube-apiserver",
+  ETCD: "etcd",
+  ACTIONLINT: "actionlint",
+} as const;
 
 export type ServerVariable = keyof typeof SERVERS;
 

@@ -12,6 +12,7 @@ x-node: &node
     BALSA_PASSWORD: ${BALSA_PASSWORD:?choose a password}
     BALSA_CLUSTER_SECRET: ${BALSA_CLUSTER_SECRET:?choose a secret}
     BALSA_BOOTSTRAP_EXPECT: "3"
+    BALSA_ALWAYS_MASTER: "true"
     BALSA_JOIN: a:16379,b:16379,c:16379
 
 services:

@@ -75,6 +75,7 @@ spec:
             - name: BALSA_JOIN
               value: balsa-0.balsa-nodes:16379,balsa-1.balsa-nodes:16379,balsa-2.balsa-nodes:16379
             - { name: BALSA_BOOTSTRAP_EXPECT, value: "3" }
+            - { name: BALSA_ALWAYS_MASTER, value: "true" }
             - name: BALSA_PASSWORD
               valueFrom: { secretKeyRef: { name: balsa, key: password } }
             - name: BALSA_CLUSTER_SECRET
@@ -83,6 +84,11 @@ spec:
             - { name: redis, containerPort: 6379 }
             - { name: http, containerPort: 8080 }
             - { name: peers, containerPort: 16379 }
+          # A node does not answer while it converts the data of an earlier release.
+          startupProbe:
+            httpGet: { path: /health, port: http }
+            periodSeconds: 2
+            failureThreshold: 1800
           readinessProbe:
             httpGet: { path: /ready, port: http }
             periodSeconds: 5
@@ -101,6 +107,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            # For backup-check, restore --key and the import of a log.
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,0 +1,56 @@
+{{/* Short enough for the longest suffix of a pod's labels. */}}
+{{- define "balsa.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-balsa" .Release.Name) (contains "balsa" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 44 | trimSuffix "-" -}}
+{{- end -}}
+
+{{/* The domain of the pods' names. */}}
+{{- define "balsa.domain" -}}
+{{ include "balsa.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "balsa.selector" -}}
+app.kubernetes.io/name: balsa
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "balsa.labels" -}}
+{{ include "balsa.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{- define "balsa.secret" -}}
+{{ .Values.auth.existingSecret | default (include "balsa.name" .) }}
+{{- end -}}
+
+{{/* The ports for clients, by name. */}}
+{{- define "balsa.ports" -}}
+redis: 6379
+{{ ternary "https: 8443" "http: 8080" .Values.tls.enabled }}
+{{- if .Values.sentinel.enabled }}
+sentinel: 26379
+{{- end }}
+{{- end -}}
+
+{{/* What the nodes' container and that of the hook share. */}}
+{{- define "balsa.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources: {{ toJson .Values.resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end -}}
+
+{{/* What the nodes' pods and that of the hook share. */}}
+{{- define "balsa.pod" -}}
+# Kubernetes would add BALSA_PORT=tcp://… and more, from the names of Services.
+enableServiceLinks: false
+automountServiceAccountToken: false
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+securityContext: {{ toJson .Values.podSecurityContext }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end -}}

@@ -1,0 +1,52 @@
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "balsa.name" . }}-remove-members
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 2
+  activeDeadlineSeconds: 240
+  template:
+    metadata:
+      # No Service selects these.
+      labels:
+        app.kubernetes.io/name: balsa-hook
+        app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    spec: {{- include "balsa.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: remove-members
+          {{- include "balsa.container" . | nindent 10 }}
+          command:
+            - sh
+            - -c
+            - |
+              {{- .Files.Get "files/remove-members.sh" | trim | nindent 14 }}
+            - remove-members
+            {{- if .Values.tls.enabled }}
+            - --tls
+            - --cacert=/tls/ca.crt
+            - --cert=/tls/tls.crt
+            - --key=/tls/tls.key
+            {{- end }}
+          env:
+            - { name: NAME, value: {{ include "balsa.name" . }} }
+            - { name: DOMAIN, value: {{ include "balsa.domain" . }} }
+            - { name: VOTERS, value: {{ .Values.replicas | quote }} }
+            - { name: READ_REPLICAS, value: {{ .Values.readReplicas | quote }} }
+            - name: BALSA_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  name: {{ include "balsa.secret" . }}
+                  key: {{ .Values.auth.passwordKey }}
+                  # Argo CD runs the hook before the first installation too.
+                  optional: true
+      {{- if .Values.tls.enabled }}
+          volumeMounts:
+            - { name: tls, mountPath: /tls, readOnly: true }
+      volumes:
+        - { name: tls, secret: { secretName: {{ .Values.tls.existingSecret }}, optional: true } }
+      {{- end }}

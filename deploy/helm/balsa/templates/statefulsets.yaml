@@ -1,0 +1,156 @@
+{{- $name := include "balsa.name" . }}
+{{- $tls := .Values.tls }}
+{{- $backup := .Values.backup }}
+{{- /* The kubelet has no client certificate, so its probes may need plain HTTP. */}}
+{{- $probe := ternary "port: 8443, scheme: HTTPS" "port: 8080" (and $tls.enabled (not $tls.authClients)) }}
+{{- range $component, $count := dict "voter" .Values.replicas "read-replica" .Values.readReplicas }}
+{{- $isVoter := eq $component "voter" }}
+{{- /* With no replicas it stays, so that scaling to 0 deletes the claims of removed members. */}}
+{{- with $ }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}{{ if not $isVoter }}-read{{ end }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ $count }}
+  # The voters bootstrap the cluster together, so none may wait until another is ready.
+  podManagementPolicy: Parallel
+  # A removed member cannot return with its old data.
+  persistentVolumeClaimRetentionPolicy: { whenScaled: Delete, whenDeleted: Retain }
+  selector:
+    matchLabels: {{- include "balsa.selector" . | nindent 6 }}
+      app.kubernetes.io/component: {{ $component }}
+  template:
+    metadata:
+      labels: {{- include "balsa.selector" . | nindent 8 }}
+        app.kubernetes.io/component: {{ $component }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec: {{- include "balsa.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}
+      priorityClassName: {{ .Values.priorityClassName | quote }}
+      terminationGracePeriodSeconds: 30
+      affinity: {{ toJson .Values.affinity }}
+      topologySpreadConstraints:
+        {{- range .Values.spread.topologyKeys }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: {{ $.Values.spread.whenUnsatisfiable }}
+          labelSelector:
+            matchLabels: {{- include "balsa.selector" $ | nindent 14 }}
+              app.kubernetes.io/component: {{ $component }}
+        {{- end }}
+      containers:
+        - name: balsa
+          {{- include "balsa.container" . | nindent 10 }}
+          args:
+            - serve
+            - {{ ternary "--always-master" "--replica" $isVoter }}
+            {{- if .Values.sentinel.enabled }}
+            - --sentinel-port=26379
+            {{- end }}
+            {{- if $tls.enabled }}
+            - --port=0
+            - --tls-port=6379
+            - --https-port=8443
+            - --http-port={{ ternary 8080 0 $tls.authClients }}
+            - --tls-cert-file=/tls/tls.crt
+            - --tls-key-file=/tls/tls.key
+            - --tls-ca-cert-file=/tls/ca.crt
+            - --tls-auth-clients={{ ternary "yes" "no" $tls.authClients }}
+            - --tls-peers={{ $tls.peers }}
+            {{- end }}
+            {{- if $backup.to }}
+            {{- range $flag, $value := pick $backup "to" "keep" "endpoint" "region" }}
+            {{- if $value }}
+            - {{ printf "--backup-%s=%s" $flag $value | quote }}
+            {{- end }}
+            {{- end }}
+            {{- if $backup.encryptionSecret }}
+            - --backup-key-file=/backup-key/key
+            {{- end }}
+            {{- end }}
+            {{- range $flag, $value := .Values.config }}
+            {{- /* JSON has no exponent for large numbers, and YAML reads yes and no as booleans. */}}
+            {{- $text := ternary $value (toJson $value) (kindIs "string" $value) }}
+            {{- if kindIs "bool" $value }}{{ $text = ternary "yes" "no" $value }}{{ end }}
+            - {{ printf "--%s=%s" $flag $text | quote }}
+            {{- end }}
+          env:
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: BALSA_ADVERTISE, value: "$(POD).{{ include "balsa.domain" . }}" }
+            - name: BALSA_JOIN
+              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: join } }
+            {{- if $isVoter }}
+            - name: BALSA_BOOTSTRAP_EXPECT
+              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: voters } }
+            {{- end }}
+            - name: BALSA_PASSWORD
+              valueFrom:
+                secretKeyRef: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.passwordKey }} }
+            - name: BALSA_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.clusterSecretKey }} }
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with $backup.existingSecret }}
+          envFrom:
+            - secretRef: { name: {{ . }} }
+          {{- end }}
+          ports:
+            - { name: peers, containerPort: 16379 }
+            {{- range $port, $number := include "balsa.ports" . | fromYaml }}
+            - { name: {{ $port }}, containerPort: {{ $number }} }
+            {{- end }}
+          # A node does not answer while it converts the data of an earlier release.
+          startupProbe:
+            httpGet: { path: /health, {{ $probe }} }
+            periodSeconds: 2
+            failureThreshold: 1800
+          readinessProbe:
+            httpGet: { path: /ready, {{ $probe }} }
+            periodSeconds: 5
+            timeoutSeconds: 3
+          livenessProbe:
+            httpGet: { path: /health, {{ $probe }} }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+            {{- if $tls.enabled }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+            {{- if $backup.existingClaim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
+            {{- if $backup.encryptionSecret }}
+            - { name: backup-key, mountPath: /backup-key, readOnly: true }
+            {{- end }}
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        {{- if $tls.enabled }}
+        - { name: tls, secret: { secretName: {{ $tls.existingSecret }} } }
+        {{- end }}
+        {{- with $backup.existingClaim }}
+        - { name: backups, persistentVolumeClaim: { claimName: {{ . }} } }
+        {{- end }}
+        {{- with $backup.encryptionSecret }}
+        - { name: backup-key, secret: { secretName: {{ . }} } }
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.persistence.size }} }
+{{- end }}
+{{- end }}

@@ -1,0 +1,117 @@
+image:
+  # Build the image and push it to your own registry: see docs/deploy.md.
+  repository: balsa
+  # By default, the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The name of the Service and the StatefulSet. By default, RELEASE-balsa.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+# The number of voters. Change it with helm upgrade, which removes members before their pods.
+replicas: 3
+# The number of read replicas, behind the Service NAME-read.
+readReplicas: 0
+
+auth:
+  # A Secret with both keys below. Without it, the chart creates one.
+  existingSecret: ""
+  passwordKey: password
+  clusterSecretKey: cluster-secret
+  # For the chart's own Secret. By default they are random, and are kept across upgrades.
+  password: ""
+  clusterSecret: ""
+
+# Flags of balsa serve, such as { maxmemory: 1gb, maxmemory-policy: allkeys-lru }.
+config: {}
+extraEnv: []
+
+sentinel:
+  # Opens port 26379, where each node is a Redis Sentinel.
+  enabled: false
+
+tls:
+  # RESP on port 6379 then uses TLS, and HTTPS on 8443 replaces HTTP.
+  enabled: false
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager creates it. The certificate is for
+  # servers and clients, and names the Services and *.NAME-nodes.NAMESPACE.svc.CLUSTERDOMAIN.
+  existingSecret: ""
+  # Requires client certificates.
+  authClients: false
+  # TLS between nodes. On a running cluster, upgrade to optional first.
+  peers: required
+
+backup:
+  # s3://BUCKET/PREFIX, or file:///backups/DIR with existingClaim. Empty: no backups.
+  to: ""
+  keep: ""
+  endpoint: ""
+  region: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+  # A ReadWriteMany claim, mounted at /backups.
+  existingClaim: ""
+  # A Secret whose key "key" encrypts the backups.
+  encryptionSecret: ""
+
+persistence:
+  size: 10Gi
+  storageClass: ""
+
+resources:
+  requests: { cpu: 100m, memory: 256Mi }
+  limits: { memory: 512Mi }
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+serviceAccount:
+  # For example, the role that may write the backups.
+  annotations: {}
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+spread:
+  topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
+  # DoNotSchedule makes the spread a requirement.
+  whenUnsatisfiable: ScheduleAnyway
+
+podAnnotations: {}
+podLabels: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+
+networkPolicy:
+  # Restricts the peer port to the nodes, and the other ports to these clients.
+  enabled: false
+  # NetworkPolicy peers, including Prometheus. By default, all pods of the namespace.
+  clients:
+    - podSelector: {}
+
+metrics:
+  # These two need the Prometheus Operator.
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+  prometheusRule:
+    enabled: false
+    labels: {}
+  # A ConfigMap for Grafana's dashboard sidecar.
+  dashboard:
+    enabled: false
+    labels: { grafana_dashboard: "1" }
