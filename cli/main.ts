@@ -10,8 +10,8 @@ async function main() {
   const isNode = versions.bun === undefined && versions.deno === undefined;
   if (isNode && /\.ts$/.test(argv[1]) && !features.typescript) {
     console.error(
-      `balsa: Node.js ${versions.node} is too old: the source of Balsa needs Node.js 22.23 or ` +
-        'newer, Bun or Deno ("npm start" runs it on Bun)',
+      `balsa: Node.js ${versions.node} is too old: the source of Balsa needs Node.js 22.23, ` +
+        '24.15 or newer, Bun or Deno ("npm start" runs it on Bun)',
     );
     process.exit(1);
   }
@@ -22,6 +22,10 @@ async function main() {
       if (args[1]?.code !== "MODULE_TYPELESS_PACKAGE_JSON") Reflect.apply(emitWarning, self, args);
     },
   });
+  if (isNode) {
+    const elsewhere = (await import("./run_on_bun.ts")).runOnBun();
+    if (elsewhere !== undefined) process.exit(await elsewhere);
+  }
   // Check the version before loading modules that an old Node.js cannot parse.
   const { nodeVersionProblem } = await import("../src/runtime/node_version.ts");
   const problem = nodeVersionProblem(versions);

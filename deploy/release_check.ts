@@ -1,8 +1,10 @@
 // Builds the package and an executable, installs each in an empty folder, and uses them as people
 // do: a SET over RESP and over HTTP, the library, and data of earlier releases.
-// Usage: npm run release-check
+// Usage: npm run release-check [-- --executable FILE]
+//   --executable   checks only this file; needs no node_modules, and runs on macOS and Windows too
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import {
+  chmodSync,
   copyFileSync,
   existsSync,
   mkdirSync,
@@ -18,6 +20,7 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
 const SCRATCH = mkdtempSync(join(tmpdir(), "balsa-release-"));
@@ -36,12 +39,22 @@ interface Way {
 
 let failed = 0;
 try {
-  const ways = [...packageWays(installPackage()), executableWay()];
+  const { executable } = parseArgs({ options: { executable: { type: "string" } } }).values;
+  const installed = executable === undefined ? installPackage() : undefined;
+  const ways = [
+    ...(installed === undefined ? [] : packageWays(installed)),
+    executableWay(executable),
+  ];
+  if (installed !== undefined) {
+    await check("the package has the files that its README links to", () => hasLinked(installed));
+    await check("bunx balsa beside the Node.js on the PATH", () => runsWithBunx(installed));
+  }
   for (const way of ways) await check(`${way.name}: SET over RESP and HTTP`, () => serves(way));
   for (const way of ways) {
     const { script, cwd } = way;
     if (script !== undefined) {
       await check(`${way.name}: import "balsa"`, () => imports(script, cwd));
+      await check(`${way.name}: the library with faked timers`, () => imports(script, cwd, true));
       await check(`${way.name}: the examples of docs/library.md`, () => examples(script, cwd));
     }
   }
@@ -53,7 +66,7 @@ try {
     }
   }
 } finally {
-  rmSync(SCRATCH, { recursive: true, force: true });
+  rmSync(SCRATCH, { recursive: true, force: true, maxRetries: 10 });
 }
 console.log(failed === 0 ? "the release is good" : `${failed} checks failed`);
 process.exit(failed === 0 ? 0 : 1);
@@ -101,18 +114,50 @@ function packageWays(cwd: string): Way[] {
   return ways;
 }
 
-function executableWay(): Way {
+function hasLinked(cwd: string): void {
+  const root = join(cwd, "node_modules/balsa");
+  const links = readFileSync(join(root, "README.md"), "utf8").matchAll(/\]\(([^):#]+)[)#]/g);
+  const missing = [...links].map(([, path]) => path).filter((path) =>
+    !existsSync(join(root, path))
+  );
+  if (missing.length > 0) throw new Error(`missing: ${missing.join(", ")}`);
+}
+
+/** The machine's own Node.js may be too old for Balsa, or for its SQLite. */
+function runsWithBunx(cwd: string): void {
+  const bun = join(ROOT, "node_modules/.bin/bun");
+  const env = {
+    ...environment(),
+    PATH: process.env.PATH,
+    npm_config_user_agent: undefined,
+    npm_execpath: undefined,
+  };
+  writeFileSync(join(cwd, "one.aof"), RESP_SET);
+  const args = ["x", "--no-install", "balsa", "import", "one.aof", "--data", "imported"];
+  execFileSync(bun, args, { cwd, env, stdio: "pipe" });
+}
+
+/** Installs the given executable, or else one that is built with Bun. */
+function executableWay(given: string | undefined): Way {
   const cwd = join(SCRATCH, "executable");
   mkdirSync(cwd);
-  execFileSync(join(ROOT, "compile.sh"), ["--with", "bun"], { cwd: ROOT, stdio: "ignore" });
-  copyFileSync(join(ROOT, "dist/balsa"), join(cwd, "balsa"));
-  return { name: "executable", command: [join(cwd, "balsa")], cwd };
+  if (given === undefined) {
+    execFileSync(join(ROOT, "compile.sh"), ["--with", "bun"], { cwd: ROOT, stdio: "ignore" });
+  }
+  const path = join(cwd, process.platform === "win32" ? "balsa.exe" : "balsa");
+  copyFileSync(given ?? join(ROOT, "dist/balsa"), path);
+  chmodSync(path, 0o755);
+  return { name: "executable", command: [path], cwd };
 }
 
 /** Runs a server, on the data of an archive if one is given, and writes and reads. */
 async function serves(way: Way, archive?: string): Promise<void> {
   const data = mkdtempSync(join(SCRATCH, "data-"));
-  if (archive !== undefined) execFileSync("tar", ["-xf", archive, "-C", data]);
+  if (archive !== undefined) {
+    // GNU tar reads the drive letter of a Windows path as a host.
+    copyFileSync(archive, join(data, "archive"));
+    execFileSync("tar", ["-xf", "archive"], { cwd: data });
+  }
   const flags = ["--data", join(data, "node"), "--port", "0", "--http-port", "auto"];
   const [program, ...args] = [...way.command, "serve", ...flags];
   const child = spawn(program, args, { cwd: way.cwd, env: environment(), stdio: "pipe" });
@@ -124,31 +169,46 @@ async function serves(way: Way, archive?: string): Promise<void> {
     const url = /HTTP on (\S+)/.exec(output)?.[1];
     const text = await (await fetch(`${url}/get/hello`)).text();
     if (text !== '{"result":"world"}') throw new Error(`GET answered ${text}`);
+    // These need the workers and the files that are built into the program.
+    const saved = await ask(port, "SAVE\r\n");
+    if (saved !== "+OK\r\n") throw new Error(`SAVE answered ${JSON.stringify(saved)}`);
+    const page = await (await fetch(`${url}/console`)).text();
+    if (!page.includes("<html")) throw new Error(`the console answered ${page}`);
     if (archive === undefined) return;
     const size = await (await fetch(`${url}/dbsize`)).json() as { result: number };
     if (size.result < 2) throw new Error("the data are not there");
   } finally {
     const ended = new Promise((resolve) => child.once("exit", resolve));
-    child.kill("SIGTERM");
-    await ended;
+    if (child.kill("SIGTERM")) await ended;
   }
 }
 
 /** A program beside the installed package. */
-function imports(script: readonly string[], cwd: string): void {
+function imports(script: readonly string[], cwd: string, fakesTimers = false): void {
+  const fake =
+    "globalThis.setTimeout = globalThis.setInterval = globalThis.setImmediate = () => {};";
   const file = join(cwd, "program.mjs");
   writeFileSync(
     file,
     `import { startBalsa } from "balsa";
+import { connect } from "node:net";
+${fakesTimers ? fake : ""}
 const balsa = await startBalsa();
-const headers = { Authorization: "Bearer " + balsa.token };
-console.log(await (await fetch(balsa.httpUrl + "/set/a/b", { headers })).text());
+const socket = connect(balsa.port, balsa.host);
+socket.write("SET a b\\r\\n");
+console.log(String(await new Promise((resolve) => socket.once("data", resolve))).trim());
+socket.destroy();
 await balsa.close();
 `,
   );
   const [program, ...args] = [...script, file];
-  const run = spawnSync(program, args, { cwd, env: environment(), encoding: "utf8" });
-  if (run.stdout !== '{"result":"OK"}\n') throw new Error(run.stdout + run.stderr);
+  const run = spawnSync(program, args, {
+    cwd,
+    env: environment(),
+    encoding: "utf8",
+    timeout: READY_MS,
+  });
+  if (run.status !== 0 || run.stdout !== "+OK\n") throw new Error(run.stdout + run.stderr);
 }
 
 /** Runs the programs and tests of the page as they are written, where the package is installed. */

@@ -5,7 +5,7 @@ import { assert } from "./base/assert.ts";
  * new version of the state machine.
  */
 export const REDIS_VERSION = "7.2.0";
-export const BALSA_VERSION = "0.1.0";
+export const BALSA_VERSION = "0.2.0";
 
 export const DATABASE_COUNT = 16;
 /**

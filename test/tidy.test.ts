@@ -344,9 +344,13 @@ describe("the repository", () => {
     const visible = [...top].filter((name) => !name.startsWith(".")).sort();
     const allowed = ["LICENSE", "README.md", "cli", "compile.sh", "deno.json", "package-lock.json"];
     allowed.push("package.json", "src", "test", "console", "deploy", "docs");
-    allowed.push("CONTRIBUTING.md", "SECURITY.md");
+    allowed.push("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "examples");
     expect(visible.filter((name) => !allowed.includes(name))).toEqual([]);
-    expect([...top].filter((name) => name.startsWith(".")).sort()).toEqual([".ci", ".gitignore"]);
+    expect([...top].filter((name) => name.startsWith(".")).sort()).toEqual([
+      ".ci",
+      ".github",
+      ".gitignore",
+    ]);
   });
 
   test(`has the list of commands that the table makes (${MAKE_AGAIN})`, async () => {

@@ -13,22 +13,25 @@ x-node: &node
     BALSA_CLUSTER_SECRET: ${BALSA_CLUSTER_SECRET:?choose a secret}
     BALSA_BOOTSTRAP_EXPECT: "3"
     BALSA_ALWAYS_MASTER: "true"
+    # Sentinel and Cluster clients on this machine are given the published ports. For clients in
+    # other containers, remove the ANNOUNCE variables.
+    BALSA_REPLICA_ANNOUNCE_IP: 127.0.0.1
     BALSA_JOIN: a:16379,b:16379,c:16379
 
 services:
   a:
     <<: *node
-    environment: { <<: *environment, BALSA_ADVERTISE: a }
+    environment: { <<: *environment, BALSA_ADVERTISE: a, BALSA_REPLICA_ANNOUNCE_PORT: "6379" }
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8080:8080"]
     volumes: ["data-a:/data"]
   b:
     <<: *node
-    environment: { <<: *environment, BALSA_ADVERTISE: b }
+    environment: { <<: *environment, BALSA_ADVERTISE: b, BALSA_REPLICA_ANNOUNCE_PORT: "6380" }
     ports: ["127.0.0.1:6380:6379", "127.0.0.1:8081:8080"]
     volumes: ["data-b:/data"]
   c:
     <<: *node
-    environment: { <<: *environment, BALSA_ADVERTISE: c }
+    environment: { <<: *environment, BALSA_ADVERTISE: c, BALSA_REPLICA_ANNOUNCE_PORT: "6381" }
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8082:8080"]
     volumes: ["data-c:/data"]
 

@@ -7,5 +7,7 @@ export function nodeVersionProblem(
 ): string | undefined {
   if (versions.bun !== undefined || versions.deno !== undefined) return undefined;
   if (Number(versions.napi) >= NODE_API_MIN) return undefined;
-  return `Node.js ${versions.node} is too old: Balsa needs Node.js 22.14 or newer, Bun or Deno`;
+  // It names the versions that need nothing more, so that no second refusal follows.
+  return `Node.js ${versions.node} is too old: Balsa needs Node.js 22.23, 24.15 or newer, Bun or ` +
+    "Deno (from 22.14 on, Node.js also works with the package better-sqlite3)";
 }
