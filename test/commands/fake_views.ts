@@ -233,7 +233,11 @@ export class FakeNode implements NodeView {
   configSet(pairs: readonly (readonly [Bytes, Bytes])[]): ErrorReply | undefined {
     return this.config.set(pairs);
   }
-  readonly sentinel = { isMaster: (name: Bytes) => name !== "other", names: () => ["mymaster"] };
+  readonly sentinel = {
+    isMaster: (name: Bytes) => name !== "other",
+    names: () => ["mymaster"],
+    infoSection: () => "",
+  };
 
   configRewrite(): ErrorReply | undefined {
     return err("The server is running without a config file");

@@ -1,33 +1,19 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { LocalContext } from "../local_context.ts";
-import { endpointsFor } from "./endpoints.ts";
+import type { Endpoint } from "./endpoints.ts";
 
 const COMMANDS: ReadonlySet<string> = new Set([
   ...["sentinel", "ping", "info", "role", "auth", "hello", "client", "command", "acl", "quit"],
   ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
 ]);
 const NAME_LENGTH_MAX = 16;
-const SHARED_SECTIONS = ["server", "clients", "cpu", "stats"];
 
 /** Whether --sentinel-port serves this command. A Sentinel has no commands for data. */
 export function isSentinelCommand(name: Bytes): boolean {
   return name.length <= NAME_LENGTH_MAX && COMMANDS.has(name.toLowerCase());
 }
 
-/** The text of INFO at --sentinel-port, for these sections in lower case. */
-export function sentinelInfo(context: LocalContext, sections: readonly string[]): Bytes {
-  const isAll = ["default", "all", "everything"].some((name) => sections.includes(name));
-  const shared = SHARED_SECTIONS.filter((name) => isAll || sections.includes(name));
-  const parts = shared.map((name) =>
-    context.node.info([name]).replace("redis_mode:standalone", "redis_mode:sentinel")
-  );
-  if (isAll || sections.includes("sentinel")) parts.push(sentinelSection(context));
-  return parts.join("\r\n");
-}
-
-function sentinelSection(context: LocalContext): Bytes {
-  const names = context.node.sentinel.names();
-  const endpoints = endpointsFor(context, "sentinel");
+/** The section Sentinel of INFO, for these master names. */
+export function sentinelSection(names: readonly Bytes[], endpoints: readonly Endpoint[]): Bytes {
   const leader = endpoints.find(({ member }) => member.isLeader);
   const sentinels = endpoints.filter(({ member }) => member.announcement?.sentinelPort);
   const state = `status=${leader === undefined ? "odown" : "ok"},` +

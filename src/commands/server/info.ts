@@ -1,7 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Reply, VerbatimReply } from "../../resp/reply.ts";
-import { sentinelInfo } from "../discovery/sentinel_port.ts";
 import type { LocalContext } from "../local_context.ts";
+
+/** The sections that --sentinel-port shares with the other ports. */
+const SENTINEL_SECTIONS = ["server", "clients", "cpu", "stats"];
 
 /** INFO [section …]. Without a section it returns "default". */
 export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
@@ -11,4 +13,12 @@ export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
   const { client, node } = context;
   const text = client.isSentinel ? sentinelInfo(context, sections) : node.info(sections);
   return new VerbatimReply("txt", text);
+}
+
+function sentinelInfo({ client, node }: LocalContext, sections: readonly string[]): Bytes {
+  const isAll = ["default", "all", "everything"].some((name) => sections.includes(name));
+  const parts = SENTINEL_SECTIONS.filter((name) => isAll || sections.includes(name))
+    .map((name) => node.info([name]).replace("redis_mode:standalone", "redis_mode:sentinel"));
+  if (isAll || sections.includes("sentinel")) parts.push(node.sentinel.infoSection(client));
+  return parts.join("\r\n");
 }

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { endpointsOf, type Viewpoint } from "../../commands/discovery/endpoints.ts";
+import { sentinelSection } from "../../commands/discovery/sentinel_port.ts";
 import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
 import type { PubSub } from "../clients/pubsub.ts";
@@ -37,6 +38,10 @@ export class SentinelNames implements SentinelView {
 
   names(): readonly Bytes[] {
     return this.#only === "" ? [...this.#asked] : [this.#only];
+  }
+
+  infoSection(client: Viewpoint): Bytes {
+    return sentinelSection(this.names(), endpointsOf(this.#cluster.status(), "sentinel", client));
   }
 
   get lastLeader(): number | undefined {
