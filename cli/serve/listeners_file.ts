@@ -35,6 +35,8 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
   };
   const path = join(config.dataDirectory, NAME);
   try {
+    // An existing file would keep its mode.
+    rmSync(path, { force: true });
     writeFileSync(path, JSON.stringify(listeners), { mode: 0o600 });
   } catch {
     // A node starts on a full disk too. The health check then uses the environment.
