@@ -15,7 +15,7 @@ const ACTIONS = {
   users: ["ACL", "SETUSER", "name"],
 } as const;
 
-export interface Session extends Pick<SessionInfo, "kind" | "user"> {
+export interface Session extends Pick<SessionInfo, "kind" | "user" | "moduleTypes"> {
   readonly allowed: ReadonlySet<string>;
   readonly mayWrite: boolean;
 }
@@ -46,12 +46,11 @@ export async function refusalsOf(commands: readonly Argv[]): Promise<SessionInfo
 export async function readSession(): Promise<Session> {
   const names = Object.keys(ACTIONS);
   const commands = [...Object.values(ACTIONS), ...writesTo("")];
-  const { kind, user, refusals } = await callForJson<SessionInfo>("session", { commands });
+  const { refusals, ...known } = await callForJson<SessionInfo>("session", { commands });
   // A user may have some keys or channels only: the command is allowed, and this name is not.
   const isAllowed = refusals.map((text) => text === null || !text.includes(" run the "));
   return {
-    kind,
-    user,
+    ...known,
     allowed: new Set(names.filter((_, i) => isAllowed[i])),
     mayWrite: isAllowed.slice(names.length).includes(true),
   };

@@ -6,6 +6,7 @@ import { count, counted, dateAndTime, duration, size } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { Choice, Pending } from "../parts.tsx";
 import { callForJson } from "../server.ts";
+import { JSON_TYPE, moduleType } from "./key_types.ts";
 import { Type } from "./tree.tsx";
 
 const HOUR_MS = 3_600_000;
@@ -101,7 +102,7 @@ interface VersionProps extends EarlierValuesProps {
 function Version({ name, db, restore, version, atMs }: VersionProps) {
   const { index, type, length, preview, payload, changes, expireAtMs } = version;
   const timeMs = atMs ?? version.timeMs;
-  const isText = type === "string" || type === "ReJSON-RL";
+  const isText = type === "string" || moduleType(type) !== undefined;
   const isCut = isText ? preview[0][0].length < length : preview.length < length;
   const text = isText
     ? shown(preview[0][0])
@@ -116,7 +117,11 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
     if (answer !== undefined) await restore?.(type, payload!);
   };
   const facts = [
-    isText ? size(length) : counted(length, "element"),
+    type === "string" || type === JSON_TYPE
+      ? size(length)
+      : isText
+      ? ""
+      : counted(length, "element"),
     expireAtMs > 0 ? `TTL until ${dateAndTime(expireAtMs)}` : "",
     atMs === undefined && changes > 1 ? `the last of ${count(changes)} changes` : "",
   ];

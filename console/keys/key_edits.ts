@@ -1,6 +1,7 @@
 import type { Bytes } from "../bytes.ts";
 import type { Argv } from "../server.ts";
 import { type Condition, type Edit, type Inverse, is } from "./edit.ts";
+import { moduleType } from "./key_types.ts";
 
 /** A key as the page shows it. */
 export interface Seen {
@@ -79,16 +80,16 @@ export function expiring(seen: Seen, seconds: number | undefined): Edit {
   });
 }
 
-/** The read that returns all of a small key. */
+/** A read whose reply changes with the value of a small key. */
 function wholeRead(key: Bytes, type: string): Argv | undefined {
   const reads: Readonly<Record<string, Argv>> = {
     "string": ["GETRANGE", key, "0", "-1"],
     "list": ["LRANGE", key, "0", "-1"],
     "zset": ["ZRANGE", key, "0", "-1", "WITHSCORES"],
     "stream": ["XRANGE", key, "-", "+"],
-    "ReJSON-RL": ["JSON.GET", key],
   };
-  return reads[type];
+  const module = moduleType(type);
+  return module === undefined ? reads[type] : [module.summaryCommand, key];
 }
 
 /** Replaces the value by an earlier one. The key keeps its present TTL. */

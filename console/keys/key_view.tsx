@@ -15,14 +15,17 @@ import { EarlierValues } from "./earlier_values.tsx";
 import { bounded, type Condition, is } from "./edit.ts";
 import { JsonView } from "./json_view.tsx";
 import { deletion, expiring, renaming, reverting, type Seen } from "./key_edits.ts";
+import { JSON_TYPE, moduleType } from "./key_types.ts";
 import { StreamView } from "./stream_view.tsx";
 import { StringView } from "./string_view.tsx";
+import { SummaryView } from "./summary_view.tsx";
 import { Type } from "./tree.tsx";
 
 /** What the views of the types share. */
 export interface ViewProps {
   readonly name: Bytes;
   readonly db: number;
+  readonly type: string;
   /** Grows with each change, so that a view reads again. */
   readonly version: number;
   readonly isWritable: boolean;
@@ -52,7 +55,7 @@ const VIEWS: Readonly<Record<string, ComponentType<ViewProps> | undefined>> = {
   set: SetView,
   zset: SortedSetView,
   stream: StreamView,
-  "ReJSON-RL": JsonView,
+  [JSON_TYPE]: JsonView,
 };
 
 interface KeyViewProps {
@@ -67,7 +70,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
   const { value: facts, error } = useRead(() => factsOf(name, db, version), [version]);
   const [content, setContent] = useState({ version: -1, conditions: [] as readonly Condition[] });
   const [showsEarlier, setShowsEarlier] = useState(false);
-  const View = facts && VIEWS[facts.type];
+  const View = facts && (VIEWS[facts.type] ?? (moduleType(facts.type) && SummaryView));
   const isBusy = error === "" &&
     (View === undefined ? facts?.version : content.version) !== version;
   const seen = facts === undefined || isBusy || error !== ""
@@ -127,6 +130,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
         <View
           name={name}
           db={db}
+          type={facts.type}
           version={facts.version}
           isWritable={facts.isWritable}
           saw={(conditions) => setContent({ version: facts.version, conditions })}

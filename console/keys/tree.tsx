@@ -4,6 +4,7 @@ import { type Bytes, shown } from "../bytes.ts";
 import { count } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { isFolder, levelOf } from "./folders.ts";
+import { typeName } from "./key_types.ts";
 import {
   type Contents,
   COUNTED_MAX,
@@ -202,10 +203,6 @@ function Leaves({ names, prefix, db, version, chosen, choose }: LeavesProps) {
 /** The type of a key, in its colour. */
 export function Type({ type }: { readonly type: string }) {
   return <span class={`type of-${typeName(type)}`}>{typeName(type)}</span>;
-}
-
-export function typeName(type: string): string {
-  return type === "ReJSON-RL" ? "json" : type;
 }
 
 function More(

@@ -6,6 +6,7 @@ import { count } from "../format.ts";
 import { useRoute } from "../hooks.ts";
 import { commit, keysVersion } from "../keys/commit.tsx";
 import { creation, NEW_TYPES } from "../keys/key_edits.ts";
+import { keyTypes, moduleType } from "../keys/key_types.ts";
 import { KeyView } from "../keys/key_view.tsx";
 import {
   type Contents,
@@ -163,8 +164,8 @@ function Keys(
           onChange={({ currentTarget }) => setType(currentTarget.value)}
         >
           <option value="">all types</option>
-          {["string", "list", "hash", "set", "zset", "stream", "ReJSON-RL"].map((each) => (
-            <option key={each} value={each}>{each === "ReJSON-RL" ? "JSON" : each}</option>
+          {keyTypes().map((each) => (
+            <option key={each} value={each}>{moduleType(each)?.label ?? each}</option>
           ))}
         </select>
       </div>

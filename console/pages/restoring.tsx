@@ -4,6 +4,7 @@ import { type Bytes, encode } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count, duration } from "../format.ts";
 import { messageOf, usePolled } from "../hooks.ts";
+import { moduleType } from "../keys/key_types.ts";
 import { askJson, postForm } from "../server.ts";
 
 /** What the page asks the node for. Times and indexes are as in the command. */
@@ -170,7 +171,7 @@ function Found({ state: { phase, found } }: { readonly state: RestoreState }) {
                   ? <a href={`#/data/${db}/${encodeURIComponent(encode(key))}`}>{key}</a>
                   : key}
               </td>
-              <td>{type === "ReJSON-RL" ? "JSON" : type}</td>
+              <td>{moduleType(type)?.label ?? type}</td>
               {isInSeveral && <td class="number">{db}</td>}
               {!isWritten && <td>{exists ? "exists" : <span class="dim">missing</span>}</td>}
             </tr>

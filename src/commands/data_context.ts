@@ -21,12 +21,12 @@ import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
 import type { KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
-import type { KeyType } from "../storage/types.ts";
+import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
   | "generic"
-  | Exclude<KeyType, "ReJSON-RL">
+  | Exclude<KeyType, ModuleTypeName>
   | "module"
   | "expired"
   | "evicted"

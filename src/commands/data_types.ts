@@ -1,12 +1,12 @@
-import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { mapped } from "../base/mapped.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { NO_EXPIRY } from "../storage/redis_operations.ts";
 import { ID_MAX, ID_ZERO } from "../storage/streams/id.ts";
 import type { StreamContents } from "../storage/streams/types.ts";
-import type { KeyType } from "../storage/types.ts";
+import type { ModuleTypeName } from "../storage/types.ts";
 import { dueMs, expiryAt, type WallOffsets } from "../storage/wall_offsets.ts";
+import { isModuleType, moduleType } from "./module_types.ts";
 import { shiftGroups } from "./rdb/stream_write.ts";
 import type { DumpedValue } from "./rdb/value.ts";
 
@@ -26,8 +26,8 @@ interface DataType<T extends CollectionType> {
   memoryBytes(collection: Collections[T], estimate: MemoryEstimate): number;
 }
 
-/** Every type except the string, whose value is in the record of its key. */
-const DATA_TYPES: { readonly [T in CollectionType]: DataType<T> } = {
+/** Redis's own types, except the string, whose value is in the record of its key. */
+const CORE_TYPES: { readonly [T in Exclude<CollectionType, ModuleTypeName>]: DataType<T> } = {
   list: {
     dump: (list) => ({ type: "list", items: [...list.values(0)] }),
     fill: (list, { items }) => list.append(items),
@@ -74,22 +74,21 @@ const DATA_TYPES: { readonly [T in CollectionType]: DataType<T> } = {
     memoryBytes: (stream, estimate) =>
       estimate(mapped(stream.range(ID_ZERO, ID_MAX), ({ words }) => words)),
   },
-  "ReJSON-RL": {
-    dump({ root }) {
-      assert(root !== undefined, "a key of the type ReJSON-RL has a document");
-      return { type: "ReJSON-RL", root };
-    },
-    fill: (document, { root }) => document.assign(root),
-    memoryBytes: (document) => document.heldBytes,
-  },
 };
-
-/** The names of all types, as TYPE reports them. */
-export const KEY_TYPES = ["string", ...Object.keys(DATA_TYPES)] as readonly KeyType[];
 
 /** The descriptor of a type. */
 export function dataType<T extends CollectionType>(type: T): DataType<T> {
-  return DATA_TYPES[type];
+  const name: CollectionType = type;
+  return (isModuleType(name) ? ofModule(name) : CORE_TYPES[name]) as DataType<T>;
+}
+
+function ofModule(name: ModuleTypeName): DataType<ModuleTypeName> {
+  const type = moduleType(name);
+  return {
+    dump: (value) => ({ type: name, contents: type.dump(value) }),
+    fill: (value, { contents }) => type.fill(value, contents),
+    memoryBytes: (value) => type.memoryBytes(value),
+  };
 }
 
 /** Converts the consumer times of a stream between log time and Unix time. */

@@ -24,12 +24,6 @@ import { hyperloglogCommands } from "./hyperloglogs/count.ts";
 import { idempotentCommand } from "./transactions/idempotent.ts";
 import { introspectionCommands } from "./server/command.ts";
 import { keyspaceCommands } from "./keys/delete_rename_copy.ts";
-import { jsonArrayCommands } from "./json/arrays.ts";
-import { jsonGetCommands } from "./json/get.ts";
-import { jsonInspectCommands } from "./json/inspect.ts";
-import { jsonRemoveCommands } from "./json/remove.ts";
-import { jsonScalarCommands } from "./json/scalars.ts";
-import { jsonSetCommands } from "./json/set.ts";
 import { lcsCommands } from "./strings/lcs.ts";
 import { listCommands } from "./lists/elements.ts";
 import { listBlockingCommands } from "./lists/blocking.ts";
@@ -37,6 +31,7 @@ import { listMoveCommands } from "./lists/move.ts";
 import { listMoveManyCommands } from "./lists/move_many.ts";
 import { listSearchCommands } from "./lists/search.ts";
 import { migrateCommand } from "./keys/migrate.ts";
+import { MODULE_TYPES } from "./module_types.ts";
 import { objectCommands } from "./keys/object.ts";
 import { pubsubCommands } from "./pubsub/pubsub.ts";
 import { raftCommands } from "./server/raft.ts";
@@ -135,12 +130,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   streamReleaseCommands,
   streamProducedCommands,
   streamInfoCommands,
-  jsonGetCommands,
-  jsonSetCommands,
-  jsonRemoveCommands,
-  jsonArrayCommands,
-  jsonScalarCommands,
-  jsonInspectCommands,
+  ...MODULE_TYPES.map((type) => type.commands),
   dumpCommands,
   [migrateCommand],
 ];

@@ -1,3 +1,4 @@
+import { isModuleType } from "../commands/module_types.ts";
 import { CacheRecord, HEADER_BYTES } from "../storage/cache/record.ts";
 import { aligned, Segment } from "../storage/cache/segment.ts";
 import { isWholePage, PackedPage } from "../storage/pages/page.ts";
@@ -80,7 +81,7 @@ export function storedTrees(query: Query): Map<number, StoredEntry[]> {
       return page?.owner === owner ? page?.data as Uint8Array : undefined;
     });
     const counted = entries.filter(({ section }) => section === (type === "stream" ? ENTRIES : 0));
-    const isCounted = type !== "string" && type !== "ReJSON-RL";
+    const isCounted = type !== "string" && !isModuleType(String(type));
     check(
       !isCounted || counted.length === JSON.parse(String(details)).size,
       `another number of elements is there of ${owner}`,

@@ -1,7 +1,15 @@
 import type { Bytes } from "../base/bytes.ts";
+import type { JsonOperations } from "./json/document.ts";
 
-/** The value types of Redis, with their names from TYPE. */
-export type KeyType = "string" | "list" | "set" | "zset" | "hash" | "stream" | "ReJSON-RL";
+/** The operations of each type that Redis has in a module, by its name. */
+export interface ModuleValues {
+  readonly "ReJSON-RL": JsonOperations;
+}
+export type ModuleTypeName = keyof ModuleValues;
+
+/** The value types, with their names from TYPE. `keys/values.ts` has the class of each. */
+export const KEY_TYPES = ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"] as const;
+export type KeyType = typeof KEY_TYPES[number];
 
 /**
  * A request for a page of an iteration from the newest element to the oldest. Elements that are

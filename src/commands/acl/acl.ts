@@ -91,7 +91,7 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     if (argv.length === 2) return CATEGORIES;
     if (argv.length > 3) return unknownSubcommandOrArity("acl", argv[1]);
     const category = argv[2].toLowerCase();
-    if (!(CATEGORIES as readonly string[]).includes(category)) {
+    if (!CATEGORIES.includes(category)) {
       return errQuoting(`Unknown category '${quoted(argv[2], 128)}'`);
     }
     const commands = [...(await loadCatalog(table())).values()];

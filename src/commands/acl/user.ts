@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
+import { MODULE_TYPES } from "../module_types.ts";
 import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
@@ -13,7 +14,7 @@ export class RuleError extends Error {
   override name = "RuleError";
 }
 
-export const CATEGORIES = [
+export const CATEGORIES: readonly string[] = [
   "keyspace",
   "read",
   "write",
@@ -35,8 +36,8 @@ export const CATEGORIES = [
   "connection",
   "transaction",
   "scripting",
-  "json",
-] as const;
+  ...MODULE_TYPES.map((type) => type.aclCategory),
+];
 
 const NO_SELECTOR: Selector = {
   allKeys: false,
@@ -242,7 +243,7 @@ export function hasSpaces(text: Bytes): boolean {
 function commandRule(rule: Bytes, kindOf: KindOf): Bytes {
   const name = rule.slice(1);
   if (name.startsWith("@")) {
-    if ((CATEGORIES as readonly string[]).includes(name.slice(1))) return rule;
+    if (CATEGORIES.includes(name.slice(1))) return rule;
     throw new RuleError(UNKNOWN);
   }
   if (kindOf(name) !== undefined) return rule;

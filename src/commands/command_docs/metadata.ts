@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Command } from "../command.ts";
 import { describe, type Descriptions } from "./describe.ts";
-import { jsonCommands } from "./json.ts";
+import { MODULE_TYPES } from "../module_types.ts";
 import type { CommandMetadata, Metadata, ReplyData, Statuses } from "./types.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import { changedCommands, newerCommands } from "./newer.ts";
@@ -9,7 +9,11 @@ import { ownCommands } from "./own.ts";
 
 let loading: Promise<Metadata> | undefined;
 
-const DESCRIPTIONS: Descriptions = { ...newerCommands, ...jsonCommands, ...ownCommands };
+const DESCRIPTIONS: Descriptions = {
+  ...newerCommands,
+  ...Object.fromEntries(MODULE_TYPES.flatMap((type) => Object.entries(type.descriptions))),
+  ...ownCommands,
+};
 
 /** Returns the metadata of the commands of `table`. The first call loads it from its file. */
 export function loadMetadata(table: ReadonlyMap<string, Command>): Promise<Metadata> {

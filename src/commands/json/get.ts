@@ -10,6 +10,7 @@ import { optionName } from "../parse.ts";
 import {
   answering,
   eachReply,
+  JSON_TYPE,
   NO_PATH,
   pathOf,
   readDocument,
@@ -77,7 +78,7 @@ function valueAt(
 function mget(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(argv[argv.length - 1]);
   return argv.slice(1, -1).map((key) => {
-    const found = context.read(key, "ReJSON-RL");
+    const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
     const value = valueAt(context, found.root as JsonValue, path, path.isLegacy);
     if (value === undefined) return null;

@@ -12,7 +12,8 @@ import {
 } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { KEY_TYPES } from "../data_types.ts";
+import { KEY_TYPES } from "../../storage/types.ts";
+import { moduleType } from "../module_types.ts";
 import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
@@ -210,7 +211,10 @@ export const keyspaceCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
-    rewrite: verbatim,
+    rewrite(argv, _reply, { ops, db }) {
+      const type = moduleType(ops.findWithoutUse(db, argv[1])?.type ?? "none");
+      return type?.isCopiedByRedis === false ? undefined : [argv];
+    },
   }),
   writeCommand("move", 3, move, { keys: FIRST_KEY, rewrite: verbatim }),
   readCommand("randomkey", 1, randomkey, { readOnlyToken: false }),

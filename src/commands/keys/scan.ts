@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { PagedOperations } from "../../storage/collections/types.ts";
-import { JSON_TYPE } from "../json/documents.ts";
+import { KEY_TYPES } from "../../storage/types.ts";
 import type { Page, PageRequest } from "../../storage/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -168,7 +168,7 @@ export function parseScanOptions(
       options.pattern = matchesAll(value) ? undefined : value;
     } else if (name === "type" && typed) {
       const name = optionName(value);
-      options.type = name === JSON_TYPE.toLowerCase() ? JSON_TYPE : name;
+      options.type = KEY_TYPES.find((type) => type.toLowerCase() === name) ?? name;
     } else {
       return SYNTAX_ERROR;
     }

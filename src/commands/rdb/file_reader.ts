@@ -3,9 +3,10 @@ import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts"
 import { Crc64 } from "./crc64.ts";
 import { isKnownVersion, VALKEY_VERSION_MIN, VERSION, VERSION_EXPIRIES } from "./footer.ts";
 import { BadDump, CutOff, Reader } from "./reader.ts";
-import { JSON_MODULE } from "./json.ts";
+import { isModuleType } from "../module_types.ts";
+import { readModuleFormat, skipModuleData } from "./module.ts";
 import { DIVISIBLE_TYPES, skipPart } from "./parts.ts";
-import { readModuleType, skipModuleData, skipValue } from "./skip.ts";
+import { skipValue } from "./skip.ts";
 import { ARRAY, type DumpedValue, type DumpMaker, OPCODE, RDB_TYPE } from "./value.ts";
 import { writeLength } from "./writer.ts";
 
@@ -259,7 +260,7 @@ export class RdbFileReader {
       case OPCODE.functionOfCandidate:
         throw new BadDump("functions of a release candidate of Redis 7.0 cannot be read");
       case OPCODE.moduleData: {
-        const { name } = readModuleType(reader);
+        const { name } = readModuleFormat(reader);
         skipModuleData(reader);
         return { kind: "module", name, db: this.#db };
       }
@@ -310,11 +311,11 @@ export class RdbFileReader {
       throw new BadDump("modules' data of a release candidate of Redis 4.0 cannot be read");
     }
     const start = reader.position;
-    const module = type === RDB_TYPE.module ? readModuleType(reader).name : undefined;
+    const module = type === RDB_TYPE.module ? readModuleFormat(reader).name : undefined;
     if (module === undefined) skipValue(reader, type, this.#maker);
     else skipModuleData(reader);
     const foreign = type === RDB_TYPE.array && this.#maker === "redis" ? ARRAY : module;
-    if (foreign !== undefined && foreign !== JSON_MODULE.name) {
+    if (foreign !== undefined && !isModuleType(foreign)) {
       this.#expireAtMs = undefined;
       return { kind: "module", name: foreign, db, key };
     }
@@ -324,7 +325,7 @@ export class RdbFileReader {
       kind: "key",
       db,
       key,
-      type: typeName(type),
+      type: module !== undefined && isModuleType(module) ? module : typeName(type),
       content: String.fromCharCode(type) + reader.since(start),
       version: this.#versionOf(type),
       expireAtMs,
@@ -390,7 +391,7 @@ function skipKeyMetadata(reader: Reader): void {
   }
 }
 
-const TYPES: Readonly<Record<DumpedValue["type"], readonly number[]>> = {
+const TYPES: Partial<Record<DumpedValue["type"], readonly number[]>> = {
   string: [RDB_TYPE.string],
   list: [
     RDB_TYPE.list,
@@ -407,8 +408,6 @@ const TYPES: Readonly<Record<DumpedValue["type"], readonly number[]>> = {
     RDB_TYPE.streamListpacks4,
     RDB_TYPE.streamListpacks5,
   ],
-  "ReJSON-RL": [RDB_TYPE.module],
-  hash: [],
 };
 const TYPE_NAMES = new Map(
   Object.entries(TYPES).flatMap(([name, types]) =>

@@ -7,7 +7,8 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { readIntset, readListpack, readZiplist, readZipmap } from "./packed.ts";
 import { BadDump, Reader } from "./reader.ts";
-import { readJsonModule } from "./json.ts";
+import { moduleType } from "../module_types.ts";
+import { readModuleFormat } from "./module.ts";
 import { readStream } from "./stream_read.ts";
 import {
   type DumpedField,
@@ -40,7 +41,7 @@ export function readValue(
     const type = reader.byte();
     const value = maker === "valkey" && type >= VALKEY_HASH
       ? readOfValkey(reader, type)
-      : readTyped(reader, type);
+      : readTyped(reader, type, stateVersion);
     return isWhole(value, work) ? value : undefined;
   } catch (error) {
     if (error instanceof BadDump) return undefined;
@@ -51,8 +52,6 @@ export function readValue(
 /** Checks that collections are not empty and have no duplicate elements. */
 function isWhole(value: DumpedValue, work: WorkMeter | undefined): boolean {
   switch (value.type) {
-    case "string":
-      return true;
     case "list":
       return value.items.length > 0;
     case "set":
@@ -62,13 +61,12 @@ function isWhole(value: DumpedValue, work: WorkMeter | undefined): boolean {
         value.members.every(({ score }) => !Number.isNaN(score));
     case "hash":
       return value.fields.length > 0 && areDistinct(value.fields.map(({ name }) => name), work);
-    case "stream":
-    case "ReJSON-RL":
+    default:
       return true;
   }
 }
 
-function readTyped(reader: Reader, type: number): DumpedValue {
+function readTyped(reader: Reader, type: number, stateVersion: number): DumpedValue {
   switch (type) {
     case RDB_TYPE.string:
       return { type: "string", value: reader.string() };
@@ -117,10 +115,17 @@ function readTyped(reader: Reader, type: number): DumpedValue {
     case RDB_TYPE.streamListpacks5:
       return { type: "stream", contents: readStream(reader, type) };
     case RDB_TYPE.module:
-      return { type: "ReJSON-RL", root: readJsonModule(reader) };
+      return readModuleValue(reader, stateVersion);
     default:
       throw new BadDump();
   }
+}
+
+function readModuleValue(reader: Reader, stateVersion: number): DumpedValue {
+  const { name, version } = readModuleFormat(reader);
+  const type = moduleType(name);
+  if (type === undefined || type.since > stateVersion) throw new BadDump();
+  return { type: type.name, contents: type.read(reader, version) };
 }
 
 function nextListpack(reader: Reader): Bytes[] {

@@ -1,22 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { readModuleFormat, skipModuleData } from "./module.ts";
 import { BadDump, type Reader } from "./reader.ts";
 import { type DumpMaker, RDB_TYPE, VALKEY_HASH } from "./value.ts";
 
 const RAW_ID_BYTES = 16;
 const TIME_BYTES = 8;
 const DOUBLE_BYTES = 8;
-const FLOAT_BYTES = 4;
 /** A text score of this length or more is a special value without text. */
 const SPECIAL_SCORE_MIN = 253;
-
-/** What a module has written is a row of these, each before its value. */
-export const MODULE_END = 0;
-const MODULE_SIGNED = 1;
-const MODULE_UNSIGNED = 2;
-const MODULE_FLOAT = 3;
-const MODULE_DOUBLE = 4;
-export const MODULE_STRING = 5;
 
 /** Forms of an element of an array. The others are strings. */
 const ARRAY_INTEGER = 1;
@@ -54,7 +46,7 @@ export function skipValue(reader: Reader, type: number, maker: DumpMaker): void 
     case RDB_TYPE.streamListpacks5:
       return skipStream(reader, type);
     case RDB_TYPE.module:
-      readModuleType(reader);
+      readModuleFormat(reader);
       return skipModuleData(reader);
     case RDB_TYPE.array:
       return skipArray(reader);
@@ -165,57 +157,4 @@ function skipArray(reader: Reader): void {
 
 function skipLengths(reader: Reader, count: number): void {
   for (let left = count; left > 0; left--) reader.wideLength();
-}
-
-/** Skips what a module has written. */
-export function skipModuleData(reader: Reader): void {
-  for (let kind = reader.length(); kind !== MODULE_END; kind = reader.length()) {
-    switch (kind) {
-      case MODULE_SIGNED:
-      case MODULE_UNSIGNED:
-        reader.wideLength();
-        break;
-      case MODULE_FLOAT:
-        reader.skip(FLOAT_BYTES);
-        break;
-      case MODULE_DOUBLE:
-        reader.skip(DOUBLE_BYTES);
-        break;
-      case MODULE_STRING:
-        reader.skipString();
-        break;
-      default:
-        throw new BadDump("a module's data have an unknown form");
-    }
-  }
-}
-
-const NAME_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-const NAME_LENGTH = 9;
-
-const VERSION_BITS = 10n;
-
-/** The type of a module's value, such as `ReJSON-RL`, and the version of its format. */
-export interface ModuleType {
-  readonly name: Bytes;
-  readonly version: number;
-}
-
-/** Reads the type: 9 characters of 6 bits, and the version. */
-export function readModuleType(reader: Reader): ModuleType {
-  const id = BigInt(reader.wideLength());
-  let rest = id >> VERSION_BITS;
-  let name = "";
-  for (let i = 0; i < NAME_LENGTH; i++) {
-    name = NAME_CHARACTERS[Number(rest & 63n)] + name;
-    rest >>= 6n;
-  }
-  return { name, version: Number(id & ((1n << VERSION_BITS) - 1n)) };
-}
-
-/** The number that `readModuleType` reads. */
-export function moduleTypeId({ name, version }: ModuleType): bigint {
-  let id = 0n;
-  for (const char of name) id = (id << 6n) | BigInt(NAME_CHARACTERS.indexOf(char));
-  return (id << VERSION_BITS) | BigInt(version);
 }

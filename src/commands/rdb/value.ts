@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { JsonValue } from "../../storage/json/value.ts";
 import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { StreamContents } from "../../storage/streams/types.ts";
+import type { ModuleTypeName } from "../../storage/types.ts";
 
 /** A field of a hash. */
 export interface DumpedField {
@@ -18,7 +18,8 @@ export type DumpedValue =
   | { readonly type: "zset"; readonly members: readonly ScoredMember[] }
   | { readonly type: "hash"; readonly fields: readonly DumpedField[] }
   | { readonly type: "stream"; readonly contents: StreamContents }
-  | { readonly type: "ReJSON-RL"; readonly root: JsonValue };
+  /** Only the descriptor of the type knows the form of its contents. */
+  | { readonly type: ModuleTypeName; readonly contents: unknown };
 
 /** The numbers that precede a value and name its format. */
 export const RDB_TYPE = {
@@ -108,7 +109,7 @@ export interface WrittenCounts {
   keys: number;
   /** Hashes whose fields expire. */
   newer: number;
-  /** JSON documents. */
+  /** Values of module types. */
   documents: number;
   /** Streams in the format of Redis 8.6, and of 8.8. */
   streams86: number;

@@ -2,12 +2,14 @@ import { ByteWriter } from "../../base/byte_writer.ts";
 import { type Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { ModuleTypeName } from "../../storage/types.ts";
 import { formatCompactDouble } from "../numbers/double.ts";
 import { isAmbiguousLength } from "./back_length.ts";
 import { beginListpack, writeListpack } from "./listpack_writer.ts";
 import { littleEndian } from "../../base/little_endian.ts";
 import { writeIntset } from "./packed.ts";
-import { writeJsonModule } from "./json.ts";
+import { moduleType } from "../module_types.ts";
+import { moduleParts } from "./module.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
 import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
 import { type DumpedField, type DumpedValue, RDB_TYPE } from "./value.ts";
@@ -75,9 +77,15 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
       return writeHash(value.fields, work);
     case "stream":
       return typed(streamType(value.contents), writeStream(value.contents, work));
-    case "ReJSON-RL":
-      return typed(RDB_TYPE.module, [writeJsonModule(value.root)]);
+    default:
+      return typed(RDB_TYPE.module, [...moduleValueParts(value.type, value.contents)]);
   }
+}
+
+/** The value of a module type, after the byte of its RDB type. It is read as it is written. */
+export function moduleValueParts(name: ModuleTypeName, contents: unknown): Iterable<Bytes> {
+  const type = moduleType(name);
+  return moduleParts({ name, version: type.rdbVersion }, type.write(contents));
 }
 
 /** Whether the value is a hash with fields that expire, which Redis 7.0 can't read. */

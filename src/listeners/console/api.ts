@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
+import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import type { HttpResponse } from "../http/protocol/response.ts";
@@ -115,7 +116,10 @@ export class ConsoleApi {
       case "session":
         return await parsed(CommandsSchema, (request) => {
           const refusals = request.commands.map((argv) => refusal(argv)?.text ?? null);
-          const session: SessionInfo = { ...this.#identity(access, authorization), refusals };
+          const moduleTypes = MODULE_TYPES
+            .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
+          const identity = this.#identity(access, authorization);
+          const session: SessionInfo = { ...identity, refusals, moduleTypes };
           return responses.text(JSON.stringify(session));
         });
       case "nodes":

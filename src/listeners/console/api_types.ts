@@ -36,6 +36,16 @@ export interface SessionInfo {
   readonly user: string;
   /** For each command of the request, why the user may not run it; null if the user may. */
   readonly refusals: readonly (string | null)[];
+  readonly moduleTypes: readonly TypeDescription[];
+}
+
+/** What the page needs to show a type for which it has no editor. */
+export interface TypeDescription {
+  /** As TYPE reports it. */
+  readonly name: string;
+  readonly label: string;
+  /** Takes the key, and returns a text or a map. */
+  readonly summaryCommand: string;
 }
 
 /** The body of POST /console/api/earlier-values. It is repeated until the search has ended. */

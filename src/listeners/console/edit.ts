@@ -1,14 +1,15 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
 import type { HttpExecutor } from "../http/types.ts";
 import type { Argv, EditRequest } from "./api_types.ts";
 
 /** The script runs without ACL rules, so it takes only commands whose arguments name their keys. */
 const READS: ReadonlySet<Bytes> = new Set(
-  ("TYPE EXISTS PTTL PEXPIRETIME DUMP STRLEN GETRANGE JSON.GET LLEN LRANGE LPOS HLEN HGET " +
+  ("TYPE EXISTS PTTL PEXPIRETIME DUMP STRLEN GETRANGE LLEN LRANGE LPOS HLEN HGET " +
     "HEXISTS HPEXPIRETIME SCARD SISMEMBER ZCARD ZSCORE ZRANGE XLEN XRANGE XREVRANGE XPENDING")
-    .split(" "),
+    .split(" ").concat(MODULE_TYPES.map((type) => type.summaryCommand)),
 );
 const WRITES: ReadonlySet<Bytes> = new Set(
   ("UNLINK RENAMENX RESTORE EXPIRE PEXPIREAT PERSIST SET JSON.SET LPUSH RPUSH LPOP RPOP LSET " +

@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { isModuleType, moduleType } from "../../commands/module_types.ts";
 import type { KeyVersion } from "../../listeners/console/api_types.ts";
 import type { Entry } from "../../raft/types.ts";
+import { MapReply, type Reply, Status } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { ReplayObserver } from "./replay.ts";
@@ -124,8 +126,8 @@ function describe(
     const text = String(run(["GETRANGE", "0", `${PREVIEW_BYTES - 1}`]));
     return { ...common, length: Number(run(["STRLEN"])), preview: [[text]] };
   }
-  if (type === "ReJSON-RL") {
-    const text = String(run(["JSON.GET"]));
+  if (isModuleType(type)) {
+    const text = summaryText(run([moduleType(type).summaryCommand]));
     return { ...common, length: text.length, preview: [[text.slice(0, PREVIEW_BYTES)]] };
   }
   if (!Object.hasOwn(COLLECTIONS, type)) return { ...common, length: 0, preview: [] };
@@ -138,6 +140,13 @@ function describe(
     preview.push(cells.map((cell) => shortened(String(cell))));
   }
   return { ...common, length: Number(run([length])), preview };
+}
+
+/** A map becomes a line for each entry. */
+function summaryText(reply: Reply): Bytes {
+  if (reply instanceof Status) return reply.text;
+  if (!(reply instanceof MapReply)) return String(reply ?? "none");
+  return reply.entries.map((entry) => entry.map(summaryText).join(": ")).join("\n");
 }
 
 function shortened(cell: Bytes): Bytes {

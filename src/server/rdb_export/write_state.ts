@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { dataType } from "../../commands/data_types.ts";
+import { isModuleType, moduleType } from "../../commands/module_types.ts";
 import { AMBIGUOUS_LENGTH_MIN } from "../../commands/rdb/back_length.ts";
 import { VALKEY_VERSION_MIN, VERSION } from "../../commands/rdb/footer.ts";
 import {
@@ -22,12 +23,13 @@ import {
   VALKEY_HASH,
   type WrittenCounts,
 } from "../../commands/rdb/value.ts";
-import { writeValue } from "../../commands/rdb/write.ts";
+import { moduleValueParts, writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { StateView } from "../../storage/snapshots/state_view.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
+import type { ModuleTypeName } from "../../storage/types.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { RdbOutput } from "./output.ts";
 
@@ -127,6 +129,7 @@ class StateWriter {
       this.#begin(viewed, RDB_TYPE.string);
       this.#output.string(value);
     } else if (type === "stream") this.#stream(viewed);
+    else if (isModuleType(type)) this.#moduleValue(viewed, type);
     else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
     else if (size <= WHOLE_ELEMENTS_MAX) this.#whole(viewed);
     else if (expires) this.#expiringHash(viewed);
@@ -155,6 +158,12 @@ class StateWriter {
     const written = writeValue(value);
     this.#begin(viewed, written.charCodeAt(0));
     this.#output.raw(written.slice(1));
+  }
+
+  #moduleValue(viewed: ViewedKey, type: ModuleTypeName): void {
+    this.#begin(viewed, RDB_TYPE.module);
+    const contents = moduleType(type).dump(this.#read(viewed, type));
+    for (const part of moduleValueParts(type, contents)) this.#output.raw(part);
   }
 
   /** A small collection. */

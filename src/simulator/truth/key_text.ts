@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { writeJson } from "../../../src/storage/json/write.ts";
+import { moduleType } from "../../../src/commands/module_types.ts";
 import type { KeyRecord, RedisOperations } from "../../../src/storage/redis_operations.ts";
 
 /** The whole content of a key of any type, in the order of storage; "" if there is no key. */
@@ -32,10 +32,11 @@ function elementsText(ops: RedisOperations, db: number, key: Bytes, { type }: Ke
       // The remembered ends must be those of the stream.
       return JSON.stringify([stream.contents(), first, last], plain);
     }
-    case "ReJSON-RL":
-      return writeJson(ops.collection(db, key, "ReJSON-RL")!.root!);
+    case "string":
+      return "";
   }
-  return "";
+  const module = moduleType(type);
+  return [...module.write(module.dump(ops.collection(db, key, type)!))].join("");
 }
 
 /** Writes 64-bit numbers as text, and properties in their order. */

@@ -1,6 +1,6 @@
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
-import type { KeyType } from "../types.ts";
+import { KEY_TYPES, type KeyType } from "../types.ts";
 import type { Attachment, Segment } from "./segment.ts";
 
 /*
@@ -26,7 +26,6 @@ export const ATTACHED = 32;
 /** The value of the page is in the spill file. */
 export const SPILLED = 64;
 
-const TYPES: readonly KeyType[] = ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"];
 const ENCODINGS: readonly (Bytes | undefined)[] = [
   undefined,
   "raw",
@@ -170,10 +169,10 @@ export class CacheRecord {
   }
 
   get type(): KeyType {
-    return TYPES[this.segment.bytes[this.at + 22]];
+    return KEY_TYPES[this.segment.bytes[this.at + 22]];
   }
   set type(type: KeyType) {
-    this.segment.bytes[this.at + 22] = type === "string" ? 0 : TYPES.indexOf(type);
+    this.segment.bytes[this.at + 22] = type === "string" ? 0 : KEY_TYPES.indexOf(type);
   }
 
   /** The answer of OBJECT ENCODING. Undefined for a string whose value determines it. */

@@ -1,8 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { JsonOperations } from "../json/document.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 import type { StreamOperations } from "../streams/types.ts";
-import type { KeyType, Page, PageRequest } from "../types.ts";
+import type { KeyType, ModuleValues, Page, PageRequest } from "../types.ts";
 import type { ScoredMember } from "./compare_scored.ts";
 
 /** A field of a hash. */
@@ -153,13 +152,12 @@ export interface LongString {
 }
 
 /** The operations of each collection type, by its name. */
-export interface Collections {
+export interface Collections extends ModuleValues {
   readonly hash: HashOperations;
   readonly set: SetOperations;
   readonly list: ListOperations;
   readonly zset: SortedSetOperations;
   readonly stream: StreamOperations;
-  readonly "ReJSON-RL": JsonOperations;
 }
 
 export type CollectionType = Exclude<KeyType, "string">;

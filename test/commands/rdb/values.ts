@@ -28,6 +28,6 @@ export const VALUES: readonly DumpedValue[] = [
   { type: "hash", fields: [field("a")] },
   { type: "hash", fields: words.map(field) },
   { type: "hash", fields: [{ ...field("a"), expireAtMs: 2e12 }, field("b")] },
-  { type: "ReJSON-RL", root: [1, 1.5, null, "\xc3\xa9", ["x".repeat(100)]] },
+  { type: "ReJSON-RL", contents: [1, 1.5, null, "\xc3\xa9", ["x".repeat(100)]] },
   readValue(STREAM_DUMP)!,
 ];

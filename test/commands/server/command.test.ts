@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Command } from "../../../src/commands/command.ts";
-import { jsonCommands } from "../../../src/commands/command_docs/json.ts";
+import { MODULE_TYPES } from "../../../src/commands/module_types.ts";
 import { loadMetadata, statusesOf } from "../../../src/commands/command_docs/metadata.ts";
 import { changedCommands, newerCommands } from "../../../src/commands/command_docs/newer.ts";
 import { ownCommands } from "../../../src/commands/command_docs/own.ts";
@@ -10,6 +10,8 @@ import { encodeReply } from "../../../src/resp/encoder.ts";
 import { decodeReply } from "../../compat/decode_reply.ts";
 import { type RawClient, RealRedis, replyEnd } from "../../compat/real_redis.ts";
 import { type FakeClient, FakeNode } from "../fake_views.ts";
+
+const moduleCommands = Object.assign({}, ...MODULE_TYPES.map((type) => type.descriptions));
 
 let redis: RealRedis;
 
@@ -30,7 +32,8 @@ async function sharedCommands(): Promise<readonly Command[]> {
   const metadata = await loadMetadata(commands);
   const changed = changedCommands(metadata);
   return everyCommand().filter(({ name }) =>
-    name in metadata && !(name in newerCommands) && !(name in jsonCommands) && !(name in changed) &&
+    name in metadata && !(name in newerCommands) && !(name in moduleCommands) &&
+    !(name in changed) &&
     !(name in ownCommands)
   );
 }
@@ -214,7 +217,7 @@ test("COMMAND LIST FILTERBY keeps what Redis keeps", async () => {
 
 test("each description belongs to a command", () => {
   const names = new Set(everyCommand().map(({ name }) => name));
-  const described = Object.keys({ ...newerCommands, ...jsonCommands, ...ownCommands });
+  const described = Object.keys({ ...newerCommands, ...moduleCommands, ...ownCommands });
   expect(described.filter((name) => !names.has(name))).toEqual([]);
 });
 

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { createServer, type Server as Listener, type Socket } from "node:net";
-import { moduleTypeId } from "../../../src/commands/rdb/skip.ts";
+import { moduleTypeId } from "../../../src/commands/rdb/module.ts";
 import { writeLength } from "../../../src/commands/rdb/writer.ts";
 import { cleanupAll, freePort, type Server, startBalsa, until } from "../harness.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";

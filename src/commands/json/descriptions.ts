@@ -1,6 +1,6 @@
-import { KEY, oneOf, token } from "./arguments.ts";
-import type { Description, Descriptions } from "./describe.ts";
-import type { ReplyDataObject } from "./types.ts";
+import { KEY, oneOf, token } from "../command_docs/arguments.ts";
+import type { Description, Descriptions } from "../command_docs/describe.ts";
+import type { ReplyDataObject } from "../command_docs/types.ts";
 
 const PATH: ReplyDataObject = { name: "path", type: "string" };
 const VALUE: ReplyDataObject = { name: "value", type: "string" };
@@ -44,7 +44,7 @@ const LAYOUT: readonly ReplyDataObject[] = ["INDENT", "NEWLINE", "SPACE"].map((w
 const REMOVES = "Removes values, or the whole document.";
 
 /** The commands of RedisJSON, which Redis has from version 8 on. */
-export const jsonCommands: Descriptions = {
+export const jsonDescriptions: Descriptions = {
   "json.set": writes("1.0.0", "Sets the value at a path, or a whole document.", [
     KEY,
     PATH,

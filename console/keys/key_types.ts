@@ -1,0 +1,20 @@
+import type { TypeDescription } from "../../src/listeners/console/api_types.ts";
+import { session } from "../session.ts";
+
+const CORE_TYPES: readonly string[] = ["string", "list", "hash", "set", "zset", "stream"];
+export const JSON_TYPE = "ReJSON-RL";
+
+/** The node's description of a module type; undefined for other types. */
+export function moduleType(type: string): TypeDescription | undefined {
+  return session.value?.moduleTypes.find(({ name }) => name === type);
+}
+
+/** The types that the node has, as TYPE names them. */
+export function keyTypes(): string[] {
+  return [...CORE_TYPES, ...session.value?.moduleTypes.map(({ name }) => name) ?? []];
+}
+
+/** The name of a type for people, in lower case. */
+export function typeName(type: string): string {
+  return moduleType(type)?.label.toLowerCase() ?? type;
+}

@@ -1,0 +1,39 @@
+import type { Bytes } from "../base/bytes.ts";
+import type { ModuleTypeName, ModuleValues } from "../storage/types.ts";
+import type { Command } from "./command.ts";
+import type { Descriptions } from "./command_docs/describe.ts";
+import type { Reader } from "./rdb/reader.ts";
+
+/**
+ * Describes a data type that Redis has in a module. `Contents` is a value apart from its key, as
+ * DUMP writes it and RESTORE reads it.
+ */
+export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Contents = unknown> {
+  /** As TYPE reports it, and as RDB files name it. */
+  readonly name: Name;
+  /** The name for people. */
+  readonly label: string;
+  /** The version of the state machine that introduced the type. */
+  readonly since: number;
+  /** The entry in MODULE LIST. Some clients offer a type only if its module is there. */
+  readonly module: { readonly name: string; readonly version: number };
+  readonly aclCategory: string;
+  readonly commands: readonly Command[];
+  readonly descriptions: Descriptions;
+  /** The read that shows a value in the console. It takes the key, and returns a text or a map. */
+  readonly summaryCommand: Bytes;
+  /** Whether Redis's COPY takes the type. Otherwise Redis replicas receive the copy's content. */
+  readonly isCopiedByRedis: boolean;
+  /** The version of the module's format that `write` uses. */
+  readonly rdbVersion: number;
+  /** The contents of a stored value. They are valid until it changes. */
+  dump(value: ModuleValues[Name]): Contents;
+  /** Gives a missing key the contents. */
+  fill(value: ModuleValues[Name], contents: Contents): void;
+  /** Reads the fields of a value in an RDB file (see rdb/module.ts). Throws BadDump. */
+  read(reader: Reader, rdbVersion: number): Contents;
+  /** Writes those fields, in parts of any size. */
+  write(contents: Contents): Iterable<Bytes>;
+  /** The value's share of MEMORY USAGE. */
+  memoryBytes(value: ModuleValues[Name]): number;
+}

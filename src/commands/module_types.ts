@@ -1,0 +1,18 @@
+import type { ModuleTypeName } from "../storage/types.ts";
+import { jsonType } from "./json/type.ts";
+import type { ModuleType } from "./module_type.ts";
+
+/** The built-in types that Redis has in modules. */
+export const MODULE_TYPES: readonly ModuleType[] = [jsonType];
+
+/** The descriptor for a name from TYPE or an RDB file; undefined if no module type has it. */
+export function moduleType(name: ModuleTypeName): ModuleType;
+export function moduleType(name: string): ModuleType | undefined;
+export function moduleType(name: string): ModuleType | undefined {
+  return MODULE_TYPES.find((type) => type.name === name);
+}
+
+/** Whether a name from TYPE or an RDB file is that of a built-in module type. */
+export function isModuleType(name: string): name is ModuleTypeName {
+  return moduleType(name) !== undefined;
+}
