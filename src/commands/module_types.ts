@@ -1,9 +1,10 @@
 import type { ModuleTypeName } from "../storage/types.ts";
+import { bloomType } from "./bloom/type.ts";
 import { jsonType } from "./json/type.ts";
 import type { ModuleType } from "./module_type.ts";
 
 /** The built-in types that Redis has in modules. */
-export const MODULE_TYPES: readonly ModuleType[] = [jsonType];
+export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType];
 
 /** The descriptor for a name from TYPE or an RDB file; undefined if no module type has it. */
 export function moduleType(name: ModuleTypeName): ModuleType;

@@ -1,14 +1,25 @@
 import type { Bytes } from "../base/bytes.ts";
+import type { BloomOperations } from "./bloom/filter.ts";
 import type { JsonOperations } from "./json/document.ts";
 
 /** The operations of each type that Redis has in a module, by its name. */
 export interface ModuleValues {
   readonly "ReJSON-RL": JsonOperations;
+  readonly "MBbloom--": BloomOperations;
 }
 export type ModuleTypeName = keyof ModuleValues;
 
 /** The value types, with their names from TYPE. `keys/values.ts` has the class of each. */
-export const KEY_TYPES = ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"] as const;
+export const KEY_TYPES = [
+  "string",
+  "list",
+  "set",
+  "zset",
+  "hash",
+  "stream",
+  "ReJSON-RL",
+  "MBbloom--",
+] as const;
 export type KeyType = typeof KEY_TYPES[number];
 
 /**

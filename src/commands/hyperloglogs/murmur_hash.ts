@@ -7,10 +7,15 @@ const MULTIPLIER_LOW = 0x5bd1e995;
  * 64-bit MurmurHash2 (Austin Appleby's MurmurHash64A, little-endian). Redis uses it to hash the
  * elements of a HyperLogLog. The halves are unsigned 32-bit integers.
  */
-export function murmurHash64(data: Bytes, seed: number): { high: number; low: number } {
+export function murmurHash64(
+  data: Bytes,
+  seed: number,
+  seedHigh = 0,
+): { high: number; low: number } {
   const state = new Uint64(0, data.length);
   state.multiply();
   state.low = (state.low ^ seed) >>> 0;
+  state.high = (state.high ^ seedHigh) >>> 0;
   const block = new Uint64(0, 0);
   const blocksEnd = data.length - (data.length % 8);
   for (let at = 0; at < blocksEnd; at += 8) {

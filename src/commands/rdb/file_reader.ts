@@ -7,7 +7,14 @@ import { isModuleType } from "../module_types.ts";
 import { readModuleFormat, skipModuleData } from "./module.ts";
 import { DIVISIBLE_TYPES, skipPart } from "./parts.ts";
 import { skipValue } from "./skip.ts";
-import { ARRAY, type DumpedValue, type DumpMaker, OPCODE, RDB_TYPE } from "./value.ts";
+import {
+  ARRAY,
+  type DumpedValue,
+  type DumpMaker,
+  OPCODE,
+  RDB_TYPE,
+  VALUE_BYTES_MAX,
+} from "./value.ts";
 import { writeLength } from "./writer.ts";
 
 /** What a file holds, in the order in which it stands there. */
@@ -76,8 +83,6 @@ const CHECKSUM_BYTES = 8;
 const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
 /** Files of older versions end without a checksum. */
 const CHECKSUM_VERSION = 5;
-/** JavaScript engines have no strings of much more. */
-const VALUE_BYTES_MAX = 500 * 2 ** 20;
 
 /** From which type on a value needs a version newer than that of Redis 7.0. */
 const TYPE_VERSIONS: readonly (readonly [firstType: number, version: number])[] = [

@@ -2,7 +2,7 @@
 
 import type { Bytes } from "../../base/bytes.ts";
 import { BadDump, type Reader } from "./reader.ts";
-import { writeLength, writeString } from "./writer.ts";
+import { writeDouble, writeLength, writeString } from "./writer.ts";
 
 /** The kinds of fields. */
 const MODULE_END = 0;
@@ -85,4 +85,26 @@ export function readStringField(reader: Reader): Bytes {
 
 export function stringField(text: Bytes): Bytes {
   return writeLength(MODULE_STRING) + writeString(text);
+}
+
+/** What precedes the bytes of a string field that is written in parts. */
+export function stringFieldHead(length: number): Bytes {
+  return writeLength(MODULE_STRING) + writeLength(length);
+}
+
+/** Beyond 2^53 the result is not exact. */
+export function readUnsignedField(reader: Reader): number {
+  return expectKind(reader, MODULE_UNSIGNED).length();
+}
+
+export function unsignedField(value: number): Bytes {
+  return writeLength(MODULE_UNSIGNED) + writeLength(value);
+}
+
+export function readDoubleField(reader: Reader): number {
+  return expectKind(reader, MODULE_DOUBLE).double();
+}
+
+export function doubleField(value: number): Bytes {
+  return writeLength(MODULE_DOUBLE) + writeDouble(value);
 }

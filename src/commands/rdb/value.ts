@@ -21,6 +21,9 @@ export type DumpedValue =
   /** Only the descriptor of the type knows the form of its contents. */
   | { readonly type: ModuleTypeName; readonly contents: unknown };
 
+/** JavaScript engines have no strings of much more. */
+export const VALUE_BYTES_MAX = 500 * 2 ** 20;
+
 /** The numbers that precede a value and name its format. */
 export const RDB_TYPE = {
   string: 0,

@@ -1,5 +1,6 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
 import { type Bytes } from "../../base/bytes.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ModuleTypeName } from "../../storage/types.ts";
@@ -12,7 +13,7 @@ import { moduleType } from "../module_types.ts";
 import { moduleParts } from "./module.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
 import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
-import { type DumpedField, type DumpedValue, RDB_TYPE } from "./value.ts";
+import { type DumpedField, type DumpedValue, RDB_TYPE, VALUE_BYTES_MAX } from "./value.ts";
 import { putDouble, putString, writeLength, writeString } from "./writer.ts";
 
 /** Larger collections are written without a compact encoding. */
@@ -78,8 +79,18 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "stream":
       return typed(streamType(value.contents), writeStream(value.contents, work));
     default:
-      return typed(RDB_TYPE.module, [...moduleValueParts(value.type, value.contents)]);
+      return typed(RDB_TYPE.module, collected(moduleValueParts(value.type, value.contents)));
   }
+}
+
+/** Throws TooMuchMemory if the parts would not fit into one string. */
+function collected(parts: Iterable<Bytes>): Bytes[] {
+  let bytes = 0;
+  return Array.from(parts, (part) => {
+    bytes += part.length;
+    if (bytes > VALUE_BYTES_MAX) throw new TooMuchMemory("The value is too large");
+    return part;
+  });
 }
 
 /** The value of a module type, after the byte of its RDB type. It is read as it is written. */

@@ -54,3 +54,9 @@ export function putDouble(out: ByteWriter, value: number): void {
   scratch.writeDoubleLE(value);
   for (let at = 0; at < 8; at++) out.uint8(scratch[at]);
 }
+
+/** Writes a little-endian double. */
+export function writeDouble(value: number): Bytes {
+  scratch.writeDoubleLE(value);
+  return sliceBytes(scratch, 0, 8);
+}

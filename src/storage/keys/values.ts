@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { PagedBloom } from "../bloom/filter.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import { PagedHash } from "../collections/hash.ts";
 import { PagedList } from "../collections/list.ts";
@@ -20,6 +21,7 @@ const CLASSES = {
   zset: PagedSortedSet,
   stream: PagedStream,
   "ReJSON-RL": PagedJson,
+  "MBbloom--": PagedBloom,
 } as const satisfies Record<KeyType, new (host: ValueHost, key: Bytes) => PagedValue>;
 
 /** A handle of the value at a key. */

@@ -134,10 +134,10 @@ describe("an RDB file", () => {
   }
 
   test("may hold hints, data of modules and metadata of keys", () => {
-    // The name of RedisBloom's type: 9 characters of 6 bits, and its version in 10.
+    // The name of RedisBloom's cuckoo filters: 9 characters of 6 bits, and its version in 10.
     const characters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let id = 0n;
-    for (const character of "MBbloom--") id = id * 64n + BigInt(characters.indexOf(character));
+    for (const character of "MBbloomCF") id = id * 64n + BigInt(characters.indexOf(character));
     const bytes = (id * 1024n + 3n).toString(16).padStart(16, "0").match(/../g)!;
     const bloom = "\x81" + String.fromCharCode(...bytes.map((byte) => parseInt(byte, 16)));
     const data = "\x01\x07\x02\x81\0\0\0\0\0\0\0\x01\x03abcd\x04abcdefgh\x05\x02hi\0";
@@ -149,8 +149,8 @@ describe("an RDB file", () => {
     expect(error).toBeUndefined();
     const key = { kind: "key", db: 3, type: "string", version: 10, memoryBytes: 65 } as const;
     expect(items).toEqual([
-      { kind: "module", name: "MBbloom--", db: 0 },
-      { kind: "module", name: "MBbloom--", db: 3, key: "j" },
+      { kind: "module", name: "MBbloomCF", db: 0 },
+      { kind: "module", name: "MBbloomCF", db: 3, key: "j" },
       { ...key, key: "k", content: "\0\x01v", expireAtMs: 1000 },
       { ...key, key: "l", content: "\0\x01w" },
     ]);

@@ -2,6 +2,7 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { DATABASE_COUNT } from "../../../src/constants.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import type { Collections, CollectionType } from "../../../src/storage/collections/types.ts";
+import { ModelBloom } from "./bloom.ts";
 import type { ModelCollection } from "./collection.ts";
 import { ModelHash } from "./hash.ts";
 import { ModelJson } from "./json.ts";
@@ -41,6 +42,7 @@ const MAKE: Readonly<Record<CollectionType, () => ModelCollection>> = {
   zset: () => new ModelSortedSet(),
   stream: () => new ModelStream(),
   "ReJSON-RL": () => new ModelJson(),
+  "MBbloom--": () => new ModelBloom(),
 };
 
 class ModelDatabase {

@@ -45,6 +45,11 @@ test("the earlier values of a key are read from the backup", async () => {
     ["DEL k*", "none", []],
     ["JSON.SET k* $ [1]", "ReJSON-RL", [["[1]"]]],
     ["DEL k*", "none", []],
+    ["BF.ADD k* m", "MBbloom--", [[
+      "Capacity: 100\nSize: 240\nNumber of filters: 1\nNumber of items inserted: 1\n" +
+      "Expansion rate: 2",
+    ]]],
+    ["DEL k*", "none", []],
     ["SADD k* m", "set", [["m"]]],
   ];
   for (const [command] of steps) {

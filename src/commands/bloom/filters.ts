@@ -1,0 +1,38 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { err, ErrorReply } from "../../resp/reply.ts";
+import type { BloomOperations } from "../../storage/bloom/filter.ts";
+import type { Command } from "../command.ts";
+import type { DataContext } from "../data_context.ts";
+import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { verbatim } from "../rewrite.ts";
+import { since } from "../since.ts";
+
+export const BLOOM_TYPE = "MBbloom--";
+/** The version of the state machine that introduced Bloom filters. */
+export const BLOOM_SINCE = 6;
+
+export const NOT_FOUND = err("not found");
+
+/** The filter at a key, or RedisBloom's error for a missing key or another type. */
+export function existingFilter(context: DataContext, key: Bytes): BloomOperations | ErrorReply {
+  return context.read(key, BLOOM_TYPE) ?? NOT_FOUND;
+}
+
+/** A handle for a key that `existingFilter` has not found. */
+export function missingFilter(context: DataContext, key: Bytes): BloomOperations {
+  const stored = context.edit(key, BLOOM_TYPE);
+  assert(!(stored instanceof ErrorReply), "a missing key has no other type");
+  return stored;
+}
+
+/** Defines a read of the filter at the first key. */
+export function bloomRead(name: string, arity: number, run: DataRun): Command {
+  return since(BLOOM_SINCE, readCommand(name, arity, run, { keys: FIRST_KEY }));
+}
+
+/** Defines a write to the filter at the first key. */
+export function bloomWrite(name: string, arity: number, run: DataRun): Command {
+  const traits = { keys: FIRST_KEY, denyOom: true, rewrite: verbatim };
+  return since(BLOOM_SINCE, writeCommand(name, arity, run, traits));
+}

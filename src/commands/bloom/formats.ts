@@ -1,0 +1,104 @@
+/** RedisBloom's forms of a filter: in RDB files and dumps, and the header of BF.SCANDUMP. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { littleEndian } from "../../base/little_endian.ts";
+import type { BloomHeader, SubFilter } from "../../storage/bloom/filter.ts";
+import {
+  doubleField,
+  readDoubleField,
+  readStringField,
+  readUnsignedField,
+  stringFieldHead,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump, Reader } from "../rdb/reader.ts";
+import { writeDouble } from "../rdb/writer.ts";
+import { FILTERS_MAX, isValid, totalOf } from "./sizing.ts";
+
+/** A filter apart from its key. */
+export interface BloomContents {
+  readonly header: BloomHeader;
+  /** The bit array of a sub-filter, in parts. */
+  bits(index: number): Iterable<Bytes>;
+}
+
+/** The first version of the format with flags, and the present one, which has the expansion. */
+const FLAGS_VERSION = 2;
+export const RDB_VERSION = 4;
+const EARLIER_EXPANSION = 2;
+
+export function* writeRdb({ header, bits }: BloomContents): Generator<Bytes> {
+  const { flags, expansion, filters } = header;
+  yield [totalOf(header, "items"), filters.length, flags, expansion].map(unsignedField).join("");
+  for (const [index, filter] of filters.entries()) {
+    yield unsignedField(filter.capacity) + doubleField(filter.errorRate) +
+      unsignedField(filter.hashes) + doubleField(filter.bitsPerItem) +
+      unsignedField(filter.bytes * 8) + unsignedField(filter.log2Bits) +
+      stringFieldHead(filter.bytes);
+    yield* bits(index);
+    yield unsignedField(filter.items);
+  }
+}
+
+/** Throws BadDump. */
+export function readRdb(reader: Reader, version: number): BloomContents {
+  if (version < FLAGS_VERSION || version > RDB_VERSION) throw new BadDump();
+  const unsigned = () => readUnsignedField(reader);
+  const double = () => readDoubleField(reader);
+  const [items, count, flags] = [unsigned(), unsigned(), unsigned()];
+  const expansion = version === RDB_VERSION ? unsigned() : EARLIER_EXPANSION;
+  const arrays: Bytes[] = [];
+  const filters = readFilters(count, () => {
+    const [capacity, errorRate, hashes, bitsPerItem] = [unsigned(), double(), unsigned(), double()];
+    const [bits, log2Bits, array] = [unsigned(), unsigned(), readStringField(reader)];
+    const bytes = array.length;
+    if (bits !== bytes * 8) throw new BadDump();
+    arrays.push(array);
+    return { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items: unsigned() };
+  });
+  return { header: checked({ flags, expansion, filters }, items), bits: (at) => [arrays[at]] };
+}
+
+/** The first chunk of BF.SCANDUMP. Its numbers are little-endian. */
+export function writeHeaderChunk(header: BloomHeader): Bytes {
+  const { flags, expansion, filters } = header;
+  const long = (value: number) => littleEndian(value, 8);
+  const int = (value: number) => littleEndian(value, 4);
+  return long(totalOf(header, "items")) + int(filters.length) + int(flags) + int(expansion) +
+    filters.map((filter) =>
+      long(filter.bytes) + long(filter.bytes * 8) + long(filter.items) +
+      writeDouble(filter.errorRate) + writeDouble(filter.bitsPerItem) + int(filter.hashes) +
+      long(filter.capacity) + littleEndian(filter.log2Bits, 1)
+    ).join("");
+}
+
+/** Reads what `writeHeaderChunk` writes; undefined if it is invalid. */
+export function readHeaderChunk(chunk: Bytes): BloomHeader | undefined {
+  const reader = new Reader(chunk);
+  const int = () => reader.little(4);
+  const long = () => int() + int() * 2 ** 32;
+  try {
+    const [items, count, flags, expansion] = [long(), int(), int(), int()];
+    const filters = readFilters(count, () => {
+      const [bytes, bits, items] = [long(), long(), long()];
+      const [errorRate, bitsPerItem] = [reader.double(), reader.double()];
+      const [hashes, capacity, log2Bits] = [int(), long(), reader.byte()];
+      if (bits !== bytes * 8) throw new BadDump();
+      return { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items };
+    });
+    return reader.isAtEnd ? checked({ flags, expansion, filters }, items) : undefined;
+  } catch (error) {
+    if (error instanceof BadDump) return undefined;
+    throw error;
+  }
+}
+
+function readFilters(count: number, read: () => SubFilter): SubFilter[] {
+  if (count > FILTERS_MAX) throw new BadDump();
+  return Array.from({ length: count }, read);
+}
+
+function checked(header: BloomHeader, items: number): BloomHeader {
+  if (!isValid(header) || totalOf(header, "items") !== items) throw new BadDump();
+  return header;
+}

@@ -1,0 +1,41 @@
+import type { ModuleType } from "../module_type.ts";
+import { bloomAddCommands } from "./add.ts";
+import { bloomChunkCommands } from "./chunks.ts";
+import { bloomDescriptions } from "./descriptions.ts";
+import { BLOOM_SINCE, BLOOM_TYPE } from "./filters.ts";
+import { type BloomContents, RDB_VERSION, readRdb, writeRdb } from "./formats.ts";
+import { bloomQueryCommands } from "./query.ts";
+import { memoryBytesOf } from "./sizing.ts";
+
+/** Bloom filters, as RedisBloom has them. */
+export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
+  name: BLOOM_TYPE,
+  label: "Bloom",
+  since: BLOOM_SINCE,
+  module: { name: "bf", version: 80800 },
+  aclCategory: "bloom",
+  commands: [...bloomAddCommands, ...bloomQueryCommands, ...bloomChunkCommands],
+  descriptions: bloomDescriptions,
+  summaryCommand: "BF.INFO",
+  isCopiedByRedis: false,
+  rdbVersion: RDB_VERSION,
+  dump(stored) {
+    const header = stored.header();
+    let end = 0;
+    const ends = header.filters.map(({ bytes }) => end += bytes);
+    return { header, bits: (index) => stored.read(ends[index - 1] ?? 0, ends[index]) };
+  },
+  fill(stored, { header, bits }) {
+    stored.create(header);
+    let offset = 0;
+    for (const index of header.filters.keys()) {
+      for (const part of bits(index)) {
+        stored.write(offset, part);
+        offset += part.length;
+      }
+    }
+  },
+  read: readRdb,
+  write: writeRdb,
+  memoryBytes: (stored) => memoryBytesOf(stored.header()),
+};

@@ -1,0 +1,58 @@
+/**
+ * Math.log and Math.pow differ between engines in the last bit, so a write must not use them. These
+ * functions compute with integers, and round once.
+ */
+
+/** A fixed-point number is a bigint with this many bits after the point. */
+const POINT = 192n;
+const ONE = 1n << POINT;
+const VIEW = new DataView(new ArrayBuffer(8));
+const LN_2 = lnOfSignificand(2n * ONE);
+
+/** The natural logarithm of a positive, finite number. */
+export function naturalLog(value: number): number {
+  const fixed = fixedLog(value);
+  return fixed < 0n ? -toDouble(-fixed, -Number(POINT)) : toDouble(fixed, -Number(POINT));
+}
+
+/** A positive, finite double as `integer` * 2^`exponent`, where `integer` has 53 bits. */
+function split(value: number): { integer: bigint; exponent: number } {
+  VIEW.setFloat64(0, value);
+  const bits = VIEW.getBigUint64(0);
+  const biased = Number(bits >> 52n);
+  const fraction = BigInt.asUintN(52, bits);
+  if (biased > 0) return { integer: fraction | 1n << 52n, exponent: biased - 1075 };
+  const shift = 53 - fraction.toString(2).length;
+  return { integer: fraction << BigInt(shift), exponent: -1074 - shift };
+}
+
+function fixedLog(value: number): bigint {
+  const { integer, exponent } = split(value);
+  return lnOfSignificand(integer << (POINT - 52n)) + BigInt(exponent + 52) * LN_2;
+}
+
+/** For x from 1 to 2: ln x = 2 (z + z^3 / 3 + z^5 / 5 + …), where z = (x - 1) / (x + 1). */
+function lnOfSignificand(x: bigint): bigint {
+  const z = ((x - ONE) << POINT) / (x + ONE);
+  const square = z * z >> POINT;
+  let sum = 0n;
+  for (let term = z, n = 1n; term > 0n; term = term * square >> POINT, n += 2n) sum += term / n;
+  return 2n * sum;
+}
+
+/** The double nearest to `integer` * 2^`exponent`, with ties to even. `integer` is not negative. */
+function toDouble(integer: bigint, exponent: number): number {
+  if (integer === 0n) return 0;
+  // The exponent of the result's last bit.
+  const last = Math.max(-1074, exponent + integer.toString(2).length - 53);
+  if (last > 971) return Infinity;
+  const shift = BigInt(last - exponent);
+  let kept = integer >> shift;
+  if (shift > 0n) {
+    const [rest, half] = [integer - (kept << shift), 1n << (shift - 1n)];
+    if (rest > half || (rest === half && kept % 2n === 1n)) kept++;
+  }
+  // The leading bit of `kept` adds 1 to the exponent field.
+  VIEW.setBigUint64(0, (BigInt(last + 1074) << 52n) + kept);
+  return VIEW.getFloat64(0);
+}
