@@ -89,21 +89,27 @@ function percentEncode(bytes: Bytes): string {
   ).join("");
 }
 
-function post(name: string, request: object, db: number): Promise<Response> {
+/** Without `db`, the node chooses the user's database. */
+function post(name: string, request: object, db: number | undefined): Promise<Response> {
+  const database: Record<string, string> = db === undefined ? {} : { "Balsa-Database": `${db}` };
   return ask(`/console/api/${name}`, {
     method: "POST",
-    headers: { "Upstash-Response-Format": "resp2", "Balsa-Database": `${db}` },
+    headers: { "Upstash-Response-Format": "resp2", ...database },
     body: JSON.stringify(request),
   });
 }
 
 /** A request to the console's API that is answered in JSON. */
-export async function callForJson<Value>(name: string, request: object, db = 0): Promise<Value> {
+export async function callForJson<Value>(
+  name: string,
+  request: object,
+  db?: number,
+): Promise<Value> {
   return jsonOf(await post(name, request, db));
 }
 
 /** A request to the console's API that is answered in RESP. A refusal is a single error. */
-export async function call(name: string, request: object, db = 0): Promise<Reply[]> {
+export async function call(name: string, request: object, db?: number): Promise<Reply[]> {
   const response = await post(name, request, db);
   const body = await response.arrayBuffer().catch(() => Promise.reject(offline()));
   const data = bytesOf(new Uint8Array(body));
@@ -115,14 +121,14 @@ export async function call(name: string, request: object, db = 0): Promise<Reply
 }
 
 /** Runs commands in order in a database. Errors are among the replies. */
-export async function pipeline(commands: readonly Argv[], db = 0): Promise<Reply[]> {
+export async function pipeline(commands: readonly Argv[], db?: number): Promise<Reply[]> {
   if (commands.length === 0) return [];
   const replies = await call("commands", { commands }, db);
   return replies.length < commands.length ? commands.map(() => replies[0]) : replies;
 }
 
 /** Runs commands in order. Throws the first error. */
-export async function runAll(commands: readonly Argv[], db = 0): Promise<Reply[]> {
+export async function runAll(commands: readonly Argv[], db?: number): Promise<Reply[]> {
   const replies = await pipeline(commands, db);
   const error = replies.find((reply) => reply instanceof ReplyError);
   if (error !== undefined) throw error;
@@ -130,7 +136,7 @@ export async function runAll(commands: readonly Argv[], db = 0): Promise<Reply[]
 }
 
 /** Runs one command. Throws its error. */
-export async function run(argv: Argv, db = 0): Promise<Reply> {
+export async function run(argv: Argv, db?: number): Promise<Reply> {
   return (await runAll([argv], db))[0];
 }
 

@@ -15,7 +15,7 @@ const ACTIONS = {
   users: ["ACL", "SETUSER", "name"],
 } as const;
 
-export interface Session extends Pick<SessionInfo, "kind" | "user" | "moduleTypes"> {
+export interface Session extends Pick<SessionInfo, "kind" | "user" | "databases" | "moduleTypes"> {
   readonly allowed: ReadonlySet<string>;
   readonly mayWrite: boolean;
 }
@@ -39,8 +39,11 @@ export function writesTo(key: Bytes): Argv[] {
 }
 
 /** For each command, why the user may not run it; null if the user may. Runs none of them. */
-export async function refusalsOf(commands: readonly Argv[]): Promise<SessionInfo["refusals"]> {
-  return (await callForJson<SessionInfo>("session", { commands })).refusals;
+export async function refusalsOf(
+  commands: readonly Argv[],
+  db: number,
+): Promise<SessionInfo["refusals"]> {
+  return (await callForJson<SessionInfo>("session", { commands }, db)).refusals;
 }
 
 export async function readSession(): Promise<Session> {
@@ -54,6 +57,12 @@ export async function readSession(): Promise<Session> {
     allowed: new Set(names.filter((_, i) => isAllowed[i])),
     mayWrite: isAllowed.slice(names.length).includes(true),
   };
+}
+
+/** The databases that the user may use; 0 alone for a user without any. */
+export function databases(): readonly number[] {
+  const allowed = session.value?.databases ?? [];
+  return allowed.length === 0 ? [0] : allowed;
 }
 
 export function may(action: keyof typeof ACTIONS): boolean {

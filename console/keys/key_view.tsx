@@ -219,7 +219,7 @@ async function factsOf(name: Bytes, db: number, version: number): Promise<Facts>
       ["MEMORY", "USAGE", name],
       ["OBJECT", "ENCODING", name],
     ], db),
-    refusalsOf([["DUMP", name], ["RESTORE", name, "0", ""], ...writesTo(name)]),
+    refusalsOf([["DUMP", name], ["RESTORE", name, "0", ""], ...writesTo(name)], db),
   ]);
   if (type instanceof ReplyError) throw type;
   const [ttlMs, expireAtMs, usedBytes] = [ttl, expireAt, bytes].map((reply) =>

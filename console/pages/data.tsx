@@ -17,16 +17,16 @@ import {
   WHOLE_MAX,
 } from "../keys/search.ts";
 import { KnownLevel, StoredLevel } from "../keys/tree.tsx";
+import { databases } from "../session.ts";
 import { useShared } from "../shared.ts";
 
-const DATABASES = Array.from({ length: 16 }, (_, db) => db);
 /** Of a user who may not ask for it. */
 const UNKNOWN: Contents = { total: undefined, sample: [], databases: new Map() };
 
 /** The keys of a database as a tree, and the key that the address names. */
 export function Data() {
   const [path, find = ""] = useRoute().split("?find=");
-  const [, , db = "0", ...rest] = path.split("/");
+  const [, , db = databases()[0], ...rest] = path.split("/");
   const chosen = rest.length === 0 ? undefined : decodeKey(rest.join("/"));
   const number = Number(db) || 0;
   const version = useShared(keysVersion);
@@ -65,7 +65,7 @@ export function Data() {
               value={number}
               onChange={({ currentTarget }) => choose(undefined, Number(currentTarget.value))}
             >
-              {DATABASES.map((each) => (
+              {databases().map((each) => (
                 <option key={each} value={each}>{nameOf(each, contents)}</option>
               ))}
             </select>

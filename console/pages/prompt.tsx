@@ -7,6 +7,7 @@ import { messageOf } from "../hooks.ts";
 import { type Reply, ReplyError, Status } from "../reply.ts";
 import { hasSecret, riskOf } from "../risks.ts";
 import { pipeline, transaction } from "../server.ts";
+import { databases } from "../session.ts";
 import { splitLine } from "../split_line.ts";
 
 const HISTORY = "balsa.history";
@@ -31,7 +32,12 @@ interface Session {
 }
 
 let lastId = 0;
-const newSession = (): Session => ({ id: ++lastId, db: 0, lines: [], queued: undefined });
+const newSession = (): Session => ({
+  id: ++lastId,
+  db: databases()[0],
+  lines: [],
+  queued: undefined,
+});
 let kept: readonly Session[] = [newSession()];
 
 /** Prompts side by side, each with a database and a transaction of its own. */

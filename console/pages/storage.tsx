@@ -8,6 +8,7 @@ import { typeName } from "../keys/key_types.ts";
 import { Type } from "../keys/tree.tsx";
 import { Fact, Pending, PendingPage } from "../parts.tsx";
 import { pipeline, run } from "../server.ts";
+import { databases as allowedDatabases } from "../session.ts";
 import { measure, type Measured } from "../storage/measure.ts";
 import { type Group, partsOf, type SizedKey } from "../storage/usage.ts";
 
@@ -20,7 +21,11 @@ export function Storage() {
   const [{ db, isFull, turn }, setRequest] = useState({ db: ALL, isFull: false, turn: 0 });
   const { value: files, error } = useRead(readFiles, [turn]);
   if (files === undefined) return <PendingPage title="Storage" error={error} />;
-  const databases = new Map([...files.databases].filter(([each]) => db === ALL || each === db));
+  const databases = new Map(
+    [...files.databases].filter(([each]) =>
+      db === ALL ? allowedDatabases().includes(each) : each === db
+    ),
+  );
   const again = (next: { db?: number; isFull?: boolean }) =>
     setRequest({ db, isFull: false, ...next, turn: turn + 1 });
   return (

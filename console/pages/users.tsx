@@ -21,6 +21,7 @@ interface User {
   readonly commands: Bytes;
   readonly keys: Bytes;
   readonly channels: Bytes;
+  readonly databases: Bytes;
   readonly selectors: readonly Bytes[];
   /** The whole reply of ACL GETUSER, for comparison. */
   readonly seen: string;
@@ -60,6 +61,7 @@ export function Users() {
             <tr>
               <th>User</th>
               <th>Commands</th>
+              <th>Databases</th>
               <th>Keys</th>
               <th>Channels</th>
               <ActionsHeading />
@@ -78,6 +80,7 @@ export function Users() {
                 <td data-label="Commands" class="bytes">
                   {shown([user.commands, ...user.selectors].join("\n"))}
                 </td>
+                <td data-label="Databases">{user.databases}</td>
                 <td data-label="Keys" class="bytes">{shown(user.keys) || "none"}</td>
                 <td data-label="Channels" class="bytes">{shown(user.channels) || "none"}</td>
                 <td class="row end">
@@ -113,6 +116,8 @@ function userOf(name: Bytes, reply: Reply): User {
     commands: String(fields.get("commands")),
     keys: String(fields.get("keys")),
     channels: String(fields.get("channels")),
+    databases: String(fields.get("databases") ?? "alldbs")
+      .replace("alldbs", "all").replace("resetdbs", "none").replace("db=", ""),
     selectors,
     seen: JSON.stringify(reply),
   };
@@ -139,14 +144,27 @@ async function create(): Promise<void> {
       { name: "name", label: "Name" },
       { name: "role", label: "Permissions", options: Object.keys(ROLES) },
       { name: "keys", label: "Key patterns, separated by spaces", value: "*" },
+      {
+        name: "databases",
+        label: "Databases, separated by commas",
+        placeholder: "all",
+        isOptional: true,
+      },
     ],
-    check: ({ name }) => /\s/.test(name) ? "A name cannot contain spaces." : undefined,
+    check: ({ name, databases }) =>
+      /\s/.test(name)
+        ? "A name cannot contain spaces."
+        : /^(\d+(,\d+)*)?$/.test(databases.replaceAll(" ", ""))
+        ? undefined
+        : "Enter database numbers such as 1,2, or nothing for all.",
   });
   if (answer === undefined) return;
   const name = encode(answer.name);
   const keys = answer.keys.split(" ").filter(Boolean).map((pattern) => `~${encode(pattern)}`);
+  const numbers = answer.databases.replaceAll(" ", "");
+  const databases = numbers === "" ? [] : [`db=${numbers}`];
   await checkUnchanged({ name, seen: "null" });
-  await setPassword(name, ["on", ...keys, ...ROLES[answer.role]]);
+  await setPassword(name, ["on", ...keys, ...databases, ...ROLES[answer.role]]);
 }
 
 async function renew(user: User): Promise<void> {

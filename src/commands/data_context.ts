@@ -94,7 +94,11 @@ export class DataContext {
   /**
    * The user that a script runs for, if ACL rules limit that user. `refused` receives each denial.
    */
-  scriptUser: { readonly user: User; readonly refused?: (denial: Denial) => void } | undefined;
+  scriptUser: {
+    readonly name: Bytes;
+    readonly user: User;
+    readonly refused?: (denial: Denial) => void;
+  } | undefined;
   /** Whether a script called the current command. */
   isInScript = false;
   /** The cluster follows another server: its clients may change no data. */

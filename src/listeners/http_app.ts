@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { pushAll } from "../base/arrays.ts";
 import { type Bytes, fromUint8Array } from "../base/bytes.ts";
+import { ALL_DATABASES } from "../commands/acl/databases.ts";
 import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../constants.ts";
 import type { HttpRequest } from "./http/protocol/request_body.ts";
 import { HttpResponse } from "./http/protocol/response.ts";
@@ -15,7 +16,7 @@ import {
   splitTarget,
   withoutTrailingSlash,
 } from "./http/arguments.ts";
-import { type Access, Authorizer } from "./http/auth.ts";
+import { type Access, Authorizer, defaultDatabase } from "./http/auth.ts";
 import { API_PAGES, ConsoleApi, type ConsoleServices } from "./console/api.ts";
 import { ClusterPage } from "./console/cluster_page.ts";
 import type { KeyRestores } from "./console/restore_types.ts";
@@ -216,11 +217,11 @@ class HttpListener {
     if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
       return this.#problem(parsed.foreign);
     }
-    const { requestOptions } = parsed;
+    let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return this.#problem(requestOptions);
-    const refused = requestOptions.db === 0
-      ? undefined
-      : this.#refusal(access, ["select", `${requestOptions.db}`]);
+    const db = parsed.namesDatabase ? requestOptions.db : defaultDatabase(access);
+    if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
+    const refused = this.#selectRefusal(access, db);
     if (refused !== undefined) return this.responses.reply(refused, "json");
     const route = routeOf(page, target.path);
     const asked = { request, target, requestOptions, access, accessNow };
@@ -228,7 +229,7 @@ class HttpListener {
     return this.#executor.reached(requestOptions.minIndex).then((isReached) =>
       isReached
         ? this.#resume(asked, (current) => this.#routes.answer(route, current))
-        : this.#problem(notReached(requestOptions.minIndex))
+        : this.#problem(notReached(asked.requestOptions.minIndex))
     );
   }
 
@@ -239,11 +240,16 @@ class HttpListener {
   ): HttpResponse | Promise<HttpResponse> {
     const access = asked.accessNow();
     if (access === "none") return this.#problem(UNAUTHORIZED);
-    const { db } = asked.requestOptions;
-    const refused = db === 0 ? undefined : this.#refusal(access, ["select", `${db}`]);
+    const refused = this.#selectRefusal(access, asked.requestOptions.db);
     return refused === undefined
       ? run({ ...asked, access })
       : this.responses.reply(refused, "json");
+  }
+
+  /** Choosing a database needs the permission for SELECT. Each command is checked besides. */
+  #selectRefusal(access: Access, db: number): ErrorReply | undefined {
+    if (db === 0 || db === defaultDatabase(access)) return undefined;
+    return this.#refusal(access, ["select", `${db}`]);
   }
 
   /** Returns what the headers tell. A client's next request mostly has the same headers. */
@@ -279,18 +285,18 @@ class HttpListener {
 
   /** Answers GET /cluster, /metrics, /changes, /backup and /backups. */
   #page(
-    { request, target, access, accessNow }: Asked,
+    asked: Asked,
     page: string,
   ): HttpResponse | Promise<HttpResponse> {
+    const { request, target, access, accessNow } = asked;
     const { method } = request;
     if (method !== "GET" && method !== "HEAD") {
       return this.#problem(methodNotAllowed(method, METHODS_OF_GET_PATHS));
     }
     if (page === "/backup") return this.#backup(method, target.query, accessNow);
     if (page === "/backups") return this.#backups(access);
-    const refused = page === "/changes"
-      ? seesChanges(access) ? undefined : noPermission("changes")
-      : this.#refusal(access, ["info"]);
+    if (page === "/changes") return this.#changes(asked);
+    const refused = this.#refusal(access, ["info"]);
     if (refused !== undefined) return this.responses.reply(refused, "json");
     if (page === "/cluster") return this.#cluster.answer(target.query);
     if (page === "/metrics") {
@@ -298,12 +304,25 @@ class HttpListener {
         this.responses.text(text, 200, contentType)
       );
     }
-    if (page === "/history") return this.#history(target.query);
+    return this.#history(target.query);
+  }
+
+  /** Streams the changes of the databases in which the sender may list and read all keys. */
+  #changes({ request, target, access, accessNow }: Asked): HttpResponse {
+    const sees = (access: Access, db: number) =>
+      typeof access === "string"
+        ? access !== "none"
+        : this.#executor.users.readsAllKeys(access, db);
+    const databases = ALL_DATABASES.filter((db) => sees(access, db));
+    if (databases.length === 0) return this.responses.reply(noPermission("changes"), "json");
     const { changes } = this.#executor;
     const { index } = this.#executor.state();
-    const make = changesSource(changes, target.query, request.headers, index);
+    const make = changesSource(changes, target.query, request.headers, index, databases);
     if (make instanceof HttpProblem) return this.#problem(make);
-    return this.#stream(method, make, () => seesChanges(accessNow()));
+    return this.#stream(request.method, make, () => {
+      const current = accessNow();
+      return databases.every((db) => sees(current, db));
+    });
   }
 
   /** Sends a copy of this node's data, with all that was written before the request. */
@@ -388,9 +407,10 @@ class HttpListener {
     return this.responses.text(this.#executor.history(Number(since)));
   }
 
+  /** For commands that do not depend on the selected database. */
   #refusal(access: Access, argv: readonly Bytes[]): ErrorReply | undefined {
     if (access === "none") return noPermission(argv[0]);
-    return typeof access === "string" ? undefined : this.#executor.users.refusal(access, argv);
+    return typeof access === "string" ? undefined : this.#executor.users.refusal(access, argv, 0);
   }
 
   /**
@@ -494,11 +514,6 @@ class HttpListener {
       ? this.#commands.pipeline(parsed as Bytes[][], sender)
       : this.#commands.transaction(parsed as Bytes[][], sender);
   }
-}
-
-/** GET /changes shows all keys, so it is not for users whom ACL rules limit. */
-function seesChanges(access: Access): boolean {
-  return access === "all" || access === "read";
 }
 
 function methodsOf(path: string): string {

@@ -1,4 +1,3 @@
-import { DATABASE_COUNT } from "../constants.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
@@ -10,7 +9,6 @@ import {
 } from "../commands/command.ts";
 import type { DataContext } from "../commands/data_context.ts";
 import type { NodeView } from "../commands/local_context.ts";
-import { parseInt32 } from "../commands/parse.ts";
 import {
   err,
   ErrorReply,
@@ -30,7 +28,7 @@ import { TOO_LARGE } from "./errors.ts";
 import { isUndecided } from "./reads/reads.ts";
 import type { Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
-import { QUEUED_BYTES_MAX, type QueuedCommand } from "./clients/transaction.ts";
+import { QUEUED_BYTES_MAX, type QueuedCommand, selectedBy } from "./clients/transaction.ts";
 import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 
@@ -56,6 +54,7 @@ export interface TransactionsOptions {
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
+    db: number,
   ) => ErrorReply | undefined;
   /** A queued command as it runs for a restricted user. */
   readonly asUser: (
@@ -141,13 +140,9 @@ export class Transactions {
     if (transaction.isBroken) return answer(EXEC_ABORTED);
     if (watches?.isDirty) return answer(NIL_ARRAY);
     const watched = watches?.keys ?? [];
-    // A refused SELECT does not change the database of the commands after it.
-    const { commands } = transaction;
-    const queue = withDatabases(
-      session.restriction === undefined
-        ? commands
-        : commands.map((each) => this.#checked(session, each)),
-    );
+    const queue = session.restriction === undefined && transaction.db === undefined
+      ? transaction.commands
+      : this.#inDatabases(session, transaction.commands);
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
     // An EXEC without commands is local too.
     if (!session.idle && (run.hasLocal || queue.length === 0)) return false;
@@ -169,9 +164,21 @@ export class Transactions {
     return true;
   }
 
+  /** Returns the checked commands with the databases in which they run. */
+  #inDatabases(session: Session, commands: readonly QueuedCommand[]): readonly QueuedCommand[] {
+    let selected: number | undefined;
+    return commands.map((queued) => {
+      let each = selected === undefined ? queued : { ...queued, db: selected };
+      if (session.restriction !== undefined) each = this.#checked(session, each);
+      // A refused SELECT does not change the database of the commands after it.
+      selected = selectedBy(each) ?? selected;
+      return each;
+    });
+  }
+
   /** Returns a queued command, or one in its place that answers why it may not run any more. */
   #checked(session: Session, each: QueuedCommand): QueuedCommand {
-    const refused = this.#options.refusal(session, each.command, each.argv);
+    const refused = this.#options.refusal(session, each.command, each.argv, each.db);
     if (refused !== undefined) return { ...each, command: { ...EXEC, run: () => refused } };
     // The user may have had no restrictions when a script was queued.
     const [command, argv] = this.#options.asUser(session, each.command, each.argv);
@@ -191,21 +198,6 @@ export class Transactions {
     const exec: LocalCommand = { ...command, run: () => run.runLocal() };
     return answers.runLocal(session, exec, [EXEC_NAME]);
   }
-}
-
-/** Returns the commands with the databases in which they run, as SELECT may be among them. */
-function withDatabases(commands: readonly QueuedCommand[]): readonly QueuedCommand[] {
-  if (!commands.some(({ command }) => command.name === "select")) return commands;
-  let selected: number | undefined;
-  return commands.map((each) => {
-    const { command, argv } = each;
-    const inDatabase = selected === undefined ? each : { ...each, db: selected };
-    if (command.name === "select") {
-      const db = parseInt32(argv[1]);
-      if (typeof db === "number" && db >= 0 && db < DATABASE_COUNT) selected = db;
-    }
-    return inDatabase;
-  });
 }
 
 /** One EXEC, from its submission to its reply. */
@@ -388,7 +380,7 @@ class TransactionRun {
   /** Returns a read's reply, or an error in its place if all replies together become too long. */
   #read(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
     if (this.#restriction !== this.#session.restriction) {
-      const revoked = this.#options.refusal(this.#session, command, argv);
+      const revoked = this.#options.refusal(this.#session, command, argv, context.db);
       if (revoked !== undefined) return revoked;
     }
     const { unread } = this.#options.answers;

@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import { RealRedis } from "../compat/real_redis.ts";
 import { FakeNode } from "./fake_views.ts";
 
-test("ACL CAT has Redis's categories, and those of the built-in modules", async () => {
+test("ACL CAT has Redis's categories except that of arrays, and those of the built-in modules", async () => {
   const words = (reply = "") => reply.split("\r\n").filter((line) => /^[a-z]/.test(line));
   const redis = await RealRedis.start();
   const real = await redis.connect();
-  const expected = words(await real.send(["ACL", "CAT"]));
+  const expected = words(await real.send(["ACL", "CAT"])).filter((name) => name !== "array");
   real.close();
   await redis.stop();
   const node = new FakeNode();

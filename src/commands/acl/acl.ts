@@ -1,8 +1,11 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, SetReply } from "../../resp/reply.ts";
 import { loadCatalog } from "./catalog.ts";
 import { aclChangeCommands } from "./change.ts";
 import { denialOf } from "./check.ts";
+import { describeDatabases } from "./databases.ts";
+import { dryRunText } from "./denial.ts";
 import {
   describeChannels,
   describeCommands,
@@ -11,7 +14,7 @@ import {
   flagsOf,
 } from "./describe.ts";
 import { aclLogReply } from "./log.ts";
-import { CATEGORIES } from "./user.ts";
+import { categoriesAt } from "./user.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 import { localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
@@ -20,6 +23,7 @@ import { parseOffset } from "../parse.ts";
 import type { Selector } from "../../storage/metadata/users.ts";
 import { redactRange } from "../redact.ts";
 
+const CATEGORIES = categoriesAt(STATE_VERSION_NEWEST);
 /** The most bits that ACL GENPASS generates. */
 const GENPASS_BITS_MAX = 4096;
 const GENPASS_BITS_DEFAULT = 256;
@@ -99,18 +103,19 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
   };
 
   /** ACL LIST */
-  const list: LocalRun = async ({ node: { acl } }) => {
-    const catalog = await loadCatalog(table());
-    return acl.names.map((name) => `user ${name} ${describeUser(catalog, acl.user(name)!)}`);
-  };
+  const list: LocalRun = ({ node: { acl } }) =>
+    acl.names.map((name) => `user ${name} ${describeUser(acl.user(name)!)}`);
 
   /** ACL GETUSER username */
-  const getUser: LocalRun = async ({ node }, argv) => {
+  const getUser: LocalRun = ({ node }, argv) => {
     const user = node.acl.user(argv[2]);
     if (user === undefined) return null;
-    const catalog = await loadCatalog(table());
+    // Redis has no such field, and some clients read the others by their positions.
+    const hasDatabases = user.selectors.some(({ databases }) => databases !== undefined);
+    const databases = (selector: Selector): [Reply, Reply][] =>
+      hasDatabases ? [["databases", describeDatabases(selector)]] : [];
     const rules = (selector: Selector): [Reply, Reply][] => [
-      ["commands", describeCommands(catalog, selector)],
+      ["commands", describeCommands(selector)],
       ["keys", describeKeys(selector)],
       ["channels", selector.allChannels ? "&*" : describeChannels(selector)],
     ];
@@ -119,12 +124,16 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
       ["flags", new SetReply(flagsOf(user))],
       ["passwords", user.passwords],
       ...rules(root),
-      ["selectors", others.map((selector) => new MapReply(rules(selector)))],
+      [
+        "selectors",
+        others.map((selector) => new MapReply([...rules(selector), ...databases(selector)])),
+      ],
+      ...databases(root),
     ]);
   };
 
   /** ACL DRYRUN username command [arg …] */
-  const dryRun: LocalRun = async ({ node }, argv) => {
+  const dryRun: LocalRun = async ({ node, client }, argv) => {
     const user = node.acl.user(argv[2]);
     if (user === undefined) return errQuoting(`User '${quoted(argv[2])}' not found`);
     const request = argv.slice(3);
@@ -133,11 +142,8 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
       const isWrongArity = command.text.startsWith("ERR wrong number");
       return isWrongArity ? command : errQuoting(`Command '${quoted(argv[3])}' not found`);
     }
-    const denial = denialOf(await loadCatalog(table()), user, command, request);
-    if (denial === undefined) return OK;
-    return denial.reason === "command"
-      ? `This user has no permissions to run the '${denial.object}' command`
-      : `This user has no permissions to access the '${denial.object}' ${denial.reason}`;
+    const denial = denialOf(await loadCatalog(table()), user, command, request, client.db);
+    return denial === undefined ? OK : dryRunText(denial, argv[2]);
   };
 
   const container = localContainer("acl", [

@@ -4,6 +4,7 @@ import type { CommandKind } from "./user.ts";
 import type { Command } from "../command.ts";
 import { loadMetadata, statusesOf } from "../command_docs/metadata.ts";
 import { type CommandMetadata } from "../command_docs/types.ts";
+import { isUnknownAt } from "../since.ts";
 
 /** A command, container or subcommand of the catalog. */
 export interface CatalogCommand {
@@ -43,11 +44,15 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
   return catalog = made;
 }
 
-/** What kind of command a full name in lower case is. */
-export function kindOf(table: ReadonlyMap<string, Command>, name: Bytes): CommandKind {
+/** What kind of command a full name in lower case is, in a release of this `version`. */
+export function kindOf(
+  table: ReadonlyMap<string, Command>,
+  name: Bytes,
+  version: number,
+): CommandKind {
   const [first, second, ...rest] = name.split("|");
   const command = table.get(first);
-  if (command === undefined) return undefined;
+  if (command === undefined || isUnknownAt(version, command)) return undefined;
   if (rest.length > 0) return undefined;
   const isContainer = command.path === "container";
   if (second === undefined) return isContainer ? "container" : "command";
@@ -55,21 +60,17 @@ export function kindOf(table: ReadonlyMap<string, Command>, name: Bytes): Comman
 }
 
 /** The commands that ACL rules allow, and the first arguments that they allow of other commands. */
-export class CommandSet {
+class CommandSet {
   readonly names = new Set<Bytes>();
   readonly firstArguments = new Map<Bytes, Bytes[]>();
-  /** Whether the rules start from +@all, which also allows commands of later releases. */
-  isAll = false;
-  /** The shortest equivalent rules, stored when they are first asked for. */
-  description: Bytes | undefined;
   readonly #catalog: Catalog;
 
   constructor(catalog: Catalog, rules: readonly Bytes[]) {
     this.#catalog = catalog;
-    for (const rule of rules) this.apply(rule);
+    for (const rule of rules) this.#apply(rule);
   }
 
-  apply(rule: Bytes): void {
+  #apply(rule: Bytes): void {
     const allows = rule[0] === "+";
     const name = rule.slice(1);
     if (name === "@all") return this.#setAll(allows);
@@ -90,7 +91,6 @@ export class CommandSet {
   }
 
   #setAll(allows: boolean): void {
-    this.isAll = allows;
     this.names.clear();
     this.firstArguments.clear();
     if (allows) { for (const name of this.#catalog.keys()) this.names.add(name); }

@@ -4,13 +4,16 @@ import { USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { kindOf } from "./catalog.ts";
+import { DATABASE_RULES_SINCE, hasDatabaseRule } from "./databases.ts";
 import {
+  categoriesAt,
   defaultUser,
   hashedRule,
   hasSpaces,
   mergeSelectors,
   NEW_USER,
   RuleError,
+  type Vocabulary,
   withRule,
 } from "./user.ts";
 import type { Command, DataCommand } from "../command.ts";
@@ -20,6 +23,8 @@ import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
 
 const DEFAULT = "default";
+/** Releases up to this version of the state machine let rules name all the commands they had. */
+const UNCHECKED_VERSION = 4;
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -32,7 +37,7 @@ export function aclChangeCommands(
     { refusedOnReplica: false, noScript: true },
   );
   return [
-    ["setuser", { ...setUser, prepare: prepared }],
+    ["setuser", { ...setUser, prepare: prepared, needsVersion }],
     [
       "deluser",
       writeCommand("acl|deluser", -3, deleteUsers, { refusedOnReplica: false, noScript: true }),
@@ -57,6 +62,19 @@ function prepared(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
   return [...argv.slice(0, 3), base, ...rules];
 }
 
+function needsVersion(argv: readonly Bytes[]): number {
+  return argv.slice(3).some(hasDatabaseRule) ? DATABASE_RULES_SINCE : 1;
+}
+
+function vocabularyAt(table: ReadonlyMap<string, Command>, version: number): Vocabulary {
+  const release = Math.max(version, UNCHECKED_VERSION);
+  return {
+    kindOf: (name) => kindOf(table, name, release),
+    categories: categoriesAt(release),
+    hasDatabases: version >= DATABASE_RULES_SINCE,
+  };
+}
+
 function change(
   table: ReadonlyMap<string, Command>,
   context: DataContext,
@@ -69,7 +87,7 @@ function change(
   const isDefault = name === DEFAULT;
   const known = users.find(name);
   if (known === undefined && users.size >= USERS_MAX) return err("there are too many users");
-  const knows = (command: Bytes) => kindOf(table, command);
+  const knows = vocabularyAt(table, context.version);
   let user: User = known ??
     (isDefault ? defaultWith(argv[3]) : withRule(NEW_USER, argv[3], knows));
   const given = argv.slice(4);

@@ -1,31 +1,34 @@
-import type { Denial } from "./denial.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Selector, User } from "../../storage/metadata/users.ts";
 import { type Catalog, commandsOf } from "./catalog.ts";
+import { databaseDenial } from "./databases.ts";
+import type { Denial } from "./denial.ts";
 import type { RunnableCommand } from "../command.ts";
 import { findKeys, mayHaveKeys } from "../command_keys.ts";
 import type { FoundKey } from "../found_key.ts";
 import { globMatches } from "../glob.ts";
 
 /** From the least to the most specific. */
-const REASONS = ["command", "key", "channel"];
+const REASONS = ["database", "command", "key", "channel"];
 
 /** Whether the user's only rules allow everything, so that no command needs a check. */
 export function isUnrestricted({ selectors: [root] }: User): boolean {
-  const { allKeys, allChannels, commands } = root;
-  return allKeys && allChannels && commands.length === 1 && commands[0] === "+@all";
+  const { allKeys, allChannels, commands, databases } = root;
+  return allKeys && allChannels && databases === undefined && commands.length === 1 &&
+    commands[0] === "+@all";
 }
 
-/** Why `user` may not run a command; undefined when it may. Expects a valid arity. */
+/** Why `user` may not run a command in `db`; undefined when it may. Expects a valid arity. */
 export function denialOf(
   catalog: Catalog,
   user: User,
   command: RunnableCommand,
   argv: readonly Bytes[],
+  db: number,
 ): Denial | undefined {
   let worst: Denial | undefined;
   for (const selector of user.selectors) {
-    const denial = denialBy(catalog, selector, command, argv);
+    const denial = denialBy(catalog, selector, command, argv, db);
     if (denial === undefined) return undefined;
     if (worst === undefined || saysMore(denial, worst)) worst = denial;
   }
@@ -37,16 +40,17 @@ function saysMore(denial: Denial, than: Denial): boolean {
   return more > 0 || (more === 0 && denial.at > than.at);
 }
 
-/** Whether a selector lets the user run the command and read all keys. */
+/** Whether a selector lets the user run the command and read all keys of `db`. */
 export function readsAllKeys(
   catalog: Catalog,
   user: User,
   command: RunnableCommand,
   argv: readonly Bytes[],
+  db: number,
 ): boolean {
   return user.selectors.some((selector) =>
     (selector.allKeys || selector.keys.some(({ pattern, read }) => pattern === "*" && read)) &&
-    denialBy(catalog, selector, command, argv) === undefined
+    denialBy(catalog, selector, command, argv, db) === undefined
   );
 }
 
@@ -72,7 +76,12 @@ function denialBy(
   selector: Selector,
   command: RunnableCommand,
   argv: readonly Bytes[],
+  db: number,
 ): Denial | undefined {
+  if (selector.databases !== undefined) {
+    const denial = databaseDenial(selector.databases, catalog.get(command.name)!, argv, db);
+    if (denial !== undefined) return denial;
+  }
   if (!allowsCommand(catalog, selector, command, argv)) {
     return { reason: "command", object: command.name, at: 0 };
   }

@@ -1,21 +1,53 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ErrorReply } from "../../resp/reply.ts";
+import { err, ErrorReply } from "../../resp/reply.ts";
+import { quoted } from "../help.ts";
 
-/** Why a user may not run a command: the command itself, a key or a channel is not allowed. */
+/** Why a user may not run a command: its database, the command, a key or a channel is not allowed. */
 export interface Denial {
-  readonly reason: "command" | "key" | "channel";
-  /** The full name of the command, or the name of the key or channel. */
+  readonly reason: "database" | "command" | "key" | "channel";
+  /** The argument that is not allowed. If there is none, the full name of the command. */
   readonly object: Bytes;
-  /** Index of the key or channel in the request; 0 for the command. */
+  /** Index of that argument in the request; 0 for the command. */
   readonly at: number;
 }
 
-/** The NOPERM error for a denial. */
-export function denialReply({ reason, object }: Denial): ErrorReply {
-  const what = {
-    command: `run the '${object}' command`,
-    key: "access one of the keys used as arguments",
-    channel: "access one of the channels used as arguments",
-  };
-  return new ErrorReply(`NOPERM this user has no permissions to ${what[reason]}`);
+/** Replies in the log have the texts of Redis 7.0 before this version of the state machine. */
+const TEXTS_VERSION = 6;
+
+function denialText({ reason, object }: Denial, username: Bytes): Bytes {
+  if (reason === "command") {
+    return `User ${quoted(username)} has no permissions to run the '${object}' command`;
+  }
+  return `No permissions to access ${reason === "database" ? "database" : `a ${reason}`}`;
+}
+
+/** The NOPERM error for a denial. A command of the log gives its `version`. */
+export function denialReply(denial: Denial, username: Bytes, version = TEXTS_VERSION): ErrorReply {
+  const { reason, object } = denial;
+  if (version >= TEXTS_VERSION) return new ErrorReply(`NOPERM ${denialText(denial, username)}`);
+  const what = reason === "command"
+    ? `run the '${object}' command`
+    : `access one of the ${reason}s used as arguments`;
+  return new ErrorReply(`NOPERM this user has no permissions to ${what}`);
+}
+
+/** The error for a denied call of a script. */
+export function scriptDenialReply(denial: Denial, username: Bytes, version: number): ErrorReply {
+  if (version >= TEXTS_VERSION) {
+    return err(`ACL failure in script: ${denialText(denial, username)}`);
+  }
+  const what = denial.reason === "command"
+    ? "run this command or subcommand"
+    : denial.reason === "key"
+    ? "access at least one of the keys mentioned in the command arguments"
+    : "publish to the channel mentioned in the command";
+  return err(`The user executing the script can't ${what}`);
+}
+
+/** The reply of ACL DRYRUN, which names what is not allowed. */
+export function dryRunText(denial: Denial, username: Bytes): Bytes {
+  const { reason, object } = denial;
+  if (reason === "command") return denialText(denial, username);
+  const what = reason === "database" ? `database ${object}` : `the '${object}' ${reason}`;
+  return `User ${username} has no permissions to access ${what}`;
 }

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/metadata/users.ts";
+import type { Denial } from "./denial.ts";
 
 /** An entry of ACL LOG: what was refused, to whom, and how often. */
 export interface AclLogEntry {
@@ -9,7 +10,7 @@ export interface AclLogEntry {
   readonly id: number;
   /** Unix time of the first refusal, in milliseconds. */
   readonly createdAtMs: number;
-  readonly reason: "command" | "key" | "channel" | "auth";
+  readonly reason: Denial["reason"] | "auth";
   readonly context: "toplevel" | "multi" | "lua";
   readonly object: Bytes;
   readonly username: Bytes;

@@ -6,15 +6,20 @@ import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
 export type CommandKind = "command" | "container" | "subcommand" | undefined;
 
-/** Returns the kind of a command by its full name in lower case. */
-export type KindOf = (name: Bytes) => CommandKind;
+/** What rules may name. In the log, that depends on the version of the state machine. */
+export interface Vocabulary {
+  /** Returns the kind of a command by its full name in lower case. */
+  readonly kindOf: (name: Bytes) => CommandKind;
+  readonly categories: readonly string[];
+  readonly hasDatabases: boolean;
+}
 
 /** An invalid rule, with Redis's error text. */
 export class RuleError extends Error {
   override name = "RuleError";
 }
 
-export const CATEGORIES: readonly string[] = [
+const CORE_CATEGORIES: readonly string[] = [
   "keyspace",
   "read",
   "write",
@@ -36,8 +41,13 @@ export const CATEGORIES: readonly string[] = [
   "connection",
   "transaction",
   "scripting",
-  ...MODULE_TYPES.map((type) => type.aclCategory),
 ];
+
+/** The command categories of a release with this version of the state machine. */
+export function categoriesAt(version: number): readonly string[] {
+  const types = MODULE_TYPES.filter(({ since }) => since <= version);
+  return [...CORE_CATEGORIES, ...types.map((type) => type.aclCategory)];
+}
 
 const NO_SELECTOR: Selector = {
   allKeys: false,
@@ -106,7 +116,7 @@ export function hashedRule(rule: Bytes): Bytes {
 }
 
 /** Returns the user changed by one rule of ACL SETUSER. Throws a RuleError. */
-export function withRule(user: User, rule: Bytes, kindOf: KindOf): User {
+export function withRule(user: User, rule: Bytes, known: Vocabulary): User {
   if (rule === "") return user;
   switch (rule.toLowerCase()) {
     case "on":
@@ -130,11 +140,11 @@ export function withRule(user: User, rule: Bytes, kindOf: KindOf): User {
   if (first === "<" || first === "!") return withoutPassword(user, rule);
   if (first === "(" && rule.endsWith(")")) {
     const rules = rule.slice(1, -1).split(" ").filter((word) => word !== "");
-    const selector = rules.reduce((made, word) => narrowed(made, word, kindOf), NO_SELECTOR);
+    const selector = rules.reduce((made, word) => narrowed(made, word, known), NO_SELECTOR);
     return { ...user, selectors: [...user.selectors, selector] };
   }
   const [root, ...others] = user.selectors;
-  return { ...user, selectors: [narrowed(root, rule, kindOf), ...others] };
+  return { ...user, selectors: [narrowed(root, rule, known), ...others] };
 }
 
 function withPassword(user: User, rule: Bytes): User {
@@ -160,7 +170,7 @@ function hashOf(rule: Bytes): Bytes {
   );
 }
 
-function narrowed(selector: Selector, rule: Bytes, kindOf: KindOf): Selector {
+function narrowed(selector: Selector, rule: Bytes, known: Vocabulary): Selector {
   switch (rule.toLowerCase()) {
     case "allkeys":
     case "~*":
@@ -179,14 +189,30 @@ function narrowed(selector: Selector, rule: Bytes, kindOf: KindOf): Selector {
     case "-@all":
       return { ...selector, commands: ["-@all"] };
   }
+  if (known.hasDatabases && /^(db=|(all|reset)dbs$)/i.test(rule)) {
+    return withDatabases(selector, rule.toLowerCase());
+  }
   const first = rule[0];
   if (first === "~" || first === "%") return withKeys(selector, rule);
   if (first === "&") return withChannels(selector, rule.slice(1));
   if (first !== "+" && first !== "-") throw new RuleError("Syntax error");
-  const command = commandRule(rule.toLowerCase(), kindOf);
+  const command = commandRule(rule.toLowerCase(), known);
   // The last rule for a command decides, so an equal earlier rule is dropped.
   const commands = [...selector.commands.filter((each) => each !== command), command];
   return { ...selector, commands };
+}
+
+/** A rule replaces the databases. As in Valkey, it may name databases that do not exist. */
+function withDatabases({ databases: _replaced, ...selector }: Selector, rule: Bytes): Selector {
+  if (rule === "alldbs") return selector;
+  const words = rule === "resetdbs" ? [] : rule.slice("db=".length).split(",");
+  const databases = words.map((word) => {
+    if (!/^[+-]?\d+$/.test(word)) throw new RuleError("Syntax error");
+    const db = Number(word);
+    if (db < 0 || db >= 2 ** 31) throw new RuleError("The provided database ID is out of range");
+    return Math.abs(db);
+  });
+  return { ...selector, databases: [...new Set(databases)].sort((a, b) => a - b) };
 }
 
 function keyPattern(rule: Bytes): KeyPattern {
@@ -240,10 +266,10 @@ export function hasSpaces(text: Bytes): boolean {
 /**
  * Checks a rule of the form `+name`, `-name`, `+@category`, `-@category` or `+name|first-argument`.
  */
-function commandRule(rule: Bytes, kindOf: KindOf): Bytes {
+function commandRule(rule: Bytes, { kindOf, categories }: Vocabulary): Bytes {
   const name = rule.slice(1);
   if (name.startsWith("@")) {
-    if (CATEGORIES.includes(name.slice(1))) return rule;
+    if (categories.includes(name.slice(1))) return rule;
     throw new RuleError(UNKNOWN);
   }
   if (kindOf(name) !== undefined) return rule;

@@ -11,7 +11,7 @@ import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../re
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { catalogNow } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
-import { type Denial } from "../acl/denial.ts";
+import { type Denial, scriptDenialReply } from "../acl/denial.ts";
 import { type Command, countsAsWrite, type RunnableCommand } from "../command.ts";
 import { OUT_OF_MEMORY } from "../deny_oom.ts";
 import { protocolSample } from "../server/debug.ts";
@@ -39,12 +39,6 @@ const UNKNOWN = err("Unknown Redis command called from script");
 const WRONG_ARITY = err("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED = err("This Redis command is not allowed from script");
 export const READ_ONLY = err("Write commands are not allowed from read-only scripts.");
-
-const DENIED = {
-  command: "can't run this command or subcommand",
-  key: "can't access at least one of the keys mentioned in the command arguments",
-  channel: "can't publish to the channel mentioned in the command",
-};
 
 /** A local command as scripts may call it: its result must be the same on every node. */
 type LocalCall = (calls: ScriptCalls, argv: readonly Bytes[]) => Reply;
@@ -152,7 +146,7 @@ export class ScriptCalls implements ScriptHost {
     if (scriptUser === undefined) return undefined;
     const catalog = catalogNow();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");
-    return denialOf(catalog, scriptUser.user, command, argv);
+    return denialOf(catalog, scriptUser.user, command, argv, this.#context.db);
   }
 
   log(level: number, text: Bytes): void {
@@ -235,7 +229,7 @@ export class ScriptCalls implements ScriptHost {
     const denial = this.#denial(command, argv);
     if (denial !== undefined) {
       this.#context.scriptUser?.refused?.(denial);
-      return err(`The user executing the script ${DENIED[denial.reason]}`);
+      return scriptDenialReply(denial, this.#context.scriptUser!.name, this.version);
     }
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
     const { isReplica, isFromSource } = this.#context;

@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
+import { ALL_DATABASES } from "../../commands/acl/databases.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
@@ -91,7 +92,7 @@ export class ConsoleApi {
   ): Promise<HttpResponse> {
     const { executor, commands, responses } = this.#options;
     const { access, requestOptions: { db } } = sender;
-    const refusal = (argv: Argv) => this.#refusal(access, argv);
+    const refusal = (argv: Argv) => this.#refusal(access, argv, db);
     const parsed = <Schema extends v.GenericSchema>(
       schema: Schema,
       run: (request: v.InferOutput<Schema>) => HttpResponse | Promise<HttpResponse>,
@@ -119,7 +120,8 @@ export class ConsoleApi {
           const moduleTypes = MODULE_TYPES
             .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
           const identity = this.#identity(access, authorization);
-          const session: SessionInfo = { ...identity, refusals, moduleTypes };
+          const databases = typeof access === "string" ? ALL_DATABASES : access.databases;
+          const session: SessionInfo = { ...identity, refusals, databases, moduleTypes };
           return responses.text(JSON.stringify(session));
         });
       case "nodes":
@@ -129,11 +131,11 @@ export class ConsoleApi {
     }
   }
 
-  #refusal(access: Access, argv: Argv): ErrorReply | undefined {
+  #refusal(access: Access, argv: Argv, db = 0): ErrorReply | undefined {
     if (access === "all") return undefined;
     if (access === "none") return noPermission(argv[0]);
     if (access === "read") return refusedToReaders(argv);
-    return this.#options.executor.users.refusal(access, argv);
+    return this.#options.executor.users.refusal(access, argv, db);
   }
 
   #identity(access: Access, authorization: string | null): Pick<SessionInfo, "kind" | "user"> {
@@ -164,7 +166,7 @@ export class ConsoleApi {
   #earlier(request: EarlierValuesRequest, { access, requestOptions }: Sender): HttpResponse {
     const { responses, services: { earlierValues } } = this.#options;
     const refused = this.#refusal(access, ["raft.backup"]) ??
-      this.#refusal(access, ["dump", request.key]);
+      this.#refusal(access, ["dump", request.key], requestOptions.db);
     if (refused !== undefined) return responses.reply(refused, "json");
     const state = earlierValues?.find(request, requestOptions.db) ?? NO_BACKUPS;
     return state instanceof HttpProblem

@@ -36,6 +36,8 @@ export interface SessionInfo {
   readonly user: string;
   /** For each command of the request, why the user may not run it; null if the user may. */
   readonly refusals: readonly (string | null)[];
+  /** The databases that the user may use. */
+  readonly databases: readonly number[];
   readonly moduleTypes: readonly TypeDescription[];
 }
 

@@ -10,6 +10,12 @@ export interface ChangeCursor {
   readonly seen: number;
 }
 
+/** The changes that a reader receives. */
+export interface ChangeFilter {
+  readonly prefix: Bytes;
+  readonly databases: readonly number[];
+}
+
 /** SSE text is returned in pieces of about this size. */
 const PIECE_CHARS = 128 * 1024;
 
@@ -37,12 +43,12 @@ export function goneProblem(changes: ChangeSource, cursor: ChangeCursor): HttpPr
   });
 }
 
-/** Streams the changes after a cursor, then new ones, for keys with a prefix. */
+/** Streams the changes after a cursor, then new ones, as far as they pass a filter. */
 export class ChangeStream implements EventSource {
   isOver = false;
   isDropped = false;
   readonly #changes: ChangeSource;
-  readonly #prefix: Bytes;
+  readonly #filter: ChangeFilter;
   readonly #onClose: () => void;
   #cursor: ChangeCursor;
   #isOpened = false;
@@ -50,12 +56,12 @@ export class ChangeStream implements EventSource {
   constructor(
     changes: ChangeSource,
     cursor: ChangeCursor,
-    prefix: Bytes,
+    filter: ChangeFilter,
     onClose: () => void,
   ) {
     this.#changes = changes;
     this.#cursor = cursor;
-    this.#prefix = prefix;
+    this.#filter = filter;
     this.#onClose = onClose;
   }
 
@@ -102,7 +108,7 @@ export class ChangeStream implements EventSource {
     const events = formatted(entry);
     let text = "";
     for (let at = from; at < changes.length; at++) {
-      if (concerns(changes[at], this.#prefix)) text += events[at];
+      if (concerns(changes[at], this.#filter)) text += events[at];
     }
     return text;
   }
@@ -124,9 +130,10 @@ function formatted(entry: EntryChanges): readonly string[] {
   return events;
 }
 
-/** Whether a change concerns the prefix. Changes of a whole database always do. */
-function concerns({ kind, key }: Change, prefix: Bytes): boolean {
-  return kind === "flush" || kind === "swap" || key.startsWith(prefix);
+/** Whether a change passes the filter. A change of a whole database concerns every prefix. */
+function concerns({ db, kind, key }: Change, { prefix, databases }: ChangeFilter): boolean {
+  if (kind === "swap") return databases.includes(db) || databases.includes(Number(key));
+  return databases.includes(db) && (kind === "flush" || key.startsWith(prefix));
 }
 
 /** `{"index":7,"time":1769860800000,"db":0,"kind":"set","command":"incr","key":"visits"}` */

@@ -4,6 +4,8 @@ import type { ErrorReply } from "../../resp/reply.ts";
 /** A user whom ACL rules limit. */
 export interface UserAccess {
   readonly user: Bytes;
+  /** The databases that the rules give the user. */
+  readonly databases: readonly number[];
 }
 
 /** The permissions of a request's sender. */
@@ -15,8 +17,15 @@ export interface HttpUsers {
   anonymous(): Access;
   /** The permissions for a user's token; "none" for an unknown token. */
   ofToken(token: Bytes): Access;
-  /** Returns the error if the user may not run the command. */
-  refusal(access: UserAccess, argv: readonly Bytes[]): ErrorReply | undefined;
+  /** Returns the error if the user may not run the command in `db`. */
+  refusal(access: UserAccess, argv: readonly Bytes[], db: number): ErrorReply | undefined;
+  /** Whether the user may list and read all keys of a database. */
+  readsAllKeys(access: UserAccess, db: number): boolean;
+}
+
+/** The database of requests that name none: the user's only one, or else 0. */
+export function defaultDatabase(access: Access): number {
+  return typeof access !== "string" && access.databases.length === 1 ? access.databases[0] : 0;
 }
 
 export interface Tokens {

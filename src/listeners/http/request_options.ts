@@ -38,6 +38,8 @@ export class ParsedHeaders {
   /** Why the request is refused on a server that asks for no token. */
   readonly foreign: HttpProblem | undefined;
   readonly requestOptions: RequestOptions | HttpProblem;
+  /** Whether the request has the header Balsa-Database. */
+  readonly namesDatabase: boolean;
   readonly clusterId: string;
   readonly readLevel: Consistency;
 
@@ -50,6 +52,7 @@ export class ParsedHeaders {
     this.authorization = headers.get("authorization");
     this.foreign = foreign;
     this.requestOptions = optionsOf(headers, clusterId, readLevel);
+    this.namesDatabase = headers.get("balsa-database") !== null;
     this.clusterId = clusterId;
     this.readLevel = readLevel;
   }

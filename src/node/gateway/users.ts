@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { databasesOf } from "../../commands/acl/databases.ts";
 import { resolve } from "../../commands/table.ts";
 import { type Access, equalInConstantTime, type HttpUsers } from "../../listeners/http/auth.ts";
 import { ErrorReply } from "../../resp/reply.ts";
@@ -16,8 +17,10 @@ export function makeHttpUsers(
   nodePassword: Bytes,
 ): HttpUsers {
   const access = () => connections()?.access;
-  const accessOf = (name: Bytes): Access =>
-    access()?.restrictionOf(name) === undefined ? "all" : { user: name };
+  const accessOf = (name: Bytes): Access => {
+    const rules = access()?.restrictionOf(name);
+    return rules === undefined ? "all" : { user: name, databases: databasesOf(rules) };
+  };
   return {
     anonymous() {
       const isRequired = access()?.passwordRequired ?? nodePassword !== "";
@@ -36,11 +39,13 @@ export function makeHttpUsers(
         control.checkPassword(DEFAULT, token);
       return isPassword ? accessOf(DEFAULT) : "none";
     },
-    refusal({ user }, argv) {
+    refusal({ user }, argv, db) {
       const command = resolve(argv);
       if (command instanceof ErrorReply) return command;
       const control = access();
-      return control?.refusal({ restriction: control.restrictionOf(user) }, command, argv)?.reply;
+      const restriction = control?.restrictionOf(user);
+      return control?.refusal({ user, restriction }, command, argv, db)?.reply;
     },
+    readsAllKeys: ({ user }, db) => access()?.readsAllKeys(user, db) ?? false,
   };
 }

@@ -110,7 +110,7 @@ export class KeyWriter {
   #mayWrite(access: Access, db: number, key: Bytes): boolean {
     if (typeof access === "string") return access === "all";
     const { users } = this.#options;
-    const isAllowed = (argv: readonly Bytes[]) => users.refusal(access, argv) === undefined;
+    const isAllowed = (argv: readonly Bytes[]) => users.refusal(access, argv, db) === undefined;
     return isAllowed(["restore", key, "0", ""]) && (db === 0 || isAllowed(["select", `${db}`]));
   }
 

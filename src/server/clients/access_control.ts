@@ -48,7 +48,7 @@ export class AccessControl {
   logMax: () => number = () => ACL_LOG_DEFAULT;
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
-  readonly refused = { auth: 0, command: 0, key: 0, channel: 0 };
+  readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
   #entries = 0;
   #isSilent = false;
   readonly #options: AccessControlOptions;
@@ -134,9 +134,10 @@ export class AccessControl {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): boolean | readonly [RunnableCommand, readonly Bytes[]] {
-    const refused = this.refusal(session, command, argv);
+    const refused = this.refusal(session, command, argv, session.transaction?.db ?? session.db);
     if (refused === undefined) return this.asUser(session, command, argv);
     if (!this.#options.answers.reject(session, command, refused.reply)) return false;
+    session.lastCommand = command.name;
     if (refused.denial !== undefined) this.note(session, refused.denial);
     return true;
   }
@@ -158,17 +159,19 @@ export class AccessControl {
   revoked({ session, command, argv, restriction }: Pending): ErrorReply | undefined {
     // EXEC checks each of its reads.
     if (restriction === session.restriction || command.name === "exec") return undefined;
-    const refused = this.refusal(session, command, withoutUser(argv));
+    const refused = this.refusal(session, command, withoutUser(argv), session.db);
     if (refused?.denial !== undefined) this.note(session, refused.denial);
     return refused?.reply;
   }
 
-  /** Why a user may not run a command, and what goes into the ACL log. */
+  /** Why a user may not run a command in `db`, and what goes into the ACL log. */
   refusal(
-    { restriction: user }: Pick<Session, "restriction">,
+    sender: Pick<Session, "user" | "restriction">,
     command: RunnableCommand,
     argv: readonly Bytes[],
+    db: number,
   ): { readonly reply: ErrorReply; readonly denial?: Denial } | undefined {
+    const user = sender.restriction;
     if (user === undefined) return undefined;
     const catalog = catalogNow();
     if (catalog === undefined) return { reply: NOT_LOADED };
@@ -176,15 +179,22 @@ export class AccessControl {
       const inner = resolve(argv.slice(3));
       // IDEMPOTENT itself refuses both.
       if (inner instanceof ErrorReply || inner.name === "idempotent") return undefined;
-      return this.refusal({ restriction: user }, inner, argv.slice(3));
+      return this.refusal(sender, inner, argv.slice(3), db);
     }
-    const denial = denialOf(catalog, user, command, argv);
-    if (denial !== undefined) return { reply: denialReply(denial), denial };
+    const denial = denialOf(catalog, user, command, argv, db);
+    if (denial !== undefined) return { reply: denialReply(denial, sender.user), denial };
     const option = command.name.startsWith("sort") ? foreignSortOption(argv) : undefined;
-    if (option === undefined || readsAllKeys(catalog, user, command, argv)) return undefined;
+    if (option === undefined || readsAllKeys(catalog, user, command, argv, db)) return undefined;
     return {
       reply: err(`${option} option of SORT denied due to insufficient ACL permissions.`),
     };
+  }
+
+  /** Whether a user may list and read all keys of a database. */
+  readsAllKeys(name: Bytes, db: number): boolean {
+    const [user, catalog, argv] = [this.user(name), catalogNow(), ["scan", "0"]];
+    return user !== undefined && catalog !== undefined &&
+      readsAllKeys(catalog, user, resolve(argv) as RunnableCommand, argv, db);
   }
 
   /** EXEC's error for a command that was allowed when it was queued; undefined if it still is. */
@@ -192,10 +202,12 @@ export class AccessControl {
     session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
+    db: number,
   ): ErrorReply | undefined {
-    const refused = this.refusal(session, command, withoutUser(argv));
+    const refused = this.refusal(session, command, withoutUser(argv), db);
     const denial = refused?.denial;
     if (denial === undefined) return refused?.reply;
+    session.lastCommand = "exec";
     this.note(session, denial);
     return new ErrorReply(
       "NOPERM ACLs rules changed between the moment the transaction was accumulated and the " +
@@ -213,8 +225,9 @@ export class AccessControl {
     context: AclLogEntry["context"] = session.transaction === undefined ? "toplevel" : "multi",
   ): void {
     this.refused[reason]++;
-    const atMs = this.#options.clock.wallMs();
-    const clientInfo = clientInfoLine(session, atMs);
+    const { clock } = this.#options;
+    const atMs = clock.wallMs();
+    const clientInfo = clientInfoLine(session, clock.monotonicMs());
     const at = this.log.slice(0, GROUPED_ENTRIES).findIndex((each) =>
       each.reason === reason && each.context === context && each.object === object &&
       each.username === username && atMs - each.atMs <= GROUPED_MS
@@ -240,7 +253,7 @@ export class AccessControl {
     session.restriction = this.restrictionOf(session.user);
     if (session.restriction === undefined) return;
     const isRefused = (argv: readonly Bytes[]) =>
-      this.refusal(session, resolve(argv) as RunnableCommand, argv) !== undefined;
+      this.refusal(session, resolve(argv) as RunnableCommand, argv, session.db) !== undefined;
     if (this.user(session.user) === undefined || standingRequests(session).some(isRefused)) {
       this.#disconnect(session);
     } else if (session.tracking !== undefined && mayHaveLostKeys(before, session.restriction)) {
@@ -262,6 +275,7 @@ const NOTHING = NEW_USER;
 const NOT_LOADED = new ErrorReply("LOADING the rules of users are being loaded, try again");
 
 const AT_EXEC = {
+  database: "no permission to access the database",
   command: "no permission to execute the command or subcommand",
   key: "no permission to touch the specified keys",
   channel: "no permission to access one of the channels used as arguments",

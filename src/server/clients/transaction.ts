@@ -1,12 +1,19 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import { COMMAND_BYTES_MAX } from "../../constants.ts";
+import { parseInt32 } from "../../commands/parse.ts";
+import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
 
 /** A command queued after MULTI. */
 export interface QueuedCommand {
   readonly command: RunnableCommand;
   readonly argv: readonly Bytes[];
   readonly db: number;
+}
+
+/** The database that a command selects; undefined unless it is a valid SELECT. */
+export function selectedBy({ command, argv }: QueuedCommand): number | undefined {
+  const db = command.name === "select" ? parseInt32(argv[1]) : undefined;
+  return typeof db === "number" && db >= 0 && db < DATABASE_COUNT ? db : undefined;
 }
 
 /** Limit for the size of a queue, as EXEC makes one command of it. */
@@ -18,12 +25,15 @@ export class Transaction {
   bytes = 0;
   /** A command was refused: EXEC will fail. */
   isBroken = false;
+  /** The database that the queued SELECT commands end in; undefined without one. */
+  db: number | undefined;
 
   get hasWrites(): boolean {
     return this.commands.some(({ command }) => command.path === "write");
   }
 
   push(queued: QueuedCommand, bytes: number): void {
+    this.db = selectedBy(queued) ?? this.db;
     // EXEC will fail, so no command of the queue will run.
     if (this.isBroken) return;
     this.commands.push(queued);

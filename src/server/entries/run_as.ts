@@ -79,7 +79,11 @@ export function asUser(
     const run = (context: DataContext, words: readonly Bytes[]) =>
       session.restriction === undefined
         ? command.run(context, words)
-        : runFor(context, command, words, session.restriction, refused);
+        : runFor(context, command, words, {
+          name: session.user,
+          user: session.restriction,
+          refused,
+        });
     return [{ ...command, run }, argv];
   }
   const run = (context: DataContext, words: readonly Bytes[]) => runAs(context, words, refused);
@@ -104,17 +108,17 @@ function runAs(
   const command = resolve(argv);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at before");
   // A user that was deleted in the meantime may do nothing.
-  return runFor(context, command, argv, context.users?.find(words[1]) ?? NEW_USER, refused);
+  const user = context.users?.find(words[1]) ?? NEW_USER;
+  return runFor(context, command, argv, { name: words[1], user, refused });
 }
 
 function runFor(
   context: DataContext,
   command: DataCommand,
   argv: readonly Bytes[],
-  user: User,
-  refused?: (denial: Denial) => void,
+  user: DataContext["scriptUser"],
 ): Reply {
-  context.scriptUser = { user, refused };
+  context.scriptUser = user;
   try {
     return command.run(context, argv);
   } finally {

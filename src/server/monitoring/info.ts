@@ -254,6 +254,7 @@ function statsSection({ server }: InfoSources): Lines {
     ["acl_access_denied_cmd", refused.command],
     ["acl_access_denied_key", refused.key],
     ["acl_access_denied_channel", refused.channel],
+    ["acl_access_denied_db", refused.database],
     ["latest_fork_usec", 0],
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],

@@ -17,6 +17,8 @@ export interface Selector {
   readonly channels: readonly Bytes[];
   /** `+@all` or `-@all` and the exceptions to it, in lower case. The last matching rule decides. */
   readonly commands: readonly Bytes[];
+  /** The allowed databases, in ascending order. Absent: all. */
+  readonly databases?: readonly number[];
 }
 
 /** A user of the access control list. */

@@ -48,7 +48,12 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     history: () => "{}",
     backups: () => undefined,
     metrics: () => Promise.resolve({ text: "up 1\n", contentType: "text/plain" }),
-    users: { anonymous: () => "all", ofToken: () => "none", refusal: () => undefined },
+    users: {
+      anonymous: () => "all",
+      ofToken: () => "none",
+      refusal: () => undefined,
+      readsAllKeys: () => false,
+    },
     unread: undefined,
     monitors: undefined,
     pubsub: undefined,

@@ -26,7 +26,8 @@ async function start(restores: KeyRestores | undefined) {
   const executor = fakeExecutor({ reason: "" });
   const users = {
     ...executor.users,
-    ofToken: (token: string) => token === "ann" ? { user: "ann" } : "none" as const,
+    readsAllKeys: () => false,
+    ofToken: (token: string) => token === "ann" ? { user: "ann", databases: [0] } : "none" as const,
     refusal: () => new ErrorReply("NOPERM not for ann"),
   };
   const options = { tokens: [TOKEN], readonlyTokens: ["reader"], restores };

@@ -8,17 +8,11 @@ import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 
 afterAll(cleanupAll);
 
-/**
- * Removes what differs between clients and over time. Sorts the rules, as redis-server has no fixed
- * order.
- */
+/** Removes what differs between clients and over time. */
 function mask(raw: string): string {
   return raw.replace(/\$\d+\r\nid=[^\r]*/g, "(client)")
     .replace(/(age-seconds\r\n)[^\r]*\r\n[^\r]*/g, "$1")
-    // Fields of Redis 7.2.
-    .replace(/(\*20|%10)(?=\r\n\$5\r\ncount)/g, (head) => head === "%10" ? "%7" : "*14")
-    .replace(/\$8\r\nentry-id\r\n:\d+\r\n(\$\d+\r\ntimestamp-[a-z-]+\r\n:\d+\r\n){2}/g, "")
-    .replace(/(?:[+-][@\w|]+ )+[+-][@\w|]+/g, (rules) => rules.split(" ").sort().join(" "));
+    .replace(/(timestamp-[a-z-]+\r\n):\d+/g, "$1");
 }
 
 const ALLOWED = `
@@ -73,6 +67,7 @@ const ALLOWED = `
   a: ACL DRYRUN virginia NOPE
   a: ACL DRYRUN nobody GET x`;
 
+// Redis 8.8 does not check the keys of a queued command again at EXEC: see revoked.test.ts.
 const CHANGED = `
   a: ACL SETUSER virginia on nopass ~* &* +@all
   b: AUTH virginia any
@@ -88,8 +83,9 @@ const CHANGED = `
   b: SET k v
   b: PUBLISH c x
   b: GET k
-  a: ACL SETUSER virginia resetkeys ~x* -publish
+  a: ACL SETUSER virginia -set -publish
   b: EXEC
+  a: ACL SETUSER virginia resetkeys ~x*
   b: GET k
   a: ACL SETUSER virginia (~k +get) (%R~l +lrange)
   b: GET k
@@ -292,7 +288,7 @@ describe("users over HTTP", () => {
     expect(await run(app, "SET", "app:1", "x")).toBe("OK");
     expect(await run(app, "SET", "other", "x")).toInclude("NOPERM");
     expect(await run(app, "KEYS", "*"))
-      .toBe("Error: NOPERM this user has no permissions to run the 'keys' command");
+      .toBe("Error: NOPERM User app has no permissions to run the 'keys' command");
     const once = { ...app, "Idempotency-Key": "k" };
     expect(await run(once, "SET", "other", "x")).toInclude("NOPERM");
     const batch = (path: string) =>
@@ -309,7 +305,7 @@ describe("users over HTTP", () => {
     const plain = { method: "POST", headers: app, body: '[["SET","app:3","x"],["DEL","app:1"]]' };
     const refused = await fetch(`http://127.0.0.1:${port}/multi-exec`, plain);
     expect([refused.status, (await refused.json()).error])
-      .toEqual([400, "NOPERM this user has no permissions to run the 'multi' command"]);
+      .toEqual([400, "NOPERM User app has no permissions to run the 'multi' command"]);
     // Also not shortly after the reply.
     await sleep(20);
     expect(await run(root, "MGET", "app:3", "app:1")).toEqual([null, "x"]);

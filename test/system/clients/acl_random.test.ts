@@ -90,7 +90,7 @@ test.each([...SEEDS, testSeed()])(
       expect(await ask(ours, ["ACL", "SETUSER", `${name}-again`, "reset", ...rules])).toBe("OK");
       for (const request of REQUESTS) {
         const [first, again] = [name, `${name}-again`].map((each) => ["ACL", "DRYRUN", each]);
-        expect([line, await ask(ours, [...again, ...request])])
+        expect([line, String(await ask(ours, [...again, ...request])).replace("-again", "")])
           .toEqual([line, await ask(ours, [...first, ...request])]);
       }
     }

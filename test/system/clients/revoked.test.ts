@@ -111,8 +111,8 @@ test("a queued script runs with the rules at EXEC", async () => {
   await setUser("resetkeys");
   const replies = await client.command("EXEC") as [];
   expect(replies.map(textOf)).toEqual([
-    expect.stringMatching(/can't access|NOPERM/),
-    expect.stringMatching(/can't access|NOPERM/),
+    expect.stringMatching(/ACL failure in script|NOPERM/),
+    expect.stringMatching(/ACL failure in script|NOPERM/),
     NOPERM,
   ]);
 });
