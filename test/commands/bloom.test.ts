@@ -4,10 +4,8 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Prng } from "../../src/base/prng.ts";
 import { readHeaderChunk, writeHeaderChunk } from "../../src/commands/bloom/formats.ts";
 import type { DataCommand } from "../../src/commands/command.ts";
-import { naturalLog } from "../../src/commands/numbers/exact_math.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
 import { resolve } from "../../src/commands/table.ts";
 import { OK } from "../../src/resp/reply.ts";
@@ -197,16 +195,4 @@ onBoth("Redis replicas get the content of a copy, as Redis cannot copy a filter"
     });
   expect(rewritten(["COPY", "f", "g"])).toBeUndefined();
   expect(rewritten(["COPY", "s", "t"])).toEqual([["COPY", "s", "t"]]);
-});
-
-test("naturalLog agrees with the engine to the last bit but one", () => {
-  const random = new Prng(1);
-  const values = Array.from(
-    { length: 500 },
-    () => random.next() * 10 ** (600 * random.next() - 300),
-  );
-  for (const value of [...values, 5e-324, 1e-310, 1 - 2 ** -53, 2, Number.MAX_VALUE]) {
-    expect(Math.abs(naturalLog(value) / Math.log(value) - 1)).toBeLessThanOrEqual(2 ** -52);
-  }
-  expect(naturalLog(1)).toBe(0);
 });

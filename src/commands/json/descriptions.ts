@@ -75,6 +75,7 @@ export const jsonDescriptions: Descriptions = {
   "json.type": reads("1.0.0", "Returns the types of the values at a path.", [KEY, OPTIONAL_PATH]),
   "json.numincrby": writes("1.0.0", "Adds to the numbers at a path.", [KEY, PATH, NUMBER]),
   "json.nummultby": writes("1.0.0", "Multiplies the numbers at a path.", [KEY, PATH, NUMBER]),
+  "json.numpowby": writes("1.0.0", "Raises the numbers at a path to a power.", [KEY, PATH, NUMBER]),
   "json.strappend": writes("1.0.0", "Appends to the strings at a path.", [
     KEY,
     OPTIONAL_PATH,

@@ -100,7 +100,7 @@ export function pathOf(text: Bytes = "."): JsonPath {
 /** The matches of a path, for reading. Over HTTP the deepest ones come first. */
 export function selectIn(context: DataContext, root: JsonValue, path: JsonPath): Match[] {
   const deepestFirst = context.isLocal && context.deepestFirst;
-  return select(root, path, { deepestFirst, work: context.ops.work });
+  return select(root, path, { deepestFirst, work: context.ops.work, version: context.version });
 }
 
 /**

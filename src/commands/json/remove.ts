@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { type Reply, wrongArity } from "../../resp/reply.ts";
 import type { JsonPlace } from "../../storage/json/change.ts";
 import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
@@ -53,6 +53,7 @@ function sizeOf(value: JsonValue[] | JsonObject): number {
 
 /** JSON.CLEAR key [path]: empties arrays and objects, and sets numbers to 0. */
 function clear(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length > 3 && context.version >= 6) return wrongArity("json.clear");
   const path = pathOf(argv[2]);
   const json = editDocument(context, argv[1]);
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>

@@ -8,10 +8,11 @@ import {
   numberOf,
 } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
-import type { Command } from "../command.ts";
+import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, writeCommand } from "../define.ts";
+import { FIRST_KEY, writeCommand } from "../define.ts";
 import { formatShortDouble } from "../numbers/double.ts";
+import { power } from "../numbers/exact_math.ts";
 import { since } from "../since.ts";
 import { changeMatches } from "./change_matches.ts";
 import {
@@ -26,6 +27,7 @@ import {
   wrongType,
 } from "./documents.ts";
 import { changeEach } from "./paths/places.ts";
+import type { Match } from "./paths/select.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
 const NO_NUMBER = err("Path does not exist or does not contains a number");
@@ -34,24 +36,43 @@ const NO_BOOLEAN = err("Path does not exist or not a bool");
 const OVERFLOW = err("numeric overflow");
 const NOT_FINITE = err("result is not a number");
 const BAD_NUMBER = err("bad input number");
-const INTEGER_MAX = 2n ** 63n;
+const SIGNED_END = 2n ** 63n;
+const UNSIGNED_END = 2n ** 64n;
+/** The units of work for a power of doubles. */
+const POWER_UNITS = 300;
 
 interface Operation {
-  readonly event: Bytes;
   readonly ofIntegers: (a: bigint, b: bigint) => bigint;
   readonly ofDoubles: (a: number, b: number) => number;
 }
 
+const ADD: Operation = { ofIntegers: (a, b) => a + b, ofDoubles: (a, b) => a + b };
+const MULTIPLY: Operation = { ofIntegers: (a, b) => a * b, ofDoubles: (a, b) => a * b };
+const POWER: Operation = {
+  ofIntegers(a, b) {
+    // RedisJSON takes exponents of 32 bits. Beyond 64, only those of -1, 0 and 1 do not overflow.
+    if (b < 0n || b >= 2n ** 32n || (b > 64n && a * a > 1n)) throw new Refusal(OVERFLOW);
+    return a ** (b > 64n ? 2n + b % 2n : b);
+  },
+  ofDoubles: power,
+};
+
 /**
- * Returns null for what is no number. Two signed integers of 64 bits make another one, and all
- * other results are doubles.
+ * Returns null for what is no number. As in RedisJSON, two signed integers of 64 bits make another
+ * one, and all other results are doubles. With `isUnsigned`, integers may reach 2^64.
  */
-function calculate(a: JsonValue, b: JsonValue, operation: Operation): JsonValue {
+function calculate(
+  a: JsonValue,
+  b: JsonValue,
+  operation: Operation,
+  isUnsigned: boolean,
+): JsonValue {
   const [x, y] = [numberOf(a), numberOf(b)];
   if (x === undefined || y === undefined) return null;
-  if (isInteger(a) && isInteger(b) && isSigned(a) && isSigned(b)) {
+  if (isInteger(a) && isInteger(b) && (isUnsigned || (isSigned(a) && isSigned(b)))) {
     const result = operation.ofIntegers(BigInt(a), BigInt(b));
-    if (!isSigned(result)) throw new Refusal(OVERFLOW);
+    const end = isUnsigned ? UNSIGNED_END : SIGNED_END;
+    if (result < -SIGNED_END || result >= end) throw new Refusal(OVERFLOW);
     const small = Number(result);
     return Number.isSafeInteger(small) ? small : result;
   }
@@ -60,26 +81,55 @@ function calculate(a: JsonValue, b: JsonValue, operation: Operation): JsonValue 
   return doubleValue(result);
 }
 
-function isSigned(value: number | bigint): boolean {
-  return value >= -INTEGER_MAX && value < INTEGER_MAX;
+/**
+ * The arrays of integers in which a result may be beyond the signed ones. RedisJSON calculates with
+ * unsigned integers only there, and so does the state machine from version 6 on.
+ */
+function integerArrays(
+  { version, ops }: DataContext,
+  matches: readonly Match[],
+  by: JsonValue,
+  operation: Operation,
+): ReadonlySet<JsonValue | undefined> {
+  if (version < 6 || !isInteger(by)) return new Set();
+  const isLarge = (value: JsonValue) =>
+    isInteger(value) &&
+    !(isSigned(value) && isSigned(by) && isSigned(operation.ofIntegers(BigInt(value), BigInt(by))));
+  const parents = new Set(
+    matches.filter(({ value }) => isLarge(value)).map(({ parent }) => parent?.value),
+  );
+  return new Set([...parents].filter((parent) => {
+    if (!Array.isArray(parent)) return false;
+    ops.work?.spend(parent.length);
+    return parent.every(isInteger);
+  }));
 }
 
-/** JSON.NUMINCRBY|JSON.NUMMULTBY key path number */
-function calculating(operation: Operation): DataRun {
-  return answering((context, argv) => {
+function isSigned(value: number | bigint): boolean {
+  return value >= -SIGNED_END && value < SIGNED_END;
+}
+
+/** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
+function calculation(name: string, operation: Operation): DataCommand {
+  const run = answering((context, argv) => {
     const path = pathOf(argv[2]);
     const by = valueOf(context, argv[3]);
     if (numberOf(by) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
     const matches = selectIn(context, json.root as JsonValue, path);
+    if (operation === POWER) context.ops.work?.spend(matches.length * POWER_UNITS);
     // All errors come before the first change.
-    const results = matches.map(({ value }) => calculate(value, by, operation));
+    const unsigned = integerArrays(context, matches, by, operation);
+    const results = matches.map(({ value, parent }) =>
+      calculate(value, by, operation, unsigned.has(parent?.value))
+    );
     const numbers = matches.filter((_, at) => results[at] !== null);
     const values = results.filter((result) => result !== null);
     changeEach(numbers, (_, place, at) => setAt(json, place, values[at]));
-    if (numbers.length > 0) announce(context, operation.event, argv[1]);
+    if (numbers.length > 0) announce(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
   });
+  return writeCommand(name, 4, run, { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) });
 }
 
 /** In RESP2 the numbers are JSON text, for a legacy path only the last one. */
@@ -94,7 +144,7 @@ function numbersReply(results: readonly JsonValue[], isLegacy: boolean): Reply {
 }
 
 function numberReply(value: JsonValue): Reply {
-  if (value === null || isInteger(value)) return value;
+  if (value === null || (isInteger(value) && isSigned(value))) return value;
   return new DoubleReply(formatShortDouble(Number(numberOf(value))));
 }
 
@@ -134,32 +184,9 @@ function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on numbers, strings and booleans. */
 export const jsonScalarCommands: readonly Command[] = [
-  since(
-    2,
-    writeCommand(
-      "json.numincrby",
-      4,
-      calculating({
-        event: "json.numincrby",
-        ofIntegers: (a, b) => a + b,
-        ofDoubles: (a, b) => a + b,
-      }),
-      { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) },
-    ),
-  ),
-  since(
-    2,
-    writeCommand(
-      "json.nummultby",
-      4,
-      calculating({
-        event: "json.nummultby",
-        ofIntegers: (a, b) => a * b,
-        ofDoubles: (a, b) => a * b,
-      }),
-      { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) },
-    ),
-  ),
+  since(2, calculation("json.numincrby", ADD)),
+  since(2, calculation("json.nummultby", MULTIPLY)),
+  since(6, calculation("json.numpowby", POWER)),
   since(
     2,
     writeCommand("json.strappend", -3, answering(strappend), {

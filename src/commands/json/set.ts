@@ -113,7 +113,10 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-/** JSON.MSET key path value [key path value ...]. Nil if a value found no place. */
+/**
+ * JSON.MSET key path value [key path value ...]. As in RedisJSON, a value that cannot be set is
+ * skipped. Before version 6 of the state machine, the reply is then nil.
+ */
 function mset(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 3 !== 1) return wrongArity("json.mset");
   const assignments: Assignment[] = [];
@@ -139,7 +142,7 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
     if (putOrSkip(context, assignment)) announce(context, "json.mset", assignment.key);
     else isWhole = false;
   }
-  return isWhole ? OK : null;
+  return isWhole || context.version >= 6 ? OK : null;
 }
 
 /** Like JSON.SET, but a refusal is only a false. */

@@ -15,6 +15,27 @@ export function naturalLog(value: number): number {
   return fixed < 0n ? -toDouble(-fixed, -Number(POINT)) : toDouble(fixed, -Number(POINT));
 }
 
+/** `base ** exponent`, for finite numbers. */
+export function power(base: number, exponent: number): number {
+  if (exponent === 0) return 1;
+  if (base < 0 && !Number.isInteger(exponent)) return NaN;
+  const sign = (base < 0 || Object.is(base, -0)) && Math.abs(exponent % 2) === 1 ? -1 : 1;
+  if (base === 0) return sign * (exponent > 0 ? 0 : Infinity);
+  const factor = split(Math.abs(exponent));
+  const product = fixedLog(Math.abs(base)) * factor.integer << BigInt(factor.exponent);
+  return sign * exponential(exponent < 0 ? -product : product);
+}
+
+/** e^x = 2^k (1 + r + r^2 / 2! + …), where x = k ln 2 + r. */
+function exponential(x: bigint): number {
+  const k = x / LN_2 - (x < 0n ? 1n : 0n);
+  if (k > 1100n || k < -1100n) return k > 0n ? Infinity : 0;
+  const rest = x - k * LN_2;
+  let sum = 0n;
+  for (let term = ONE, n = 1n; term > 0n; term = (term * rest >> POINT) / n++) sum += term;
+  return toDouble(sum, Number(k - POINT));
+}
+
 /** A positive, finite double as `integer` * 2^`exponent`, where `integer` has 53 bits. */
 function split(value: number): { integer: bigint; exponent: number } {
   VIEW.setFloat64(0, value);

@@ -178,7 +178,7 @@ describe("JSON.MGET, JSON.MSET and JSON.MERGE", () => {
     ["JSON.GET a", `{"x":1}`],
     ["JSON.MSET c $ {} c $.x 5", "+OK"],
     ["JSON.GET c", `{"x":5}`],
-    ["JSON.MSET c $ 1 c $.x 5 a $.x 6", null],
+    ["JSON.MSET c $ 1 c $.x 5 a $.x 6", "+OK"],
     ["JSON.MGET a c $", [`[{"x":6}]`, "[1]"]],
   ]);
 
@@ -232,6 +232,7 @@ describe("JSON.DEL and JSON.CLEAR", () => {
     ["JSON.CLEAR d $.*", 4],
     ["JSON.GET d", `{"o":{},"a":[],"s":"x","b":true,"i":0,"f":0,"z":0,"e":[]}`],
     ["JSON.CLEAR d $.*", 0],
+    ["JSON.CLEAR d $.a $.b", "-ERR wrong number of arguments for 'json.clear' command"],
     ["JSON.CLEAR d", 1],
     ["JSON.GET d", "{}"],
     ["JSON.CLEAR none", NO_KEY],
@@ -257,6 +258,41 @@ describe("numbers, strings and booleans", () => {
     ["JSON.GET d", "[1,9223372036854775806,1.6e308]"],
     ["JSON.SET d $ 0", "+OK"],
     ["JSON.NUMINCRBY d $ 1", "[1]"],
+  ]);
+
+  check("an array of integers stays exact up to 2^64, and other large integers become doubles", [
+    ["JSON.SET d $ [9223372036854775808,5,9223372036854775807]", "+OK"],
+    ["JSON.NUMINCRBY d $[0] 1", "[9223372036854775809]"],
+    ["JSON.NUMMULTBY d $[0] 2", "-ERR numeric overflow"],
+    ["JSON.NUMINCRBY d $[0] -9223372036854775808", "[1]"],
+    ["JSON.NUMINCRBY d $[1] 18446744073709551610", "[18446744073709551615]"],
+    ["JSON.NUMINCRBY d $[1] 1", "-ERR numeric overflow"],
+    ["JSON.NUMINCRBY d $[2] 1", "[9223372036854775808]"],
+    ["JSON.NUMMULTBY d $[2] -2", "-ERR numeric overflow"],
+    [`JSON.SET d $ '{"u":9223372036854775808,"i":9223372036854775807}'`, "+OK"],
+    ["JSON.NUMINCRBY d $.u 1", "[9.223372036854776e18]"],
+    ["JSON.NUMINCRBY d $.i 1", "-ERR numeric overflow"],
+  ]);
+
+  check("in RESP3 a result beyond a signed integer is a double", [
+    ["JSON.SET d $ [9223372036854775808]", "+OK"],
+    ["JSON.NUMINCRBY d $[0] 1", [expect.stringMatching(/^,922337203685477|^,9\.22337203685477/)]],
+    ["JSON.GET d", "[9223372036854775809]"],
+  ], 3);
+
+  check("JSON.NUMPOWBY", [
+    [`JSON.SET d $ '[3,-2,1.5,"a",1]'`, "+OK"],
+    ["JSON.NUMPOWBY d $[*] 3", "[27,-8,3.375,null,1]"],
+    ["JSON.NUMPOWBY d $[0] 14", "-ERR numeric overflow"],
+    ["JSON.NUMPOWBY d $[0] 4000000000", "-ERR numeric overflow"],
+    ["JSON.NUMPOWBY d $[0] -1", "-ERR numeric overflow"],
+    ["JSON.NUMPOWBY d $[4] 4000000000", "[1]"],
+    ["JSON.NUMPOWBY d $[1] 0.5", "-ERR result is not a number"],
+    ["JSON.NUMPOWBY d $[2] 1e300", "-ERR result is not a number"],
+    ["JSON.NUMPOWBY d [1] -1.0", "-0.125"],
+    ["JSON.NUMPOWBY d $[0] 0.5", "[5.196152422706632]"],
+    ["JSON.NUMPOWBY d $[2] -1e300", "[0.0]"],
+    ["JSON.NUMPOWBY d $[2] 0", "[1.0]"],
   ]);
 
   check("JSON.STRAPPEND, JSON.STRLEN and JSON.TOGGLE", [
@@ -446,6 +482,7 @@ describe("the type in other commands", () => {
       [`JSON.SET d $ '{"a":[1,2],"n":1,"s":"x","t":true}'`, "json.set"],
       ["JSON.SET d $.x.y 1", ""],
       ["JSON.GET d", ""],
+      ["JSON.NUMPOWBY d $.n 2", "json.numpowby"],
       ["JSON.MSET d $.n 2", "json.mset"],
       [`JSON.MERGE d $ '{"n":3}'`, "json.merge"],
       ["JSON.NUMINCRBY d $.n 2", "json.numincrby"],
@@ -470,4 +507,35 @@ describe("the type in other commands", () => {
     });
     expect(told).toEqual(rows.map(([line, event]) => [line, event && `module ${event} d`]));
   });
+});
+
+test("filters compare as RedisJSON's do", () => {
+  const asker = new Asker();
+  const rows = [
+    ['[{"a":[1,2]},{"a":[2,3]},{"a":[]}]', "@.a[*]!=1", '[{"a":[2,3]},{"a":[]}]'],
+    ['[{"a":[1,2]},{"a":[2,3]}]', "1!=@.a[*]", '[{"a":[2,3]}]'],
+    ['[{},{"a":1,"b":1}]', "@.a==@.b", '[{"a":1,"b":1}]'],
+    ['[{},{"a":1,"b":1}]', "@.a!=@.b", "[{}]"],
+    ["[true,false,1]", "@>false", "[true]"],
+    ["[[1],{},null,1]", "@<=@", "[null,1]"],
+  ];
+  for (const [document, filter, selected] of rows) {
+    asker.run(["JSON.SET", "d", "$", document]);
+    expect([filter, asker.run(["JSON.GET", "d", `$[?(${filter})]`])]).toEqual([filter, selected]);
+  }
+});
+
+test("a log before version 6 keeps its effects", () => {
+  const asker = new Asker();
+  asker.runner.context.version = 4;
+  const rows: Row[] = [
+    [`JSON.SET d $ '{"u":[9223372036854775808],"l":[{"a":[1,2]},{}],"n":1}'`, "+OK"],
+    ["JSON.NUMINCRBY d $.u[0] 1", "[9.223372036854776e18]"],
+    ["JSON.GET d $.l[?(@.a==@.b)]", "[{}]"],
+    ["JSON.DEL d $.l[?(@.a[*]!=1)]", 2],
+    ["JSON.CLEAR d $.n $.u", 1],
+    ["JSON.MSET d $.n 2 d $.x.y 1", null],
+    ["JSON.NUMPOWBY d $.n 2", expect.stringContaining("needs version 6")],
+  ];
+  expect(rows.map(([line]) => [line, asker.ask(line)])).toEqual(rows.map((row) => [...row]));
 });

@@ -6,6 +6,8 @@ import { Pattern } from "./pattern.ts";
 /** Finds the values that paths in filters mean. */
 export interface ValueFinder {
   readonly root: JsonValue;
+  /** The version of the state machine. */
+  readonly version: number;
   from(value: JsonValue, segments: readonly Segment[]): readonly { readonly value: JsonValue }[];
 }
 
@@ -23,7 +25,9 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
     case "compare": {
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
-      return compareAny(left, condition.comparison, right);
+      return finder.version >= 6
+        ? compareLists(left, condition.comparison, right)
+        : compareBefore6(left, condition.comparison, right);
     }
   }
 }
@@ -34,8 +38,25 @@ function valuesOf(operand: Operand, value: JsonValue, finder: ValueFinder): read
   return finder.from(from, operand.segments).map((match) => match.value);
 }
 
-/** Whether any two of the values compare so. A path without a value is equal to another such. */
-function compareAny(
+/** Whether any two of the values compare so. As in RedisJSON, `!=` is the negation of `==`. */
+function compareLists(
+  left: readonly JsonValue[],
+  comparison: Comparison,
+  right: readonly JsonValue[],
+): boolean {
+  if (comparison === "!=") return !compareLists(left, "==", right);
+  return left.some((a) =>
+    right.some((b) => {
+      if (comparison === "==" || comparison === "=~") return compare(a, comparison, b);
+      // Booleans have an order, and arrays and objects have none.
+      if (typeof a === "boolean" && typeof b === "boolean") return compare(+a, comparison, +b);
+      return !isContainer(a) && compare(a, comparison, b);
+    })
+  );
+}
+
+/** `compareLists` in logs before version 6. A path without a value is equal to another such. */
+function compareBefore6(
   left: readonly JsonValue[],
   comparison: Comparison,
   right: readonly JsonValue[],

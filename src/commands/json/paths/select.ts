@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { STATE_VERSION_NEWEST } from "../../../constants.ts";
 import type { JsonPlace } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
@@ -19,6 +20,8 @@ export interface SelectOptions {
   readonly deepestFirst?: boolean;
   /** Counts the values that are visited. */
   readonly work?: WorkMeter;
+  /** The version of the state machine. Default: the newest. */
+  readonly version?: number;
 }
 
 /** The units of work to look into an object or an array. */
@@ -44,11 +47,13 @@ export function placeOf(match: Match): JsonPlace {
 /** Finds the matches of a path and of the paths in its filters. */
 export class Selection {
   readonly root: JsonValue;
+  readonly version: number;
   readonly #options: SelectOptions;
   #matchesLeft = MATCHES_MAX;
 
   constructor(root: JsonValue, options: SelectOptions) {
     this.root = root;
+    this.version = options.version ?? STATE_VERSION_NEWEST;
     this.#options = options;
   }
 
