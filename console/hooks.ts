@@ -114,7 +114,7 @@ export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   const command = /^NOPERM .* run the '([^']+)' command/.exec(text)?.[1];
   if (command !== undefined) return `${REFUSED} run ${command.replace("|", " ").toUpperCase()}.`;
-  const object = /^NOPERM .* access one of the (key|channel)s/.exec(text)?.[1];
+  const object = /^NOPERM No permissions to access (?:a )?(\w+)/.exec(text)?.[1];
   return object === undefined ? text : `${REFUSED} access this ${object}.`;
 }
 

@@ -95,3 +95,8 @@ export function Copyable({ text, label }: { readonly text: string; readonly labe
     </div>
   );
 }
+
+/** Asks for the next part of a list. */
+export function ShowMore({ onClick }: { readonly onClick: () => void }) {
+  return <button type="button" class="quiet" onClick={onClick}>Show more</button>;
+}

@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode, shortened } from "../bytes.ts";
 import { askUser, type Field, type Question, type Values } from "../dialogs.tsx";
 import { count } from "../format.ts";
-import { ActionsHeading, Pending } from "../parts.tsx";
+import { ActionsHeading, Pending, ShowMore } from "../parts.tsx";
 import { type Argv, run } from "../server.ts";
 import { commit, unchanged } from "./commit.tsx";
 import { type Condition, type Edit, is } from "./edit.ts";
@@ -155,9 +155,7 @@ export function Elements(props: ElementsProps) {
           </tbody>
         </table>
       </div>
-      {!isWhole && (
-        <button type="button" class="quiet" onClick={() => setLimit(2 * limit)}>Show more</button>
-      )}
+      {!isWhole && <ShowMore onClick={() => setLimit(2 * limit)} />}
     </>
   );
 }

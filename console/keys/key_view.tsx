@@ -142,7 +142,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
 
 function Summary({ facts: { type, encoding, bytes, ttlMs } }: { readonly facts: Facts }) {
   const parts = [
-    encoding === type ? "" : encoding,
+    encoding === type || moduleType(type) !== undefined ? "" : encoding,
     bytes === undefined ? "" : size(bytes),
     ttlMs === undefined ? "" : ttlMs < 0 ? "no TTL" : `expires in ${duration(ttlMs)}`,
   ];

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { type Bytes, shortened } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
 import { count, dateAndTime } from "../format.ts";
-import { ActionsHeading, Pending } from "../parts.tsx";
+import { ActionsHeading, Pending, ShowMore } from "../parts.tsx";
 import { runAll } from "../server.ts";
 import { commit } from "./commit.tsx";
 import { is } from "./edit.ts";
@@ -68,15 +68,7 @@ export function StreamView(props: ViewProps) {
           </tbody>
         </table>
       </div>
-      {entries.length < total && (
-        <button
-          type="button"
-          class="quiet"
-          onClick={() => setLimit(2 * limit)}
-        >
-          Show more
-        </button>
-      )}
+      {entries.length < total && <ShowMore onClick={() => setLimit(2 * limit)} />}
     </>
   );
 }

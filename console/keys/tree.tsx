@@ -4,7 +4,7 @@ import { type Bytes, shown } from "../bytes.ts";
 import { count } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { isFolder, levelOf } from "./folders.ts";
-import { typeName } from "./key_types.ts";
+import { typeClass, typeName } from "./key_types.ts";
 import {
   type Contents,
   COUNTED_MAX,
@@ -202,7 +202,7 @@ function Leaves({ names, prefix, db, version, chosen, choose }: LeavesProps) {
 
 /** The type of a key, in its colour. */
 export function Type({ type }: { readonly type: string }) {
-  return <span class={`type of-${typeName(type)}`}>{typeName(type)}</span>;
+  return <span class={`type ${typeClass(type)}`}>{typeName(type)}</span>;
 }
 
 function More(

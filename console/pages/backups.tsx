@@ -50,8 +50,8 @@ export function Backups() {
         <section class="card">
           <h2>One file with all data</h2>
           <p>
-            It holds everything that was written before, and is consistent. Bring it back with{" "}
-            <code>balsa restore FILE --data DIR</code>, which founds a new cluster.
+            It is a consistent copy with all earlier writes. Restore it with{" "}
+            <code>balsa restore FILE --data DIR</code>, which creates a new cluster.
           </p>
           <p class="row">
             <button type="button" onClick={() => void download()}>Download</button>

@@ -316,7 +316,7 @@ function Members(
                   {row === undefined || row.freeBytes === 0 ? "–" : size(row.freeBytes)}
                 </td>
                 <td data-label="Version">{member.release ?? "–"}</td>
-                <td class="row end">
+                <td class="row end wraps">
                   {canAct && may("transfer") && !member.isLeader && member.role === "voter" &&
                     member.isConnected && (
                     <button

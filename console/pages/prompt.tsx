@@ -38,10 +38,12 @@ const newSession = (): Session => ({
   lines: [],
   queued: undefined,
 });
-let kept: readonly Session[] = [newSession()];
+/** The first prompt is created when the user's databases are known. */
+let kept: readonly Session[] = [];
 
 /** Prompts side by side, each with a database and a transaction of its own. */
 export function Prompt() {
+  if (kept.length === 0) kept = [newSession()];
   const [sessions, setSessions] = useState(kept);
   const [current, setCurrent] = useState(sessions[0].id);
   const [commands, setCommands] = useState<readonly CommandHelp[]>([]);

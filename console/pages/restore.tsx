@@ -185,7 +185,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
 function Command({ text }: { readonly text: string }) {
   return (
     <details>
-      <summary>The same by a command, on another machine</summary>
+      <summary>Restore from the command line instead</summary>
       <p class="dim">
         It spares this node the work. The machine must reach the place of the backup and have room
         for all data. Keys that exist are overwritten.

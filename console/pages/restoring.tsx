@@ -51,7 +51,7 @@ export function Restoring({ choice }: { readonly choice: Choice | undefined }) {
       {!isOfNow && (
         <p class="row">
           <button type="button" disabled={choice === undefined} onClick={find}>Find keys</button>
-          <span class="dim">Nothing changes yet: you see first what would come back.</span>
+          <span class="dim">This shows a preview, and changes nothing.</span>
         </p>
       )}
       {problem !== "" && <p class="error" role="alert">{problem}</p>}

@@ -4,7 +4,7 @@ import { count, counted, percent, size } from "../format.ts";
 import { latest, useHistory } from "../history.ts";
 import { useCluster } from "../cluster_status.ts";
 import { messageOf, useRead } from "../hooks.ts";
-import { typeName } from "../keys/key_types.ts";
+import { typeClass, typeName } from "../keys/key_types.ts";
 import { Type } from "../keys/tree.tsx";
 import { Fact, Pending, PendingPage } from "../parts.tsx";
 import { pipeline, run } from "../server.ts";
@@ -21,11 +21,7 @@ export function Storage() {
   const [{ db, isFull, turn }, setRequest] = useState({ db: ALL, isFull: false, turn: 0 });
   const { value: files, error } = useRead(readFiles, [turn]);
   if (files === undefined) return <PendingPage title="Storage" error={error} />;
-  const databases = new Map(
-    [...files.databases].filter(([each]) =>
-      db === ALL ? allowedDatabases().includes(each) : each === db
-    ),
-  );
+  const databases = new Map([...files.databases].filter(([each]) => db === ALL || each === db));
   const again = (next: { db?: number; isFull?: boolean }) =>
     setRequest({ db, isFull: false, ...next, turn: turn + 1 });
   return (
@@ -66,8 +62,12 @@ interface Files {
 
 async function readFiles(): Promise<Files> {
   const [info] = await pipeline([["INFO", "keyspace", "persistence"]]);
-  if (typeof info !== "string") return { databases: new Map([[0, Number(await run(["DBSIZE"]))]]) };
-  const lines = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
+  const allowed = allowedDatabases();
+  if (typeof info !== "string") {
+    return { databases: new Map([[allowed[0], Number(await run(["DBSIZE"], allowed[0]))]]) };
+  }
+  const lines = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)]
+    .filter(([, db]) => allowed.includes(Number(db)));
   return {
     databases: new Map(lines.map(([, db, keys]) => [Number(db), Number(keys)])),
     stateBytes: Number(/^state_bytes:(\d+)/m.exec(info)?.[1]),
@@ -78,7 +78,8 @@ async function readFiles(): Promise<Files> {
 function Disk({ files: { stateBytes, logBytes } }: { readonly files: Files }) {
   const row = latest(useHistory().value, useCluster().value?.nodeId ?? 0);
   if (stateBytes === undefined || logBytes === undefined) {
-    return <p class="dim">This user may not run INFO, so only database 0 is shown.</p>;
+    const [db] = allowedDatabases();
+    return <p class="dim">This user may not run INFO, so only database {db} is shown.</p>;
   }
   return (
     <section class="card" aria-label="This node's disk">
@@ -194,7 +195,7 @@ function Breakdown(
       <Bar group={group} full={group.bytes} />
       <ul class="legend" aria-label="Types">
         {bySize(group).map(([type, bytes]) => (
-          <li key={type} class={`key of-${typeName(type)}`}>
+          <li key={type} class={`key ${typeClass(type)}`}>
             {typeName(type)} <b>{mark + size(bytes)}</b>
           </li>
         ))}
@@ -243,7 +244,7 @@ function Bar({ group, full }: { readonly group: Group; readonly full: number }) 
       {bySize(group).map((each) => (
         <span
           key={each[0]}
-          class={`of-${typeName(each[0])}`}
+          class={typeClass(each[0])}
           title={text(each)}
           style={{ width: `${100 * each[1] / full}%` }}
         />

@@ -78,7 +78,11 @@ export function Users() {
                   </span>
                 </td>
                 <td data-label="Commands" class="bytes">
-                  {shown([user.commands, ...user.selectors].join("\n"))}
+                  <div>
+                    {[user.commands, ...user.selectors].map((rules) => (
+                      <Rules key={rules} rules={rules} />
+                    ))}
+                  </div>
                 </td>
                 <td data-label="Databases">{user.databases}</td>
                 <td data-label="Keys" class="bytes">{shown(user.keys) || "none"}</td>
@@ -95,6 +99,13 @@ export function Users() {
       </div>
     </>
   );
+}
+
+/** A line may break between rules only: without its minus sign, a rule would seem to allow. */
+function Rules({ rules }: { readonly rules: Bytes }) {
+  const words = shown(rules).split(" ");
+  return <div>{words.flatMap((rule, at) => [<span key={at} class="whole">{rule}</span>, " "])}
+  </div>;
 }
 
 async function readUsers(): Promise<User[]> {

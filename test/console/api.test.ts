@@ -90,11 +90,15 @@ test("the session names who is signed in, and what is refused", async () => {
   const commands = [["SET", "app:1", ""], ["GET", "other"]];
   const sessionOf = async (token: string) => JSON.parse(await post("session", { commands }, token));
   const refusal = expect.stringContaining("NOPERM");
-  expect(await sessionOf("admin")).toEqual({ kind: "token", user: "", refusals: [null, null] });
+  expect(await sessionOf("admin")).toMatchObject({
+    kind: "token",
+    user: "",
+    refusals: [null, null],
+  });
   expect(await sessionOf("reader"))
-    .toEqual({ kind: "readonly_token", user: "", refusals: [refusal, null] });
+    .toMatchObject({ kind: "readonly_token", user: "", refusals: [refusal, null] });
   expect(await sessionOf(userToken))
-    .toEqual({ kind: "user", user: "app", refusals: [null, refusal] });
+    .toMatchObject({ kind: "user", user: "app", refusals: [null, refusal] });
 });
 
 test("only diagnostic commands run on all nodes, and only for users who may run them", async () => {

@@ -388,6 +388,40 @@ describeWith("chromium")("edits in the console", () => {
     await page.getByText("This user may not access this key").waitFor();
   });
 
+  test("a type without an editor shows its summary, which a delete compares", async () => {
+    await run("BF.MADD seen a b c");
+    const page = await openKey("seen");
+    const items = page.getByRole("row").filter({ hasText: "Number of items inserted" });
+    await items.getByText("3", { exact: true }).waitFor();
+    await run("BF.ADD seen d");
+    await press(page, "Delete");
+    await conflict(page);
+    await items.getByText("4", { exact: true }).waitFor();
+    await press(page, "Delete");
+    await done(page, "Deleted");
+    expect(await run("EXISTS seen")).toBe(0);
+    await undo(page);
+    expect(await run("BF.MEXISTS seen a d e")).toEqual([1, 1, 0]);
+  });
+
+  test("a user with one database works in it, and is told of the others", async () => {
+    await run("ACL SETUSER shop on >secret db=3 ~* +@all -@dangerous");
+    const token = String(await run("ACL RESTTOKEN shop secret"));
+    await run("SET cart old");
+    await run("MOVE cart 3");
+    const page = await open(server.httpPort, "/data", { token });
+    await page.getByRole("region", { name: "Keys" }).getByText("cart").click();
+    await page.getByRole("textbox", { name: "Value" }).fill("new");
+    await press(page, "Save");
+    await done(page, "Changed");
+    await page.evaluate(`location.hash = "/data/0/cart"`);
+    await page.getByText("This user may not access this database").first().waitFor();
+    await page.evaluate(`location.hash = "/prompt"`);
+    await page.getByPlaceholder("GET key").fill("GET cart");
+    await page.keyboard.press("Enter");
+    await page.getByText("new", { exact: true }).waitFor();
+  });
+
   test("the prompt asks however FLUSHDB is written, and keeps every byte", async () => {
     await run("SET kept 1");
     const page = await open(server.httpPort, "/prompt", { token: TOKEN });

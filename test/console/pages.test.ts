@@ -215,7 +215,7 @@ describeWith("chromium")("the console", () => {
     expect(await node.command("GET", "user:2")).toBe("old");
 
     await node.command("DEL", "user:1");
-    await page.getByText("The same by a command").click();
+    await page.getByText("Restore from the command line").click();
     const command = await page.getByText("balsa restore file://").innerText();
     expect(command).toEndWith(`-h 127.0.0.1 -p ${node.port} --db 0 --key 'user:*'`);
     const balsa = 'balsa() { "$BUN" cli/main.ts "$@"; }';
