@@ -1,4 +1,3 @@
-import type { Bytes } from "../../base/bytes.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { readModuleFormat, skipModuleData } from "./module.ts";
 import { BadDump, type Reader } from "./reader.ts";

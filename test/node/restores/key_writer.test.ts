@@ -4,7 +4,7 @@ import { KeyWriter } from "../../../src/node/restores/key_writer.ts";
 import { ErrorReply, OK, type Reply } from "../../../src/resp/reply.ts";
 
 const NOTHING = { keys: 0, existing: 0, forbidden: 0, expired: 0, first: [] };
-const ANN = { user: "ann" };
+const ANN = { user: "ann", databases: [0] };
 
 /** A cluster that gives each command the next of its key's replies. Ann may write a:* only. */
 function writerOn(answers: Readonly<Record<string, readonly Reply[]>>) {

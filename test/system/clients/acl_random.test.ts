@@ -91,7 +91,7 @@ test.each([...SEEDS, testSeed()])(
       for (const request of REQUESTS) {
         const [first, again] = [name, `${name}-again`].map((each) => ["ACL", "DRYRUN", each]);
         expect([line, String(await ask(ours, [...again, ...request])).replace("-again", "")])
-          .toEqual([line, await ask(ours, [...first, ...request])]);
+          .toEqual([line, String(await ask(ours, [...first, ...request]))]);
       }
     }
     ours.close();
