@@ -165,7 +165,7 @@ test("INFO counts keys that reads found and did not find, and fields that expire
   expect(await figures()).toEqual([0, 0, 0]);
 });
 
-test("INFO counts what users were refused, ACL LOG numbers it, and MODULE LIST names JSON", async () => {
+test("INFO counts what users were refused, ACL LOG numbers it, and MODULE LIST names the modules", async () => {
   await client.command("ACL", "SETUSER", "held", "on", "nopass", "~k", "+get", "+publish");
   const held = await RespClient.open(balsa.port);
   for (const words of ["AUTH held x", "SET k 1", "GET other", "PUBLISH c x", "AUTH no one"]) {
@@ -173,7 +173,10 @@ test("INFO counts what users were refused, ACL LOG numbers it, and MODULE LIST n
   }
   const info = String(await client.command("INFO", "stats"));
   const found = [...info.matchAll(/acl_access_denied_(\w+):(\d+)/g)].map(([, ...each]) => each);
-  expect(found).toEqual(["auth", "cmd", "key", "channel"].map((kind) => [kind, "1"]));
+  expect(found).toEqual([...["auth", "cmd", "key", "channel"].map((kind) => [kind, "1"]), [
+    "db",
+    "0",
+  ]]);
   const log = await client.command("ACL", "LOG") as unknown[][];
   expect(log.map((entry) => entry[entry.indexOf("entry-id") + 1])).toEqual([3, 2, 1, 0]);
   const [entry] = log;

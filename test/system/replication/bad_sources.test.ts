@@ -136,11 +136,11 @@ test("a transaction is applied as a whole", async () => {
 });
 
 test("an unknown command in a transaction leaves the data as they were before it", async () => {
-  const commands = ["SET a 1", "MULTI", "SET b 1", "BF.ADD f 1", "EXEC"].map((row) =>
+  const commands = ["SET a 1", "MULTI", "SET b 1", "CF.ADD f 1", "EXEC"].map((row) =>
     row.split(" ")
   );
   await source((socket) => send(socket, fullSync(0, EMPTY) + commands.map(encodeCommand).join("")));
-  await until(async () => (await problem()).includes("BF.ADD"), "the problem is named");
+  await until(async () => (await problem()).includes("CF.ADD"), "the problem is named");
   expect(await client.command("MGET", "a", "b")).toEqual(["1", null]);
 });
 
