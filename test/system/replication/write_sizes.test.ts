@@ -92,11 +92,13 @@ const EXPIRING_FIELDS = rows(`
   HINCRBYFLOAT hash f14 0.5; HINCRBY hash f15 1; HSET hash f11 x; HGETDEL hash FIELDS 1 f16
 `);
 
-/** Only their size is measured: these servers have no JSON module, or no such state of a stream. */
+/** Only their size is measured: these servers have no modules, or no such state of a stream. */
 const SIZE_ONLY = rows(`
   JSON.SET json $.n 2; JSON.MSET json $.n 3; JSON.MERGE json $.o {"b":2}; JSON.ARRAPPEND json $.a 1
   JSON.ARRINSERT json $.a 0 1; JSON.ARRPOP json $.a; JSON.ARRTRIM json $.a 1 -1
   JSON.NUMINCRBY json $.n 1; JSON.NUMMULTBY json $.n 2; JSON.STRAPPEND json $.s "x"
+  JSON.NUMPOWBY json $.n 2; BF.RESERVE bloom 0.01 100000; BF.ADD bloom a; BF.MADD bloom b c
+  BF.INSERT bloom ITEMS d; BF.LOADCHUNK bloom 4 abc
   JSON.TOGGLE json $.t; JSON.CLEAR json $.o; JSON.DEL json $.n; JSON.FORGET json $.s
   XNACK stream g FAIL IDS 1 40-1; XADD stream IDMP p 1 * f v; XADD stream IDMPAUTO p * f v
   XIDMPRECORD stream p 2 41-1; XCFGSET stream IDMP-MAXSIZE 5; FLUSHDB; FLUSHALL
