@@ -74,7 +74,7 @@ export function describeWithServer(...variables: readonly ServerVariable[]): typ
 function serverRequirement(variables: readonly ServerVariable[]): [boolean, string] {
   const missing = variables.filter((variable) => serverPath(variable) === "");
   const names = missing.map((variable) => `${SERVERS[variable]} in $${variable}`).join(" and ");
-  return [missing.length === 0, `${names}, which .ci/run installs if micromamba is present`];
+  return [missing.length === 0, `${names}, which .ci/run installs`];
 }
 
 /** `test` for tests that need a program on the PATH. */

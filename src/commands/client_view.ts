@@ -27,6 +27,7 @@ export interface ClientView {
   readonly queryBufferBytes: number;
   /** Bytes of replies that the socket has not taken yet. */
   readonly outputBufferBytes: number;
+  readonly traffic: ClientTraffic;
   /** The channels that the client has subscribed to; undefined when there are none. */
   readonly subscription: SubscriptionView | undefined;
   /** The state of CLIENT TRACKING; undefined when tracking is off. */
@@ -58,6 +59,8 @@ export interface ClientView {
   user: Bytes;
   noEvict: boolean;
   noTouch: boolean;
+  /** CLIENT CAPA REDIRECT. */
+  acceptsRedirects: boolean;
   /** The level set by CLIENT CONSISTENCY. */
   consistency: Consistency;
   /**
@@ -83,3 +86,27 @@ export interface ClientView {
  * the data: see read_level.ts.
  */
 export type Consistency = "linearizable" | "lease" | `stale ${number}ms` | "stale";
+
+/** What a connection has transferred so far. */
+export class ClientTraffic {
+  bytesIn = 0;
+  bytesOut = 0;
+  /** How often its socket had data. */
+  reads = 0;
+  /** Requests that have begun. */
+  requests = 0;
+  /** How many of the reads completed a request. */
+  readsWithRequests = 0;
+  /** Commands that are done, with those of transactions. */
+  commands = 0;
+  #lastRead = 0;
+
+  /** Counts a request that begins. Returns whether it is the first of a read. */
+  countRequest(): boolean {
+    this.requests++;
+    if (this.#lastRead === this.reads) return false;
+    this.#lastRead = this.reads;
+    this.readsWithRequests++;
+    return true;
+  }
+}

@@ -12,6 +12,7 @@ import {
   type WallOffsets,
 } from "../storage/wall_offsets.ts";
 import type { Denial } from "./acl/denial.ts";
+import type { DataCommand } from "./command.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
@@ -31,10 +32,16 @@ export type EventClass =
   | "expired"
   | "evicted"
   | "miss"
-  | "new";
+  | "new"
+  | "overwritten"
+  | "type changed";
 
-/** Receives keyspace events. */
-export type Notifier = (eventClass: EventClass, event: Bytes, key: Bytes, db: number) => void;
+/** Receives keyspace events. `fields`: the fields of a hash that an event concerns. */
+export interface Notifier {
+  (eventClass: EventClass, event: Bytes, key: Bytes, db: number, fields?: readonly Bytes[]): void;
+  /** Whether it wants the events of overwritten keys, which cost a lookup. */
+  readonly wantsOverwritten?: boolean;
+}
 
 /** Thrown when the reply of a read on this node grows too long. */
 export class ReplyTooLong extends Error {}
@@ -79,8 +86,8 @@ export class DataContext {
   readonly readPrng = new Prng(1);
   /** Called when databases were emptied, even if they held no keys. */
   onFlush: () => void = () => {};
-  /** Whether the running script has called a read command. */
-  scriptHasRead = false;
+  /** Receives the reads of the running script, if its client tracks keys. */
+  onScriptRead: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
   /** The changed key that woke the blocked command; undefined at the command's first run. */
   wokenBy: Bytes | undefined;
   /** Receives keyspace events; undefined while this node has nobody to notify. */
@@ -170,6 +177,27 @@ export class DataContext {
     if (this.notifier !== undefined) this.notifier(eventClass, event, key, db);
   }
 
+  /** Sends the keyspace event of a change to these fields of a hash, if there are any. */
+  notifyFields(event: Bytes, key: Bytes, fields: readonly Bytes[], db = this.db): void {
+    if (fields.length > 0) this.notifier?.("hash", event, key, db, fields);
+  }
+
+  /** Returns the type of a key that is about to be overwritten, for `notifyOverwritten`. */
+  typeToOverwrite(key: Bytes, db = this.db): KeyType | undefined {
+    if (this.notifier?.wantsOverwritten !== true) return undefined;
+    const record = this.ops.findWithoutUse(db, key);
+    return record === undefined || this.isPast(record.expireAtMs) ? undefined : record.type;
+  }
+
+  /** Sends the keyspace events of a key whose whole value was replaced, if it had one. */
+  notifyOverwritten(key: Bytes, before: KeyType | undefined, db = this.db): void {
+    if (before === undefined || this.notifier?.wantsOverwritten !== true) return;
+    const after = this.ops.findWithoutUse(db, key)?.type;
+    if (after === undefined) return;
+    this.notify("overwritten", "overwritten", key, db);
+    if (after !== before) this.notify("type changed", "type_changed", key, db);
+  }
+
   /**
    * Counts `bytes` of a string toward the reply's limit, before more is read from the disk. Throws
    * ReplyTooLong above the limit. In writes and scripts it counts as memory of the command.
@@ -226,10 +254,11 @@ export class DataContext {
   }
 
   /**
-   * Whether the command may take from this key. A woken command may only use the key that woke it.
+   * Whether the command may take from this key. Before version 6, a woken command could only use
+   * the key that woke it.
    */
   mayServe(key: Bytes): boolean {
-    return this.wokenBy === undefined || this.wokenBy === key;
+    return this.wokenBy === undefined || this.wokenBy === key || this.version >= 6;
   }
 
   /** Returns the record of an unexpired key of the connection's database. */

@@ -11,14 +11,22 @@ import type { MigrateRequest } from "./keys/migrate_request.ts";
 import type { TrackingOptions } from "./connection/tracking_view.ts";
 import type { PubSubView } from "./pubsub/view.ts";
 
-/** One SLOWLOG entry. */
+/** One entry of SLOWLOG or COMMANDLOG. */
 export interface SlowLogEntry {
   readonly id: number;
   readonly atMs: number;
-  readonly durationUs: number;
+  /** The duration in microseconds, or the size in bytes. */
+  readonly amount: number;
   readonly argv: readonly Bytes[];
   readonly remoteAddress: string;
   readonly clientName: Bytes;
+}
+
+/** A log of commands. */
+export interface CommandLogView {
+  /** Newest first. */
+  readonly entries: readonly SlowLogEntry[];
+  reset(): void;
 }
 
 /** The latency histogram of a command. */
@@ -92,8 +100,8 @@ export interface NodeView {
   latencies(): ReadonlyMap<string, LatencyView>;
   readonly latencyMonitor: LatencyMonitorView;
   readonly hotKeys: HotKeysView;
-  /** Entries newest first. */
-  slowLog: { readonly entries: readonly SlowLogEntry[]; reset(): void };
+  readonly slowLog: CommandLogView;
+  readonly largeCommands: { readonly requests: CommandLogView; readonly replies: CommandLogView };
   /** Shuts the node down cleanly. The promise settles only if the shutdown fails. */
   shutdown(): Promise<ErrorReply>;
   /** Turns the deletion of expired keys in the background on or off, for when this node leads. */

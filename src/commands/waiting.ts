@@ -77,12 +77,17 @@ export function popFromFirst(
   type: KeyType,
   take: (key: Bytes) => Reply | undefined,
 ): Reply | undefined {
+  const { wokenBy, version } = context;
+  // Clients that wait for the other keys keep their turn unless this one has an element too.
+  if (wokenBy !== undefined && version >= 6 && context.find(wokenBy)?.type !== type) {
+    return undefined;
+  }
   for (const key of keys) {
     if (!context.mayServe(key)) continue;
     const record = context.find(key);
     if (record === undefined) continue;
     if (record.type !== type) {
-      if (context.wokenBy === undefined) return WRONG_TYPE;
+      if (wokenBy === undefined || version >= 6) return WRONG_TYPE;
       continue;
     }
     const taken = take(key);

@@ -522,6 +522,7 @@ export class Node implements RunningServer {
       stateBytes: this.#storage.stateBytes,
       cache: () => this.#storage.ops.memory,
       dumps: this.#dumps,
+      slowLog: this.#slowLog,
       hotKeys: this.#hotKeys,
       logCacheBytes: () => this.#storage.log.cachedBytes,
       programBytes: this.#programBytes,

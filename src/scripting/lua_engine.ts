@@ -24,6 +24,11 @@ export interface LuaSource {
   readonly id: string;
   readonly kind: "script" | "library";
   readonly text: Bytes;
+  /**
+   * Whether it sees only the API of Redis 7.0, as before version 6 of the state machine: without
+   * `server`, `os` and the later options of cjson.
+   */
+  readonly hasOldApi?: boolean;
 }
 
 /**
@@ -36,7 +41,7 @@ export class LuaEngine {
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
-  readonly #fresh = new Map<LuaSource["kind"], Uint8Array>();
+  readonly #fresh = new Map<string, Uint8Array>();
   /** The memory after compiling, by script, least recently used first. */
   readonly #images = new Map<string, Uint8Array>();
   #imagesBytes = 0;
@@ -63,14 +68,14 @@ export class LuaEngine {
   /** Compiles a script. For a library, the outcome has its functions or the error. */
   compile(source: LuaSource): ScriptOutcome {
     return this.#guard((instance) => {
-      instance.restore(this.#freshImage(source.kind));
+      instance.restore(this.#freshImage(source));
       instance.lua.set_budget(this.#unitsMax, 0);
       if (!instance.write(source.text)) return NO_SPACE;
       const { length } = source.text;
       const { lua } = instance;
       const status = source.kind === "script" ? lua.load(length) : lua.load_library(length);
       const outcome = outcomeOf(instance, status);
-      if (status === 0) this.#keep(source.id, instance.image());
+      if (status === 0) this.#keep(imageName(source.id, source), instance.image());
       return outcome;
     });
   }
@@ -85,12 +90,12 @@ export class LuaEngine {
     host: ScriptHost,
     functionName?: Bytes,
   ): ScriptOutcome {
-    if (!this.#images.has(source.id)) {
+    if (!this.#images.has(imageName(source.id, source))) {
       const outcome = this.compile(source);
       if (outcome.kind !== "done") return outcome;
     }
     return this.#guard((instance) => {
-      instance.restore(this.#image(source.id));
+      instance.restore(this.#image(imageName(source.id, source)));
       instance.lua.set_budget(host.unitsMax, Number(host.countsAll));
       instance.host = host;
       const input = keys.concat(args);
@@ -125,16 +130,21 @@ export class LuaEngine {
     return outcome;
   }
 
-  #freshImage(kind: LuaSource["kind"]): Uint8Array {
-    const known = this.#fresh.get(kind);
+  #freshImage(source: LuaSource): Uint8Array {
+    const name = imageName(source.kind, source);
+    const known = this.#fresh.get(name);
     if (known !== undefined) return known;
     const instance = new LuaInstance();
     instance.lua.set_budget(this.#unitsMax, 0);
     instance.write(this.#version + "\0");
-    const status = instance.lua.boot(Number(kind === "library"), this.#versionNumber);
+    const status = instance.lua.boot(
+      Number(source.kind === "library"),
+      this.#versionNumber,
+      Number(source.hasOldApi !== true),
+    );
     assert(status === 0, "Lua starts");
     const image = instance.image();
-    this.#fresh.set(kind, image);
+    this.#fresh.set(name, image);
     return image;
   }
 
@@ -168,6 +178,10 @@ export class LuaEngine {
     this.#images.delete(id);
     this.#imagesBytes -= image.length;
   }
+}
+
+function imageName(name: string, { hasOldApi }: LuaSource): string {
+  return hasOldApi ? `${name} old` : name;
 }
 
 function outcomeOf(instance: LuaInstance, status: number): ScriptOutcome {

@@ -19,7 +19,7 @@ export interface ScriptHost {
   /** Returns the text of a number that the script gives to a command. */
   numberText(value: number): Bytes;
   /** redis.acl_check_cmd; undefined for a command that does not exist. */
-  mayCall(argv: readonly Bytes[]): boolean | undefined;
+  mayCall(argv: readonly Bytes[]): boolean | "wrong arity" | undefined;
   /** redis.log. */
   log(level: number, text: Bytes): void;
   /** Whether the heap may grow to this size; by default, up to SCRIPT_HEAP_BYTES_MAX_BEFORE. */
@@ -39,7 +39,7 @@ interface LuaExports {
   exchange_used(): number;
   set_budget(units: number, countsAll: number): void;
   is_exhausted(): number;
-  boot(isForFunctions: number, versionNumber: number): number;
+  boot(isForFunctions: number, versionNumber: number, hasApi8: number): number;
   load(length: number): number;
   load_library(length: number): number;
   run(keys: number, args: number): number;
@@ -189,7 +189,7 @@ export class LuaInstance {
       },
       may_call: (at, count) => {
         const may = this.host!.mayCall(this.#arguments(at, count));
-        return may === undefined ? -1 : Number(may);
+        return may === undefined ? -1 : may === "wrong arity" ? -2 : Number(may);
       },
       // A library does not log while it is loaded, because it is loaded again when needed.
       log: (level, at, length) => this.host?.log(level, this.#text(at, length)),

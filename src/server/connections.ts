@@ -173,7 +173,7 @@ export class Connections {
       localAddress: session.localAddress,
       receive: (message) => {
         this.#answers.touch(session);
-        session.deliver(message);
+        this.#answers.ownMessages.deliver(session, message);
       },
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;

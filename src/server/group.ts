@@ -165,7 +165,7 @@ export class RaftGroup {
     this.source.tick(nowMs);
     this.replicas.tick(nowMs);
     this.useReports.tick(nowMs);
-    this.dataLimits.peakBytes();
+    this.dataLimits.peak(nowMs);
   }
 
   /**

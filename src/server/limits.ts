@@ -15,6 +15,13 @@ export interface KeptWords {
   readonly bytesMax: number;
 }
 
+/** Which commands go into a log of COMMANDLOG, and how many it keeps. */
+export interface SizeLogLimits {
+  /** The least size; negative: none. */
+  readonly bytes: number;
+  readonly entriesMax: number;
+}
+
 /** The configuration parameters that the server and its listeners use, as plain numbers. */
 export class Limits {
   clientsMax = 0;
@@ -32,6 +39,8 @@ export class Limits {
   slowLogMax = 0;
   /** What an entry of the slow log keeps of a command. */
   slowLogWords: KeptWords = { wordsMax: 0, bytesMax: 0 };
+  largeRequests: SizeLogLimits = { bytes: -1, entriesMax: 0 };
+  largeReplies: SizeLogLimits = this.largeRequests;
   /** Anything that took at least this long is an event of LATENCY; Infinity: nothing. */
   latencyEventMs = Infinity;
   password: Bytes = "";
@@ -79,6 +88,14 @@ export class Limits {
     this.slowLogWords = {
       wordsMax: config.number("slowlog-entry-max-argc"),
       bytesMax: config.number("slowlog-entry-max-string-len"),
+    };
+    this.largeRequests = {
+      bytes: config.number("commandlog-request-larger-than"),
+      entriesMax: config.number("commandlog-large-request-max-len"),
+    };
+    this.largeReplies = {
+      bytes: config.number("commandlog-reply-larger-than"),
+      entriesMax: config.number("commandlog-large-reply-max-len"),
     };
     this.latencyEventMs = config.number("latency-monitor-threshold") || Infinity;
     const outputs = parseOutputLimits(config.text("client-output-buffer-limit"));

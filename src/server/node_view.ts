@@ -25,6 +25,7 @@ import type { Server } from "./server.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
 import type { SlowLog } from "./monitoring/slow_log.ts";
+import { LargeCommandLogs } from "./monitoring/large_commands.ts";
 
 export interface NodeViewOptions {
   readonly server: Server;
@@ -46,6 +47,7 @@ export interface NodeViewOptions {
 /** Shows and controls this node for local commands. */
 export class ServerNodeView implements NodeView {
   readonly slowLog: SlowLog;
+  readonly largeCommands: LargeCommandLogs;
   readonly latencyMonitor: LatencyMonitor;
   readonly hotKeys: HotKeysView;
   readonly cluster: ClusterView;
@@ -63,6 +65,8 @@ export class ServerNodeView implements NodeView {
     this.sentinel = options.sentinel;
     this.dumps = options.dumps;
     const { server } = options;
+    this.largeCommands = new LargeCommandLogs(options.limits, options.clock);
+    server.answers.largeCommands = this.largeCommands;
     this.pubsub = {
       subscription: (client) => server.connections.subscriptionOf(client as Session),
       publish: (...message) => {
@@ -136,6 +140,7 @@ export class ServerNodeView implements NodeView {
   configResetStat(): void {
     const { server, infoSources } = this.#options;
     server.metrics.reset();
+    this.slowLog.resetCounts();
     server.connections.clientMemory.evicted = 0;
     server.metrics.keysBefore = server.keyMetrics;
     server.metrics.freedBefore = infoSources().cache().freedObjects;

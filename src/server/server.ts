@@ -198,6 +198,7 @@ export class Server {
       incarnation: identity.incarnation,
       blocking,
       notifications: connections.notifications,
+      ownMessages: answers.ownMessages,
       effects: group.effects,
       settle: (sequence) => writes.settle(sequence),
       reply: (pending, reply, durationMs) => this.#completeLogged(pending, reply, durationMs),
@@ -428,6 +429,7 @@ export class Server {
   /** A loop turn ends: sends everything that was gathered. */
   #turn(): void {
     this.answers.lookAgain();
+    const startMs = this.monotonicMs();
     this.#turns.guard(() => {
       this.driver.poll();
       this.#reads.start();
@@ -436,6 +438,7 @@ export class Server {
       this.connections.tracking.flush();
       this.answers.flush();
     });
+    this.metrics.countTurn(this.monotonicMs() - startMs);
     // The next command may come after a long stall.
     this.answers.lookAgain();
   }

@@ -3,7 +3,6 @@ import type { Bytes } from "../../src/base/bytes.ts";
 import type { Protocol } from "../../src/resp/encoder.ts";
 import { splitInline } from "../../src/resp/inline.ts";
 import { sameStream } from "../compat/compare.ts";
-import { inLaterWords, withPlainNumbers } from "../compat/later_words.ts";
 import { LocalRunner } from "./local_runner.ts";
 import { bulkStrings, type RedisReference } from "./redis_reference.ts";
 
@@ -12,12 +11,11 @@ const TTL_TOLERANCE_SECONDS = 120;
 
 /**
  * Whether two encoded replies to a command are equivalent. They must be equal byte for byte, except
- * for random order (KEYS, SCAN and sets), positive remaining times, and what Redis 7.2 words anew.
+ * for random order (KEYS, SCAN and sets) and positive remaining times.
  */
 export function sameReply(argv: readonly Bytes[], ours: Bytes, theirs: Bytes): boolean {
-  if (ours === inLaterWords(argv, theirs)) return true;
+  if (ours === theirs) return true;
   const name = argv[0].toLowerCase();
-  if (/^b?z|^eval/.test(name)) return withPlainNumbers(ours) === withPlainNumbers(theirs);
   switch (name) {
     case "keys":
     case "smembers":
@@ -35,6 +33,9 @@ export function sameReply(argv: readonly Bytes[], ours: Bytes, theirs: Bytes): b
     case "pttl":
     case "pexpiretime":
       return isClose(ours, theirs, TTL_TOLERANCE_SECONDS * 1000);
+    case "memory":
+      // Each server estimates its own memory.
+      return isClose(ours, theirs, 64);
     case "xpending":
     case "xinfo":
       return sameStream(ours, theirs);

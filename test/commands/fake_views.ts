@@ -9,7 +9,11 @@ import type {
   RoleView,
   SlowLogEntry,
 } from "../../src/commands/local_context.ts";
-import type { ClientView, Consistency } from "../../src/commands/client_view.ts";
+import {
+  ClientTraffic,
+  type ClientView,
+  type Consistency,
+} from "../../src/commands/client_view.ts";
 import type {
   ClusterAnswer,
   ClusterRequest,
@@ -28,6 +32,7 @@ import { LatencyMonitor } from "../../src/server/monitoring/latency_monitor.ts";
 import { PubSub, type Subscription } from "../../src/server/clients/pubsub.ts";
 import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
+import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
 
 export const NOW_US = 1_700_000_000_123_456;
 
@@ -53,6 +58,8 @@ export class FakeClient implements ClientView {
   user = "default";
   noEvict = false;
   noTouch = false;
+  acceptsRedirects = false;
+  readonly traffic = new ClientTraffic();
   subscription: Subscription | undefined;
   transaction: Transaction | undefined;
   readonly watches = undefined;
@@ -172,6 +179,7 @@ export class FakeNode implements NodeView {
   readonly latencyMonitor = new LatencyMonitor();
   readonly hotKeys = new HotKeys({ wallMs: () => NOW_US / 1000, monotonicMs: () => 0 });
   slowLog = { entries: [] as SlowLogEntry[], reset: () => {} };
+  readonly largeCommands = { requests: new SlowLog(), replies: new SlowLog() };
   readonly dumps = {
     isSaving: false,
     savedAtMs: NOW_US / 1000,

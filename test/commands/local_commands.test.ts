@@ -32,7 +32,7 @@ test("a node with a password answers as Redis does", async () => {
     [["HELLO", "3", "AUTH", "default", "wrong"], ["AUTH", "wrong"], ["AUTH", "secret"]],
     [["AUTH", "default", "secret"], ["CLIENT", "GETNAME"]],
     [["AUTH", "other", "secret"], ["AUTH", "default", "secret", "x"], ["QUIT"]],
-    [["HELLO", "2", "AUTH", "default", "secret", "SETNAME", "a b"], ["ACL", "WHOAMI"]],
+    [["HELLO", "2", "AUTH", "default", "secret", "SETNAME", "a b"], ["HELLO"]],
     [["AUTH", "secret"], ["AUTH", "wrong"], ["ECHO", "still here"]],
   ];
   for (const conversation of conversations) {
@@ -73,7 +73,8 @@ test("HELLO has the shape of Redis's", async () => {
   const argv = ["HELLO", "3", "AUTH", "default", "secret"];
   const { node, client } = lockedNode();
   const expected = (await real.send(argv) ?? "")
-    .replace("$6\r\n7.0.15\r\n", `$5\r\n${REDIS_VERSION}\r\n`).replace(/id\r\n:\d+/, "id\r\n:1");
+    .replace(/\$\d\r\n8\.8\.\d+/, `$5\r\n${REDIS_VERSION}`).replace(/id\r\n:\d+/, "id\r\n:1")
+    .replace(/modules\r\n[^]*/, "modules\r\n*0\r\n");
   expect(await node.runRaw(client, argv)).toBe(expected);
   expect(client.authenticated).toBe(true);
   real.close();
@@ -151,7 +152,7 @@ test("CLIENT LIST has Redis's fields in Redis's order", async () => {
   const theirs = fieldNames((await real.send(["CLIENT", "LIST"]) ?? "").split(/\r?\n/)[1]);
   const node = new FakeNode();
   const ours = fieldNames(textOf(await node.run(node.connect(), ["CLIENT", "LIST"])));
-  expect(ours).toEqual([...theirs, "lib-name", "lib-ver"]);
+  expect(ours).toEqual(theirs);
   real.close();
 });
 
@@ -167,9 +168,11 @@ test("CLIENT LIST and INFO tell what is known", async () => {
   second.type = "pubsub";
   second.outputBufferBytes = 10;
   const line = `id=2 addr=127.0.0.1:50002 laddr=127.0.0.1:6379 fd=-1 name=two age=5 idle=1 ` +
-    `flags=P db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 ` +
-    `rbp=0 obl=0 oll=1 omem=10 tot-mem=4106 events=r cmd=NULL user=default redir=-1 resp=2 ` +
-    `lib-name=lib lib-ver=\n`;
+    `flags=P db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 ` +
+    `multi-mem=0 rbs=0 rbp=0 obl=0 oll=1 omem=10 omem-shared=0 omem-unshared=0 tot-mem=4106 ` +
+    `events=r cmd=NULL user=default redir=-1 resp=2 lib-name=lib lib-ver= io-thread=0 ` +
+    `tot-net-in=0 tot-net-out=0 tot-cmds=0 read-events=0 avg-pipeline-len-sum=0 ` +
+    `avg-pipeline-len-cnt=0\n`;
   expect(textOf(await node.run(first, ["CLIENT", "LIST", "ID", "2"]))).toBe(line);
   expect(textOf(await node.run(first, ["CLIENT", "LIST", "TYPE", "PubSub"]))).toBe(line);
   expect(textOf(await node.run(first, ["CLIENT", "LIST"])).split("\n").length).toBe(3);
@@ -226,7 +229,7 @@ test("SLOWLOG GET counts, newest first", async () => {
     node.slowLog.entries.push({
       id,
       atMs: NOW_US / 1000,
-      durationUs: 12.5,
+      amount: 12,
       argv: ["GET", "a"],
       remoteAddress: "127.0.0.1:1",
       clientName: "me",

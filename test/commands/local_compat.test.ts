@@ -1,6 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { inLaterWords } from "../compat/later_words.ts";
 import { RealRedis } from "../compat/real_redis.ts";
 import { FakeNode } from "./fake_views.ts";
 
@@ -31,7 +30,7 @@ async function expectSameReplies(text: string): Promise<void> {
       const client = node.connect();
       if (protocol === 3) await real.send(["HELLO", "3"]);
       client.protocol = protocol;
-      const expected = inLaterWords(argv, await real.send(argv) ?? "");
+      const expected = await real.send(argv) ?? "";
       const actual = await node.runRaw(client, argv);
       if (actual !== expected) differences.push({ argv, protocol, expected, actual });
       real.close();
@@ -293,7 +292,19 @@ test("CONFIG SET notify-keyspace-events is told in Redis's order", async () => {
   const real = await redis.connect();
   const node = new FakeNode();
   const client = node.connect();
-  const names = ["KEA", "AKE", "Ex", "xE", "mKg$", "Kn", "nmA", "g$lshzxet", "dtexzhsl$gEKnm", ""];
+  const names = [
+    "KEA",
+    "AKE",
+    "Ex",
+    "xE",
+    "mKg$",
+    "Kn",
+    "mA",
+    "VoITcSa",
+    "g$lshzxet",
+    "dtexzhsl$gEKnm",
+    "",
+  ];
   for (const classes of names) {
     const set = ["CONFIG", "SET", "notify-keyspace-events", classes];
     const get = ["CONFIG", "GET", "notify-keyspace-events"];
@@ -351,7 +362,7 @@ test("DEBUG", () =>
     debug jmap
   `));
 
-test("DEBUG PROTOCOL attrib and push: what RESP3 tells with a reply, then the reply", async () => {
+test("DEBUG PROTOCOL attrib and push: what RESP3 sends before and after a reply", async () => {
   for (const protocol of [2, 3] as const) {
     for (const type of ["attrib", "push"]) {
       const real = await redis.connect();

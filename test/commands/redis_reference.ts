@@ -4,6 +4,7 @@ import { createConnection, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Bytes, fromUint8Array, toBuffer } from "../../src/base/bytes.ts";
+import { referenceProgram } from "../reference.ts";
 
 /**
  * A redis-server process on a Unix socket in a temporary directory, as the reference for replies.
@@ -34,13 +35,9 @@ export class RedisReference {
     if (dump !== undefined) copyFileSync(dump, join(directory, "dump.rdb"));
     const socketPath = join(directory, "socket");
     const options = ["--port", "0", "--unixsocket", socketPath, "--save", "", "--dir", directory];
-    const process = spawn("redis-server", options, { stdio: "ignore" });
+    const process = spawn(referenceProgram(), options, { stdio: "ignore" });
     const failure = new Promise<never>((_, reject) => {
-      process.on("error", (error) => {
-        reject(
-          new Error(`These tests compare with redis-server 7.0: install it. ${error.message}`),
-        );
-      });
+      process.on("error", reject);
       process.on("exit", (code) => reject(new Error(`redis-server ended with ${code}`)));
     });
     failure.catch(() => {});

@@ -1,5 +1,4 @@
 import type { Argv } from "./generator.ts";
-import { inLaterWords, withPlainNumbers } from "./later_words.ts";
 import { type Decoded, decodeReply } from "../system/resp_client.ts";
 
 /** The largest time difference between the two servers for a command, in milliseconds. */
@@ -14,12 +13,9 @@ const FAR_MS = 9e15;
  * differences that README.md of this folder lists.
  */
 export function sameReply(argv: Argv, balsa: string, redis: string): boolean {
-  if (balsa === inLaterWords(argv, redis)) return true;
+  if (balsa === redis) return true;
   const name = (argv[0] ?? "").toLowerCase();
-  if (/^b?z/.test(name)) {
-    return sameZset(name, argv, withPlainNumbers(balsa), withPlainNumbers(redis));
-  }
-  if (name.startsWith("eval")) return withPlainNumbers(balsa) === withPlainNumbers(redis);
+  if (/^b?z/.test(name)) return sameZset(name, argv, unsignedZeros(balsa), unsignedZeros(redis));
   if (name.startsWith("x")) return sameStream(balsa, redis);
   switch (name) {
     case "ttl":
@@ -52,12 +48,8 @@ export function sameReply(argv: Argv, balsa: string, redis: string): boolean {
     case "sort":
     case "sort_ro":
       return sameSort(argv.map((word) => word.toLowerCase()), balsa, redis);
-    case "object":
-      return sameObject(argv[1]?.toLowerCase(), balsa, redis);
     case "randomkey":
       return bothStrings(balsa, redis);
-    case "lpos":
-      return argv.includes("-9223372036854775808") && balsa.startsWith("-ERR value is out of");
     case "command":
       return listsAllCommands(argv) && balsa[0] === "*" && redis[0] === "*";
     case "hello":
@@ -67,29 +59,22 @@ export function sameReply(argv: Argv, balsa: string, redis: string): boolean {
   }
 }
 
-function sameObject(subcommand: string | undefined, balsa: string, redis: string): boolean {
-  if (subcommand === "refcount") return /^:[1-9]\d*\r\n:[1-9]\d*\r\n$/.test(balsa + redis);
-  // Small lists and sets of words have had this name since 7.2.
-  return subcommand === "encoding" && balsa === "$8\r\nlistpack\r\n" &&
-    /\r\n(?:quicklist|hashtable)\r\n$/.test(redis);
-}
-
 /**
  * Elements that ALPHA or BY treats as equal have no defined order, so LIMIT may select any of them.
  */
 function sameSort(words: Argv, balsa: string, redis: string): boolean {
-  // Redis may report an old errno, from an earlier command's number that was out of range.
-  if (redis.includes("scores can't be converted") && balsa[0] !== "-") return true;
   if (!words.includes("alpha") && !words.includes("by")) return false;
   return words.includes("limit") ? sameLength(balsa, redis) : sameSorted(balsa, redis, []);
+}
+
+/** Balsa stores a score of -0 as 0. */
+function unsignedZeros(reply: string): string {
+  return reply.replaceAll("$2\r\n-0\r\n", "$1\r\n0\r\n").replaceAll(",-0\r\n", ",0\r\n");
 }
 
 function sameZset(name: string, argv: Argv, balsa: string, redis: string): boolean {
   if (balsa === redis) return true;
   switch (name) {
-    case "zrank":
-    case "zrevrank":
-      return argv.length > 3 && redis.startsWith("-ERR wrong number of arguments");
     case "zrandmember":
       return argv.length === 2 ? bothStrings(balsa, redis) : sameLength(balsa, redis);
     case "zscan":
@@ -110,25 +95,16 @@ export function sameStream(balsa: string, redis: string): boolean {
     return redis.startsWith("-ERR Elements are too large");
   }
   if (redis.startsWith("-ERR Insufficient memory")) return balsa.startsWith("*3");
-  const [ours, theirs] = [withoutTimes(withoutActivity(balsa)), withoutTimes(redis)];
+  const [ours, theirs] = [withoutTimes(balsa), withoutTimes(redis)];
   return ours.text === theirs.text &&
     ours.times.every((time, at) => Math.abs(time - theirs.times[at]) <= CLOCK_SKEW_MS);
-}
-
-/** Removes the fields that Redis 7.2 added for consumers to XINFO. */
-export function withoutActivity(reply: string): string {
-  return reply
-    .replace(/(\*10|\*8|%5|%4)(?=\r\n\$4\r\nname\r\n)/g, (head) => {
-      return head[0] + String(Number(head.slice(1)) - (head[0] === "*" ? 2 : 1));
-    })
-    .replace(/\$(?:11\r\nactive-time|8\r\ninactive)\r\n:-?\d+\r\n/g, "");
 }
 
 /** Matches delivery times and the times of consumers. `withoutTimes` removes them from a reply. */
 const STREAM_TIMES = [
   /(\*4\r\n\$\d+\r\n[\d-]+\r\n\$\d+\r\n[^]{0,300}?\r\n:)(\d+)(?=\r\n:)/g,
   /(\*3\r\n\$\d+\r\n[\d-]+\r\n:)(\d+)(?=\r\n:)/g,
-  /(\$(?:9\r\nseen-time|4\r\nidle)\r\n:)(\d+)/g,
+  /(\$(?:9\r\nseen-time|11\r\nactive-time|4\r\nidle|8\r\ninactive)\r\n:)(\d+)/g,
 ];
 
 function withoutTimes(reply: string): { text: string; times: number[] } {
@@ -216,9 +192,10 @@ function sameScan(cursor: string, a: string, b: string): boolean {
   return a.startsWith("*2\r\n$") && b.startsWith("*2\r\n$");
 }
 
-/** Removes the version and the connection ID from a HELLO reply. */
+/** Removes the version, the connection ID and the modules from a HELLO reply. */
 function maskHello(raw: string): string {
   return raw
+    .replace(/(\$7\r\nmodules\r\n)[^]*/, "$1")
     .replace(/(\$7\r\nversion\r\n)\$\d+\r\n[^\r]*\r\n/, "$1")
     .replace(/(\$2\r\nid\r\n:)\d+/, "$1");
 }

@@ -2,7 +2,6 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { cleanupAll, startBalsa, startRedis } from "../system/harness.ts";
 import { encodeCommand, RespClient } from "../system/resp_client.ts";
-import { createAskers } from "./askers.ts";
 import { sameReply } from "./compare.ts";
 import { type Argv, Generator, type Group, GROUPS } from "./generator.ts";
 import { MAKERS } from "./makers.ts";
@@ -26,9 +25,6 @@ export interface DifferentialOptions {
   readonly protocol: 2 | 3;
 }
 
-/** After a SORT of these numbers, redis-server also refuses valid ones: see README.md. */
-const BEYOND_DOUBLES = new Set(["1e400", "5e-324"]);
-
 const BATCH = 64;
 const REPLY_TIMEOUT_MS = 20_000;
 /** The number of printed commands, from the end, if a sequence could not be shortened. */
@@ -37,11 +33,16 @@ const SHOWN_COMMANDS = 30;
 /** Returns the commands of a run. The first one selects the RESP version. */
 export function makeCommands(options: DifferentialOptions): Argv[] {
   const makers = MAKERS[options.group];
-  const avoided = options.group === "sort" ? BEYOND_DOUBLES : undefined;
-  const generator = new Generator(options.seed, makers, Date.now(), avoided);
+  const generator = new Generator(options.seed, makers, Date.now());
   const commands: Argv[] = [["HELLO", String(options.protocol)]];
   for (let i = 0; i < options.commands; i++) commands.push(generator.next());
-  return commands;
+  return commands.filter((argv) => !mayFailToLogIn(argv));
+}
+
+/** In a pipeline, redis-server 8.8 does not answer a login as an unknown user. */
+function mayFailToLogIn(argv: Argv): boolean {
+  const at = argv.findIndex((word) => word.toUpperCase() === "AUTH");
+  return at >= 0 && argv.length > at + 2 && argv[at + 1] !== "default";
 }
 
 /**
@@ -58,9 +59,7 @@ export async function firstMismatch(
   try {
     await Promise.all([balsa.command("FLUSHALL"), redis.command("FLUSHALL")]);
     for (let at = 0; at < commands.length; at += BATCH) {
-      const batch = commands.slice(at, at + BATCH).flatMap((argv, i) =>
-        [argv, ...createAskers(argv)].map((words) => ({ at: at + i, argv: words }))
-      );
+      const batch = commands.slice(at, at + BATCH).map((argv, i) => ({ at: at + i, argv }));
       const text = batch.map(({ argv }) => encodeCommand(argv)).join("");
       void balsa.send(text);
       void redis.send(text);

@@ -108,19 +108,15 @@ const FLOATS = [
   "5.",
 ];
 
-const NONE: ReadonlySet<Bytes> = new Set();
-
-/** Generates commands without avoided words. The same seed gives the same commands. */
+/** Generates commands. The same seed gives the same commands. */
 export class Generator {
   readonly prng: Prng;
   readonly #makers: CommandMakers;
   readonly #totalWeight: number;
-  readonly #avoided: ReadonlySet<Bytes>;
   /** The Unix time in milliseconds that absolute expiries are based on. */
   readonly nowMs: number;
 
-  constructor(seed: number, makers: CommandMakers, nowMs: number, avoided = NONE) {
-    this.#avoided = avoided;
+  constructor(seed: number, makers: CommandMakers, nowMs: number) {
     this.prng = new Prng(seed);
     this.#makers = makers;
     this.#totalWeight = makers.reduce((sum, [weight]) => sum + weight, 0);
@@ -140,9 +136,7 @@ export class Generator {
       const first = PINNED.has(argv[0]) || argv[1] === LONG_MEMBERS_KEY ? 2 : 1;
       argv[first + this.prng.below(argv.length - first)] = this.oddNumber();
     } else if (dice === 3) argv[0] = this.mixCase(argv[0]);
-    return this.#avoided.size === 0
-      ? argv
-      : argv.map((word) => this.#avoided.has(word) ? "7" : word);
+    return argv;
   }
 
   #draw(): Argv {

@@ -42,7 +42,7 @@ function toJson(reply: Decoded): Json {
   }
 }
 
-const redis = await RealRedis.start();
+const redis = await RealRedis.startProgram("redis-server");
 const client = await redis.connect();
 await client.send(["HELLO", "3"]);
 

@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { Prng } from "../../src/base/prng.ts";
-import { cleanupAll, hasProgram, startBalsa, startRedis } from "../system/harness.ts";
+import { cleanupAll, startBalsa, startRedis } from "../system/harness.ts";
 import { encodeCommand } from "../system/resp_client.ts";
 
 afterAll(cleanupAll);
@@ -62,7 +62,6 @@ function makePipeline(prng: Prng): string[][] {
 }
 
 test("transactions in a pipeline are answered in order, byte for byte as redis-server does", async () => {
-  expect(hasProgram("redis-server")).toBe(true);
   const [balsa, redis] = await Promise.all([startBalsa({ http: false }), startRedis()]);
   const prng = new Prng(20);
   for (let round = 0; round < 150; round++) {

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import nodeProcess from "node:process";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { freePort } from "../system/harness.ts";
+import { referenceProgram } from "../reference.ts";
 
 /** A redis-server process for a test, on a free port and with a temporary directory. */
 export class RealRedis {
@@ -22,12 +23,19 @@ export class RealRedis {
   }
 
   /** Starts redis-server with additional options, as "--requirepass", "x". */
-  static async start(...options: string[]): Promise<RealRedis> {
+  static start(...options: string[]): Promise<RealRedis> {
+    return RealRedis.startProgram(referenceProgram(), ...options);
+  }
+
+  /** The same for another server than Redis 8.8. */
+  static async startProgram(program: string, ...options: string[]): Promise<RealRedis> {
     const directory = mkdtempSync(join(tmpdir(), "real-redis-"));
     for (let attempt = 0; attempt < 5; attempt++) {
       const port = await freePort();
       const args = ["--port", `${port}`, "--bind", "127.0.0.1", "--save", "", "--dir", directory];
-      const child = spawn("redis-server", [...args, ...options], { stdio: ["ignore", "pipe", 2] });
+      const child = spawn(program, [...args, ...options], {
+        stdio: ["ignore", "pipe", 2],
+      });
       if (await becomesReady(child)) return new RealRedis(port, child, directory);
       child.kill("SIGKILL");
     }

@@ -156,6 +156,12 @@ test("a CLIENT PAUSE does not end sooner for a shorter one behind it", () => {
   expect(server.connections.pause.heldCount).toBe(0);
 });
 
+test("a CLIENT PAUSE WRITE does not weaken a pause of all commands", () => {
+  session.receive(Buffer.from("CLIENT PAUSE 60000 ALL\r\nCLIENT PAUSE 1 WRITE\r\nGET k\r\n"));
+  run();
+  expect(server.connections.pause.heldCount).toBe(1);
+});
+
 test("a client that wrote more than state.db takes waits until it has that", () => {
   cache.dirtyBytes = 95_000;
   server.throttle.applied(session);

@@ -1,4 +1,3 @@
-import { inLaterWords } from "../compat/later_words.ts";
 import { expect } from "bun:test";
 import { splitInline } from "../../src/resp/inline.ts";
 import { until } from "./harness.ts";
@@ -96,7 +95,7 @@ export async function isBlocked(port: number, id: string): Promise<void> {
   client.close();
 }
 
-/** Runs a script on Balsa and on redis-server. Each read must give the same bytes, in 7.2's words. */
+/** Runs a script on Balsa and on redis-server. Each read must give the same bytes. */
 export async function compareConversations(
   balsa: readonly number[],
   redis: number,
@@ -104,10 +103,7 @@ export async function compareConversations(
   mask: Mask = (raw) => raw,
 ): Promise<void> {
   const masked = (heard: Heard[]) => heard.map(([line, raw]) => [line, mask(raw)]);
-  const heard = await converse([redis], script);
-  const theirs = masked(
-    heard.map(([line, raw]) => [line, inLaterWords(line.split(" ").slice(1), raw)]),
-  );
+  const theirs = masked(await converse([redis], script));
   const ours = masked(await converse(balsa, script));
   expect(ours).toEqual(theirs);
 }

@@ -5,6 +5,7 @@ import { createServer } from "node:net";
 import { arch, platform, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { referenceProgram } from "../reference.ts";
 
 /** The root directory of the repository. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
@@ -221,10 +222,10 @@ function portOf(output: string): number {
   return Number(match[1]);
 }
 
-/** Starts redis-server, or a compatible `program`. It stores nothing unless `args` enable it. */
+/** Starts Redis 8.8, or a compatible `program`. It stores nothing unless `args` enable it. */
 export async function startRedis(
   args: readonly string[] = [],
-  program = "redis-server",
+  program = referenceProgram(),
 ): Promise<Server> {
   const data = scratchDirectory();
   const attempts = 5;

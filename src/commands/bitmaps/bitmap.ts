@@ -76,6 +76,8 @@ function getbit(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** BITCOUNT key [start end [BYTE|BIT]] */
 function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
+  const error = context.version < 6 ? undefined : countRangeError(argv);
+  if (error !== undefined) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
   if (record.type !== "string") return WRONG_TYPE;
@@ -90,6 +92,21 @@ function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (unit === undefined) return SYNTAX_ERROR;
   const [first, last] = clampRange(start, end, bits / unit);
   return countBitsOf(context, record, first * unit, last * unit + unit - 1);
+}
+
+/** The error for the range of BITCOUNT, whatever the key holds. */
+function countRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
+  if (argv.length === 3 || argv.length > 5) return SYNTAX_ERROR;
+  if (argv.slice(2, 4).some((word) => parseOffset(word) === undefined)) return NOT_INTEGER;
+  return bitsOfUnit(argv[4]) === undefined ? SYNTAX_ERROR : undefined;
+}
+
+/** The error for the range of BITPOS, whatever the key holds. */
+function positionRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
+  if (argv.length > 6) return SYNTAX_ERROR;
+  if (parseOffset(argv[3] ?? "0") === undefined) return NOT_INTEGER;
+  if (bitsOfUnit(argv[5]) === undefined) return SYNTAX_ERROR;
+  return parseOffset(argv[4] ?? "0") === undefined ? NOT_INTEGER : undefined;
 }
 
 /** Counts the set bits from first to last. */
@@ -157,16 +174,14 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   const bit = parseInt64(argv[2]);
   if (bit === undefined) return NOT_INTEGER;
   if (bit !== 0 && bit !== 1) return NOT_A_BIT;
+  const error = positionRangeError(argv);
+  if (error !== undefined && context.version >= 6) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return bit === 1 ? -1 : 0;
   if (record.type !== "string") return WRONG_TYPE;
-  if (argv.length > 6) return SYNTAX_ERROR;
-  const start = argv.length > 3 ? parseOffset(argv[3]) : 0;
-  if (start === undefined) return NOT_INTEGER;
-  const unit = bitsOfUnit(argv[5]);
-  if (unit === undefined) return SYNTAX_ERROR;
-  const end = argv.length > 4 ? parseOffset(argv[4]) : -1;
-  if (end === undefined) return NOT_INTEGER;
+  if (error !== undefined) return error;
+  const [start, end] = [parseOffset(argv[3] ?? "0")!, parseOffset(argv[4] ?? "-1")!];
+  const unit = bitsOfUnit(argv[5])!;
   const bits = lengthOf(record) * 8;
   const [first, last] = clampRange(start, end, bits / unit);
   if (first > last) return -1;
@@ -216,7 +231,9 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const result = combine(sources, operation);
   if (result.length > 0) {
+    const before = context.typeToOverwrite(argv[2]);
     context.ops.set(context.db, argv[2], result, NO_EXPIRY, "raw");
+    context.notifyOverwritten(argv[2], before);
     context.notify("string", "set", argv[2]);
   } else if (context.find(argv[2]) !== undefined) {
     context.ops.del(context.db, argv[2]);

@@ -353,8 +353,6 @@ function onFields(summary: string, since: string, args: readonly ReplyDataObject
 function setsExpiry(summary: string, time: ReplyDataObject): Description {
   return {
     ...onFields(summary, "7.4.0", [time, CONDITION, FIELDS]),
-    // Reported as Redis describes them, although Balsa runs them above maxmemory too.
-    flags: ["denyoom", "fast"],
     access: ["RW", "update"],
   };
 }
@@ -644,8 +642,8 @@ export const newerCommands: Descriptions = {
       { name: "numreplicas", type: "integer" },
       { name: "timeout", type: "integer" },
     ],
-    flags: ["noscript"],
-    categories: ["@slow", "@connection"],
+    flags: ["blocking"],
+    categories: ["@slow", "@blocking", "@connection"],
     tips: ["request_policy:all_shards", "response_policy:agg_min"],
   },
   "cluster|myshardid": {

@@ -1,4 +1,5 @@
 import type { Description, Descriptions } from "./describe.ts";
+import { valkeyCommands } from "./valkey.ts";
 
 const ADMIN = ["@admin", "@slow", "@dangerous"];
 
@@ -28,6 +29,7 @@ const HELP = {
 
 /** Commands that Redis does not have. */
 export const ownCommands: Descriptions = {
+  ...valkeyCommands,
   "acl|resttoken": own({
     group: "server",
     flags: ["noscript", "loading", "stale"],

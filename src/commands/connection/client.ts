@@ -2,13 +2,15 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
 import { clientKill } from "./client_kill.ts";
-import { clientInfoLine, parseClientType } from "./client_info.ts";
+import { clientInfoLine } from "./client_info.ts";
 import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { parseConsistency } from "../read_level.ts";
 import { trackingSubcommands } from "./tracking.ts";
+import { parseClientFilter } from "./client_filter.ts";
+import type { ClientView } from "../client_view.ts";
 
 export const INVALID_CLIENT_NAME = err(
   "Client names cannot contain spaces, newlines or special characters.",
@@ -53,31 +55,34 @@ function info({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
   return new VerbatimReply("txt", line + "\n");
 }
 
-/** CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id …] */
-function list({ client: asking, node }: LocalContext, argv: readonly Bytes[]): Reply {
-  const nowMs = node.monotonicMs();
-  const request = { client: asking, argv };
-  const filter = argv.length > 2 ? optionName(argv[2]) : "";
-  let text = "";
-  if (argv.length === 4 && filter === "type") {
-    const type = parseClientType(argv[3]);
-    if (type instanceof ErrorReply) return type;
-    for (const client of node.clients()) {
-      if (client.type === type) text += clientInfoLine(client, nowMs, request) + "\n";
-    }
-  } else if (argv.length > 3 && filter === "id") {
-    for (let i = 3; i < argv.length; i++) {
-      const id = parseOffset(argv[i]);
-      if (id === undefined) return err("Invalid client ID");
-      const client = node.client(id);
-      if (client !== undefined) text += clientInfoLine(client, nowMs, request) + "\n";
-    }
-  } else if (argv.length !== 2) {
-    return SYNTAX_ERROR;
-  } else {
-    for (const client of node.clients()) text += clientInfoLine(client, nowMs, request) + "\n";
+/** CLIENT LIST [option value …] */
+function list(context: LocalContext, argv: readonly Bytes[]): Reply {
+  const clients = listed(context, argv);
+  if (clients instanceof ErrorReply) return clients;
+  const nowMs = context.node.monotonicMs();
+  const request = { client: context.client, argv };
+  const lines = clients.map((client) => clientInfoLine(client, nowMs, request) + "\n");
+  return new VerbatimReply("txt", lines.join(""));
+}
+
+function listed(context: LocalContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {
+  const { node } = context;
+  const isById = argv.length > 3 && optionName(argv[2]) === "id";
+  const ids = isById ? argv.slice(3).map(parseOffset) : [];
+  // Redis lists these in the order of the request.
+  if (isById && ids.every((id) => id !== undefined)) {
+    return ids.flatMap((id) => node.client(id) ?? []);
   }
-  return new VerbatimReply("txt", text);
+  const filter = parseClientFilter(context, argv, false);
+  if (!(filter instanceof ErrorReply)) return [...node.clients()].filter(filter);
+  const isBadId = isById && (filter === SYNTAX_ERROR || ids[0] === undefined);
+  return isBadId ? err("Invalid client ID") : filter;
+}
+
+/** CLIENT CAPA capability [capability …], of Valkey. Any node serves any key, so none redirects. */
+function capa({ client }: LocalContext, argv: readonly Bytes[]): Reply {
+  if (argv.slice(2).some((word) => optionName(word) === "redirect")) client.acceptsRedirects = true;
+  return OK;
 }
 
 /** Parses ON or OFF in any case; undefined for other words. */
@@ -154,6 +159,8 @@ function unpause({ node }: LocalContext): Reply {
 const HELP_LINES = [
   "CACHING (YES|NO)",
   "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
+  "CAPA <capability> [<capability> ...]",
+  "    Declare what the client can handle: REDIRECT.",
   "CONSISTENCY [LINEARIZABLE|LEASE|STALE [<age>]]",
   "    Show or set the read level of this connection. <age>, as 500ms, limits that of the data.",
   "GETREDIR",
@@ -178,10 +185,14 @@ const HELP_LINES = [
   "      Kill connections authenticated by <username>.",
   "    * SKIPME (YES|NO)",
   "      Skip killing current connection (default: yes).",
-  "LIST [options ...]",
-  "    Return information about client connections. Options:",
-  "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
-  "      Return clients of specified type.",
+  "    * ID <client-id> [<client-id> ...], IP <ip>, NAME <name>, LIB-NAME <name>,",
+  "      LIB-VER <version>, DB <number>, FLAGS <letters>, CAPA <letters>",
+  "      Kill connections with this property.",
+  "    * MAXAGE <seconds>, IDLE <seconds>",
+  "      Kill connections that are at least so old, or idle for so long.",
+  "    NOT- before an option other than SKIPME, MAXAGE and IDLE inverts it.",
+  "LIST [<option> <value> [...]]",
+  "    Return information about client connections. The options are those of KILL.",
   "UNPAUSE",
   "    Stop the current client pause, resuming traffic.",
   "PAUSE <timeout> [WRITE|ALL]",
@@ -213,6 +224,7 @@ export const clientCommand = localContainer("client", [
   ["getname", 2, getName],
   ["setname", 3, setName],
   ["setinfo", 4, setInfo],
+  ["capa", -3, capa],
   ["info", 2, info],
   ["list", -2, list],
   ["kill", -3, clientKill],

@@ -33,6 +33,23 @@ export function ageSecondsOf({ createdAtMs }: ClientView, nowMs: number): number
   return Math.max(0, Math.floor((nowMs - createdAtMs) / 1000));
 }
 
+/** Returns how long ago the client's last command was. */
+export function idleSecondsOf({ lastActiveMs }: ClientView, nowMs: number): number {
+  return Math.max(0, Math.floor((nowMs - lastActiveMs) / 1000));
+}
+
+/** Returns the letters that CLIENT LIST shows as the client's flags. */
+export function flagsOf(client: ClientView): string {
+  const flags = (client.monitor === undefined ? "" : "O") + (client.type === "pubsub" ? "P" : "") +
+    (client.type === "slave" ? "S" : "") +
+    (client.transaction === undefined ? "" : "x") + (client.blocked === undefined ? "" : "b") +
+    (client.tracking === undefined ? "" : "t") + (client.tracking?.isBroken ? "R" : "") +
+    (client.tracking?.bcast ? "B" : "") + (client.watches?.isDirty ? "d" : "") +
+    (client.noEvict ? "e" : "") +
+    (client.noTouch ? "T" : "");
+  return flags || "N";
+}
+
 /** A name takes about so much memory beside its own bytes. */
 const NAME_BYTES = 64;
 
@@ -57,7 +74,7 @@ export function memoryOf(client: ClientView): number {
 }
 
 /**
- * Returns a line of CLIENT LIST without line end, in Redis 7.2's format. Sizes of buffers that only
+ * Returns a line of CLIENT LIST without line end, in Redis 8.8's format. Sizes of buffers that only
  * Redis has are 0, and fd is -1, as there is no file descriptor.
  */
 export function clientInfoLine(client: ClientView, nowMs: number, request?: Request): Bytes {
@@ -66,27 +83,27 @@ export function clientInfoLine(client: ClientView, nowMs: number, request?: Requ
   const argvBytes = argv.reduce((sum, word) => sum + word.length, 0);
   const queryBytes = client.queryBufferBytes + requestBytes;
   const ageSeconds = ageSecondsOf(client, nowMs);
-  const idleSeconds = Math.max(0, Math.floor((nowMs - client.lastActiveMs) / 1000));
+  const idleSeconds = idleSecondsOf(client, nowMs);
+  const { traffic } = client;
   const omem = client.outputBufferBytes;
-  const flags = (client.monitor === undefined ? "" : "O") + (client.type === "pubsub" ? "P" : "") +
-    (client.type === "slave" ? "S" : "") +
-    (client.transaction === undefined ? "" : "x") + (client.blocked === undefined ? "" : "b") +
-    (client.tracking === undefined ? "" : "t") + (client.tracking?.isBroken ? "R" : "") +
-    (client.tracking?.bcast ? "B" : "") + (client.watches?.isDirty ? "d" : "") +
-    (client.noEvict ? "e" : "") +
-    (client.noTouch ? "T" : "");
   return `id=${client.id} addr=${client.remoteAddress} laddr=${client.localAddress} fd=-1` +
-    ` name=${client.name} age=${ageSeconds} idle=${idleSeconds} flags=${flags || "N"}` +
+    ` name=${client.name} age=${ageSeconds} idle=${idleSeconds} flags=${flagsOf(client)}` +
     ` db=${client.db} sub=${client.subscription?.count("channel") ?? 0}` +
     ` psub=${client.subscription?.count("pattern") ?? 0}` +
     ` ssub=${client.subscription?.count("shard") ?? 0} multi=${
       client.transaction?.commands.length ?? -1
     }` +
-    ` qbuf=${queryBytes} qbuf-free=0 argv-mem=${argvBytes}` +
+    ` watch=${
+      client.watches?.keys.length ?? 0
+    } qbuf=${queryBytes} qbuf-free=0 argv-mem=${argvBytes}` +
     ` multi-mem=${client.transaction?.bytes ?? 0} rbs=0 rbp=0` +
-    ` obl=0 oll=${omem > 0 ? 1 : 0} omem=${omem} tot-mem=${requestBytes + memoryOf(client)}` +
+    ` obl=0 oll=${omem > 0 ? 1 : 0} omem=${omem} omem-shared=0 omem-unshared=0` +
+    ` tot-mem=${requestBytes + memoryOf(client)}` +
     ` events=r cmd=${client.lastCommand} user=${client.user} redir=${
       client.tracking?.redirect ?? -1
     } resp=${client.protocol}` +
-    ` lib-name=${client.libName} lib-ver=${client.libVersion}`;
+    ` lib-name=${client.libName} lib-ver=${client.libVersion} io-thread=0` +
+    ` tot-net-in=${traffic.bytesIn} tot-net-out=${traffic.bytesOut} tot-cmds=${traffic.commands}` +
+    ` read-events=${traffic.reads} avg-pipeline-len-sum=${traffic.requests}` +
+    ` avg-pipeline-len-cnt=${traffic.readsWithRequests}`;
 }

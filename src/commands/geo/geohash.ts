@@ -1,4 +1,5 @@
 import { cos } from "./trigonometry.ts";
+import { distanceMeters } from "./distance.ts";
 
 /*
  * Geohash cells: longitude and latitude are each divided into 2^step intervals. The bits of the two
@@ -151,6 +152,33 @@ export function spansOf(shape: Shape): ScoreSpan[] {
   if (cell.step > 1 && !neighboursCover(cell, bounds)) {
     cell = cellOf({ longitude, latitude }, cell.step - 1);
   }
+  return spansAround(cell, bounds);
+}
+
+/** The score ranges that cover a polygon with this center, in Valkey's search order. */
+export function spansOfPolygon(center: Position, vertices: readonly Position[]): ScoreSpan[] {
+  const bounds = { minLongitude: 180, maxLongitude: -180, minLatitude: 90, maxLatitude: -90 };
+  for (const { longitude, latitude } of vertices) {
+    bounds.minLongitude = Math.min(bounds.minLongitude, longitude);
+    bounds.maxLongitude = Math.max(bounds.maxLongitude, longitude);
+    bounds.minLatitude = Math.min(bounds.minLatitude, latitude);
+    bounds.maxLatitude = Math.max(bounds.maxLatitude, latitude);
+  }
+  // The center of a wide polygon may be nearer to a pole than any cell.
+  const latitude = Math.max(bounds.minLatitude, Math.min(bounds.maxLatitude, center.latitude));
+  const corners = [bounds.minLongitude, bounds.maxLongitude].flatMap((longitude) =>
+    [bounds.minLatitude, bounds.maxLatitude].map((latitude) => ({ longitude, latitude }))
+  );
+  const reach = Math.max(...corners.map((corner) => distanceMeters(center, corner)));
+  for (let step = stepOf(reach, latitude);; step--) {
+    const cell = cellOf({ longitude: center.longitude, latitude }, step);
+    if (step > 1 && !neighboursCover(cell, bounds)) continue;
+    // The neighbours of so large a cell may repeat.
+    return [...new Map(spansAround(cell, bounds).map((span) => [span.from, span])).values()];
+  }
+}
+
+function spansAround(cell: Cell, bounds: Area): ScoreSpan[] {
   const spans: ScoreSpan[] = [];
   let last: Cell | undefined;
   for (const [i, near] of cellsAround(cell, bounds).entries()) {

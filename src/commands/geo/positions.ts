@@ -11,6 +11,7 @@ import { geohashText, type Position, positionOf, scoreOf } from "./geohash.ts";
 import { optionName } from "../parse.ts";
 import { addMembers } from "../sorted_sets/members.ts";
 import { verbatim } from "../rewrite.ts";
+import { formatShortDouble } from "../numbers/double.ts";
 
 /** GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...] */
 function geoadd(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -61,7 +62,7 @@ function geopos(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset instanceof ErrorReply) return zset;
   return argv.slice(2).map((member) => {
     const position = memberPosition(zset, member);
-    return position === undefined ? NIL_ARRAY : positionReply(position);
+    return position === undefined ? NIL_ARRAY : positionReply(position, context.version);
   });
 }
 
@@ -75,8 +76,9 @@ export function memberPosition(
 }
 
 /** A position as a reply. */
-export function positionReply({ longitude, latitude }: Position): Reply {
-  return [longitude, latitude].map((value) => new DoubleReply(formatHumanDouble(value)));
+export function positionReply({ longitude, latitude }: Position, version: number): Reply {
+  const format = version >= 6 ? formatShortDouble : formatHumanDouble;
+  return [longitude, latitude].map((value) => new DoubleReply(format(value)));
 }
 
 /** A distance with four decimals. NaN and infinity give the same text as in Redis. */

@@ -7,16 +7,20 @@ import { type FoundKey, sourceAndTarget } from "../found_key.ts";
 import { type DataRun, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { formatDistance, memberPosition, positionReply } from "./positions.ts";
 import { parseBox, parsePosition, parseRadius, type ShapeSize } from "./arguments.ts";
-import { distanceInside } from "./distance.ts";
-import { type Position, positionOf, type Shape, spansOf } from "./geohash.ts";
+import { distanceInside, distanceMeters } from "./distance.ts";
+import { type Position, positionOf, type Shape, spansOf, spansOfPolygon } from "./geohash.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
+import { centerOf, isInPolygon, parsePolygon } from "./polygon.ts";
 
 const NO_MEMBER = err("could not decode requested zset member");
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
 const ANY_WITHOUT_COUNT = err("the ANY argument requires COUNT argument");
+
+/** So many vertices take a unit of work to compare with a member. */
+const VERTICES_PER_UNIT = 16;
 
 /** How the arguments of a command differ from those of the others. */
 interface Form {
@@ -37,6 +41,8 @@ interface Request {
   from: Position | undefined;
   isFromMember: boolean;
   size: ShapeSize | undefined;
+  /** The vertices of BYPOLYGON, which also sets `from` and `size`. */
+  polygon: readonly Position[] | undefined;
   withDist: boolean;
   withHash: boolean;
   withCoord: boolean;
@@ -55,7 +61,8 @@ const NO_SIZE: ShapeSize = { unitMeters: 1, radius: 0, width: 0, height: 0 };
 /**
  * GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude
  * BYRADIUS radius unit|BYBOX width height unit [ASC|DESC] [COUNT count [ANY]]
- * [WITHCOORD] [WITHDIST] [WITHHASH]; GEOSEARCHSTORE destination source … [STOREDIST];
+ * [WITHCOORD] [WITHDIST] [WITHHASH], or with Valkey's BYPOLYGON count longitude latitude … in place
+ * of FROM… and BY…; GEOSEARCHSTORE destination source … [STOREDIST];
  * GEORADIUS key longitude latitude radius unit …; GEORADIUSBYMEMBER key member radius unit ….
  */
 function search(form: Form): DataRun {
@@ -67,6 +74,7 @@ function search(form: Form): DataRun {
       from: undefined,
       isFromMember: false,
       size: undefined,
+      polygon: undefined,
       withDist: false,
       withHash: false,
       withCoord: false,
@@ -77,15 +85,17 @@ function search(form: Form): DataRun {
       storeDistance: false,
     };
     const error = parseFixed(argv, form, zset, request) ??
-      parseOptions(argv, form, zset, request) ?? conflictIn(argv, form, request);
+      parseOptions(argv, form, zset, request, context.version) ?? conflictIn(argv, form, request);
     if (error !== undefined) return error;
     const { from, size, storeKey } = request;
     if (zset === undefined || from === undefined || size === undefined) {
       return storeKey === undefined ? [] : storeSortedSet(context, storeKey, [], "");
     }
     const shape = { ...from, ...size };
-    const points = sorted(pointsInside(zset, shape, request.any ? request.count : 0), request);
-    if (storeKey === undefined) return points.map((point) => pointReply(point, shape, request));
+    const points = sorted(pointsInside(context, zset, shape, request), request);
+    if (storeKey === undefined) {
+      return points.map((point) => pointReply(point, shape, request, context.version));
+    }
     return storePoints(context, storeKey, points, shape, form, request);
   };
 }
@@ -117,6 +127,7 @@ function parseOptions(
   form: Form,
   zset: SortedSetOperations | undefined,
   request: Request,
+  version: number,
 ): ErrorReply | undefined {
   let i = form.fixed === "position" ? 6 : form.fixed === "member" ? 5 : form.stores ? 3 : 2;
   while (i < argv.length) {
@@ -137,7 +148,9 @@ function parseOptions(
       request.storeDistance = name === "storedist";
     } else if (name === "storedist" && form.stores === "first") request.storeDistance = true;
     else {
-      const words = form.fixed === undefined ? parseShapeOption(argv, i, zset, request) : 0;
+      const words = form.fixed === undefined
+        ? parseShapeOption(argv, i, zset, request, version)
+        : 0;
       if (words instanceof ErrorReply) return words;
       if (words === 0) return SYNTAX_ERROR;
       i += words - 1;
@@ -153,10 +166,18 @@ function parseShapeOption(
   at: number,
   zset: SortedSetOperations | undefined,
   request: Request,
+  version: number,
 ): number | ErrorReply {
   const name = optionName(argv[at]);
   const left = argv.length - at - 1;
   const { from, isFromMember, size } = request;
+  if (request.polygon !== undefined) return 0;
+  if (name === "bypolygon" && version >= 6 && left >= 2 && (from ?? size) === undefined) {
+    const polygon = parsePolygon(argv, at + 1);
+    if (polygon instanceof ErrorReply) return polygon;
+    [request.polygon, request.from, request.size] = [polygon, centerOf(polygon), NO_SIZE];
+    return 2 + 2 * polygon.length;
+  }
   if (name === "frommember" && left >= 1 && (from === undefined || isFromMember)) {
     const position = zset === undefined ? NOWHERE : memberPosition(zset, argv[at + 1]);
     if (position === undefined) return NO_MEMBER;
@@ -207,14 +228,25 @@ interface Point {
   readonly meters: number;
 }
 
-/** The members inside a shape. The search stops after `limit` members; 0: no limit. */
-function pointsInside(zset: SortedSetOperations, shape: Shape, limit: number): Point[] {
+/** The members inside a shape. With ANY, the search stops when it has enough. */
+function pointsInside(
+  { ops }: DataContext,
+  zset: SortedSetOperations,
+  shape: Shape,
+  { polygon, any, count }: Request,
+): Point[] {
+  const limit = any ? count : 0;
+  const metersTo = (position: Position) => {
+    if (polygon === undefined) return distanceInside(shape, position);
+    ops.work?.spend(Math.ceil(polygon.length / VERTICES_PER_UNIT));
+    return isInPolygon(polygon, position) ? distanceMeters(shape, position) : undefined;
+  };
   const points: Point[] = [];
-  for (const { from, to } of spansOf(shape)) {
+  for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
     const members = zset.range(zset.countBelow(from, false), zset.countBelow(to, false) - 1);
     for (const { name, score } of members) {
       const position = positionOf(score);
-      const meters = distanceInside(shape, position);
+      const meters = metersTo(position);
       if (meters !== undefined) points.push({ name, score, position, meters });
       if (limit > 0 && points.length >= limit) return points;
     }
@@ -241,12 +273,13 @@ function pointReply(
   { name, score, position, meters }: Point,
   { unitMeters }: Shape,
   { withDist, withHash, withCoord }: Request,
+  version: number,
 ): Reply {
   if (!withDist && !withHash && !withCoord) return name;
   const reply: Reply[] = [name];
   if (withDist) reply.push(formatDistance(meters / unitMeters));
   if (withHash) reply.push(Math.trunc(score));
-  if (withCoord) reply.push(positionReply(position));
+  if (withCoord) reply.push(positionReply(position, version));
   return reply;
 }
 

@@ -16,9 +16,10 @@ import {
   PXAT,
 } from "../keys/expiry_time.ts";
 import { findField } from "./living_field.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { optionName, parseInt32, parseOffset } from "../parse.ts";
 import { fromVersion } from "../rewrite.ts";
 import { rewriteExpiries } from "./rewrites.ts";
+import { errQuoting, quoted } from "../help.ts";
 
 /** The latest expiry of a field that Redis accepts, in Unix milliseconds. */
 const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
@@ -30,6 +31,12 @@ export const FIELDS_POSITIVE = err("Number of fields must be a positive integer"
 export const FIELDS_MISMATCH = err(
   "The `numfields` parameter must match the number of arguments",
 );
+export const WRONG_NUMBER = err("wrong number of arguments");
+export const MISSING_FIELDS = err("missing FIELDS argument");
+export const REPEATED_FIELDS = err("FIELDS keyword specified multiple times");
+const SEVERAL_CONDITIONS = err("Multiple condition flags specified");
+const FIELDS_INCOMPLETE = err("FIELDS requires at least numfields and one field argument");
+const CONDITIONS: ReadonlySet<string> = new Set(["nx", "xx", "gt", "lt"]);
 const FIELDS_ABOVE_ZERO = err("Parameter `numFields` should be greater than 0");
 
 /** The reply for each field, with Redis's values. */
@@ -72,6 +79,47 @@ export function fieldExpiry(
   return expireAtMs;
 }
 
+/** The error for a word that is no option. */
+export function unknownArgument(word: Bytes): ErrorReply {
+  return errQuoting(`unknown argument: ${quoted(word)}`);
+}
+
+/** The arguments of HEXPIRE after the time. */
+interface ExpireRequest {
+  readonly condition: string | undefined;
+  readonly fields: readonly Bytes[];
+}
+
+/** Parses the condition and the fields of HEXPIRE, in any order. */
+function parseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
+  const conditions = new Set<string>();
+  let fields: readonly Bytes[] | undefined;
+  for (let at = 3; at < argv.length; at++) {
+    const name = optionName(argv[at]);
+    if (CONDITIONS.has(name)) {
+      conditions.add(name);
+      continue;
+    }
+    if (name !== "fields") return unknownArgument(argv[at]);
+    if (fields !== undefined) return REPEATED_FIELDS;
+    if (at + 2 >= argv.length) return FIELDS_INCOMPLETE;
+    const count = parseInt32(argv[++at]);
+    if (count instanceof ErrorReply || count < 1) return FIELDS_ABOVE_ZERO;
+    if (at + count >= argv.length) return WRONG_NUMBER;
+    fields = argv.slice(at + 1, at + 1 + count);
+    at += count;
+  }
+  if (fields === undefined) return MISSING_FIELDS;
+  return conditions.size > 1 ? SEVERAL_CONDITIONS : { condition: [...conditions][0], fields };
+}
+
+/** The same before version 6 of the state machine: the condition comes first. */
+function parseExpireInOrder(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
+  const condition = CONDITIONS.has(optionName(argv[3])) ? optionName(argv[3]) : undefined;
+  const fields = parseFields(argv, condition === undefined ? 3 : 4, FIELDS_ABOVE_ZERO);
+  return fields instanceof ErrorReply ? fields : { condition, fields };
+}
+
 /** HEXPIRE key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...], and its other units. */
 function hexpire(unit: ExpiryUnit, command: string) {
   return (context: DataContext, argv: readonly Bytes[]): Reply => {
@@ -79,10 +127,9 @@ function hexpire(unit: ExpiryUnit, command: string) {
     if (existing instanceof ErrorReply) return existing;
     const expireAtMs = fieldExpiry(context, argv[2], unit, command);
     if (expireAtMs instanceof ErrorReply) return expireAtMs;
-    const option = optionName(argv[3]);
-    const isCondition = option === "nx" || option === "xx" || option === "gt" || option === "lt";
-    const fields = parseFields(argv, isCondition ? 4 : 3, FIELDS_ABOVE_ZERO);
-    if (fields instanceof ErrorReply) return fields;
+    const request = context.version >= 6 ? parseExpire(argv) : parseExpireInOrder(argv);
+    if (request instanceof ErrorReply) return request;
+    const { condition, fields } = request;
     if (existing === undefined) return fields.map(() => FIELD_ABSENT);
     const hash = context.edit(argv[1], "hash");
     if (hash instanceof ErrorReply) return hash;
@@ -90,10 +137,13 @@ function hexpire(unit: ExpiryUnit, command: string) {
       const field = findField(context, hash, name);
       if (field === undefined) return FIELD_ABSENT;
       const [current, next] = [field.expireAtMs, expireAtMs].map((at) => context.wallTimeOf(at));
-      if (isCondition && !holds(option, current, next)) return CONDITION_FAILED;
+      if (condition !== undefined && !holds(condition, current, next)) return CONDITION_FAILED;
       return setExpiry(context, hash, name, field, expireAtMs);
     });
-    tell(context, argv[1], hash, replies);
+    const deleted = fields.filter((_, at) => replies[at] === FIELD_DELETED);
+    context.notifyFields("hdel", argv[1], deleted);
+    context.notifyFields("hexpire", argv[1], fields.filter((_, at) => replies[at] === EXPIRY_SET));
+    if (deleted.length > 0 && hash.size === 0) context.notify("generic", "del", argv[1]);
     return replies;
   };
 }
@@ -127,19 +177,6 @@ function setExpiry(
   return EXPIRY_SET;
 }
 
-/** Sends the keyspace events of the changed fields. */
-function tell(
-  context: DataContext,
-  key: Bytes,
-  hash: HashOperations,
-  replies: readonly number[],
-): void {
-  if (replies.includes(EXPIRY_SET)) context.notify("hash", "hexpire", key);
-  if (!replies.includes(FIELD_DELETED)) return;
-  context.notify("hash", "hdel", key);
-  if (hash.size === 0) context.notify("generic", "del", key);
-}
-
 /** HPERSIST key FIELDS numfields field [field ...] */
 function hpersist(context: DataContext, argv: readonly Bytes[]): Reply {
   const existing = context.read(argv[1], "hash");
@@ -156,7 +193,7 @@ function hpersist(context: DataContext, argv: readonly Bytes[]): Reply {
     hash.set(name, field.value, NO_EXPIRY);
     return EXPIRY_SET;
   });
-  if (replies.includes(EXPIRY_SET)) context.notify("hash", "hpersist", argv[1]);
+  context.notifyFields("hpersist", argv[1], fields.filter((_, at) => replies[at] === EXPIRY_SET));
   return replies;
 }
 

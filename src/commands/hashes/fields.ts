@@ -48,7 +48,9 @@ function setFields(
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
   const created = setAll(context, hash, argv);
-  context.notify("hash", "hset", argv[1]);
+  if (context.notifier !== undefined) {
+    context.notifyFields("hset", argv[1], argv.filter((_, at) => at > 0 && at % 2 === 0));
+  }
   return created;
 }
 
@@ -70,7 +72,7 @@ function hsetnx(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash instanceof ErrorReply) return hash;
   if (findField(context, hash, argv[2]) !== undefined) return 0;
   hash.set(argv[2], argv[3], NO_EXPIRY);
-  context.notify("hash", "hset", argv[1]);
+  context.notifyFields("hset", argv[1], [argv[2]]);
   return 1;
 }
 
@@ -99,14 +101,14 @@ function hmget(context: DataContext, argv: readonly Bytes[]): Reply {
 function hdel(context: DataContext, argv: readonly Bytes[]): Reply {
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  let removed = 0;
+  const removed: Bytes[] = [];
   for (let index = 2; index < argv.length && hash.size > 0; index++) {
     const isAlive = findField(context, hash, argv[index]) !== undefined;
-    if (hash.remove(argv[index]) && isAlive) removed++;
+    if (hash.remove(argv[index]) && isAlive) removed.push(argv[index]);
   }
-  if (removed > 0) context.notify("hash", "hdel", argv[1]);
-  if (removed > 0 && hash.size === 0) context.notify("generic", "del", argv[1]);
-  return removed;
+  context.notifyFields("hdel", argv[1], removed);
+  if (removed.length > 0 && hash.size === 0) context.notify("generic", "del", argv[1]);
+  return removed.length;
 }
 
 /** HDEL of fields that are all missing. */
@@ -169,7 +171,7 @@ function hincrby(context: DataContext, argv: readonly Bytes[]): Reply {
   const sum = addInt64(value, delta);
   if (sum === undefined) return OVERFLOW;
   hash.set(argv[2], String(sum), field?.expireAtMs ?? NO_EXPIRY);
-  context.notify("hash", "hincrby", argv[1]);
+  context.notifyFields("hincrby", argv[1], [argv[2]]);
   return sum;
 }
 
@@ -187,7 +189,7 @@ function hincrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
   if (sum === undefined) return NOT_FINITE;
   const text = formatLongDouble(sum);
   hash.set(argv[2], text, field?.expireAtMs ?? NO_EXPIRY);
-  context.notify("hash", "hincrbyfloat", argv[1]);
+  context.notifyFields("hincrbyfloat", argv[1], [argv[2]]);
   return text;
 }
 

@@ -1,13 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { EX, EXAT, type ExpiryUnit, PX, PXAT } from "../keys/expiry_time.ts";
-import { fieldExpiry, FIELDS_MISMATCH, FIELDS_POSITIVE, NO_FIELDS, parseFields } from "./expire.ts";
+import {
+  fieldExpiry,
+  FIELDS_MISMATCH,
+  FIELDS_POSITIVE,
+  MISSING_FIELDS,
+  NO_FIELDS,
+  parseFields,
+  REPEATED_FIELDS,
+  unknownArgument,
+  WRONG_NUMBER,
+} from "./expire.ts";
 import { findField } from "./living_field.ts";
-import { errQuoting, quoted } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { fromVersion } from "../rewrite.ts";
 import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
@@ -22,9 +31,8 @@ const ONE_OF_GETEX = err("Only one of EX, PX, EXAT, PXAT or PERSIST arguments ca
 const ONE_OF_SETEX = err("Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified");
 const ONE_CONDITION = err("Only one of FXX or FNX arguments can be specified");
 const BAD_COUNT = err("invalid number of fields");
-const WRONG_NUMBER = err("wrong number of arguments");
-const MISSING_FIELDS = err("missing FIELDS argument");
-const REPEATED_FIELDS = err("FIELDS keyword specified multiple times");
+const ONE_KEY_CONDITION = err("Only one of NX or XX arguments can be specified");
+const MISSING_TIME = err("missing expire time");
 
 /** HGETDEL key FIELDS numfields field [field ...] */
 function hgetdel(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -35,17 +43,17 @@ function hgetdel(context: DataContext, argv: readonly Bytes[]): Reply {
   if (existing === undefined) return fields.map(() => null);
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  let removed = 0;
+  const removed: Bytes[] = [];
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
     const { value } = field;
     hash.remove(name);
-    removed++;
+    removed.push(name);
     return value;
   });
-  if (removed > 0) context.notify("hash", "hdel", argv[1]);
-  if (removed > 0 && hash.size === 0) context.notify("generic", "del", argv[1]);
+  context.notifyFields("hdel", argv[1], removed);
+  if (removed.length > 0 && hash.size === 0) context.notify("generic", "del", argv[1]);
   return values;
 }
 
@@ -55,11 +63,16 @@ interface Options {
   /** PERSIST for HGETEX, KEEPTTL for HSETEX. */
   keep: boolean;
   condition: "fnx" | "fxx" | undefined;
+  /** Valkey's condition on whether the key exists. */
+  keyCondition: "nx" | "xx" | undefined;
   /** The arguments after the number of fields. */
   fields: readonly Bytes[] | undefined;
 }
 
-/** Parses the options of HGETEX or (`pairs`) HSETEX in any order. The errors are Redis 8.0's. */
+/**
+ * Parses the options of HGETEX or (`pairs`) HSETEX in any order. Before version 6 of the state
+ * machine, the errors are those of Redis 8.0.
+ */
 function parseOptions(
   context: DataContext,
   argv: readonly Bytes[],
@@ -70,8 +83,11 @@ function parseOptions(
     expireAtMs: undefined,
     keep: false,
     condition: undefined,
+    keyCondition: undefined,
     fields: undefined,
   };
+  const isOld = context.version < 6;
+  const isOldGet = isOld && !pairs;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
     const unit = UNITS.get(name);
@@ -83,28 +99,33 @@ function parseOptions(
         options.keep = true;
         continue;
       }
-      if (++at === argv.length) return WRONG_NUMBER;
+      if (++at === argv.length) return isOld ? WRONG_NUMBER : MISSING_TIME;
       const expireAtMs = fieldExpiry(context, argv[at], unit, command);
       if (expireAtMs instanceof ErrorReply) return expireAtMs;
       options.expireAtMs = expireAtMs;
     } else if (pairs && (name === "fnx" || name === "fxx")) {
       if (options.condition !== undefined) return ONE_CONDITION;
       options.condition = name;
+    } else if (pairs && !isOld && (name === "nx" || name === "xx")) {
+      if (options.keyCondition !== undefined) return ONE_KEY_CONDITION;
+      options.keyCondition = name;
     } else if (name === "fields") {
       if (options.fields !== undefined) return REPEATED_FIELDS;
+      if (!isOld && at + 1 === argv.length) return wrongArity(command);
       const count = at + 1 < argv.length ? parseOffset(argv[at + 1]) : undefined;
-      if (count === undefined || count < 1) return pairs ? BAD_COUNT : FIELDS_POSITIVE;
+      if (count === undefined || count < 1) return isOldGet ? FIELDS_POSITIVE : BAD_COUNT;
+      if (!isOld && count >= 2 ** 31) return BAD_COUNT;
       const end = at + 2 + count * (pairs ? 2 : 1);
-      if (end > argv.length) return pairs ? WRONG_NUMBER : FIELDS_MISMATCH;
+      if (end > argv.length) return isOldGet ? FIELDS_MISMATCH : WRONG_NUMBER;
       options.fields = argv.slice(at + 2, end);
       at = end - 1;
-    } else if (options.fields !== undefined) {
+    } else if (isOld && options.fields !== undefined) {
       return pairs ? WRONG_NUMBER : FIELDS_MISMATCH;
     } else {
-      return pairs ? errQuoting(`unknown argument: ${quoted(argv[at])}`) : NO_FIELDS;
+      return isOldGet ? NO_FIELDS : unknownArgument(argv[at]);
     }
   }
-  if (options.fields === undefined) return pairs ? MISSING_FIELDS : NO_FIELDS;
+  if (options.fields === undefined) return isOldGet ? NO_FIELDS : MISSING_FIELDS;
   return options;
 }
 
@@ -118,35 +139,34 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (existing === undefined) return fields.map(() => null);
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  const events = new Set<string>();
+  const isPast = expireAtMs !== undefined && context.isPast(expireAtMs);
+  const changed: Bytes[] = [];
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
     const { value } = field;
-    if (expireAtMs !== undefined && context.isPast(expireAtMs)) {
-      hash.remove(name);
-      events.add("hdel");
-    } else if (expireAtMs !== undefined) {
-      hash.set(name, value, expireAtMs);
-      events.add("hexpire");
-    } else if (keep && field.expireAtMs !== NO_EXPIRY) {
-      hash.set(name, value, NO_EXPIRY);
-      events.add("hpersist");
-    }
+    if (expireAtMs === undefined && (!keep || field.expireAtMs === NO_EXPIRY)) return value;
+    if (isPast) hash.remove(name);
+    else hash.set(name, value, expireAtMs ?? NO_EXPIRY);
+    changed.push(name);
     return value;
   });
-  for (const event of events) context.notify("hash", event, argv[1]);
+  context.notifyFields(isPast ? "hdel" : keep ? "hpersist" : "hexpire", argv[1], changed);
   if (hash.size === 0) context.notify("generic", "del", argv[1]);
   return values;
 }
 
-/** HSETEX key [FNX|FXX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL] FIELDS numfields field value [...] */
+/**
+ * HSETEX key [NX|XX] [FNX|FXX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]
+ * FIELDS numfields field value [field value ...]
+ */
 function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseOptions(context, argv, "hsetex", true);
   if (options instanceof ErrorReply) return options;
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  const { fields = [], expireAtMs, keep, condition } = options;
+  const { fields = [], expireAtMs, keep, condition, keyCondition } = options;
+  if (keyCondition !== undefined && (hash.size > 0) !== (keyCondition === "xx")) return 0;
   for (let at = 0; at < fields.length && condition !== undefined; at += 2) {
     const exists = findField(context, hash, fields[at]) !== undefined;
     if (exists !== (condition === "fxx")) return 0;
@@ -157,8 +177,9 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
     if (isPast) hash.remove(fields[at]);
     else hash.set(fields[at], fields[at + 1], expireAtMs ?? kept ?? NO_EXPIRY);
   }
-  context.notify("hash", "hset", argv[1]);
-  if (expireAtMs !== undefined) context.notify("hash", isPast ? "hdel" : "hexpire", argv[1]);
+  const names = fields.filter((_, at) => at % 2 === 0);
+  context.notifyFields("hset", argv[1], names);
+  if (expireAtMs !== undefined) context.notifyFields(isPast ? "hdel" : "hexpire", argv[1], names);
   if (hash.size === 0) context.notify("generic", "del", argv[1]);
   return 1;
 }

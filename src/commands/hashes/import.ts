@@ -99,7 +99,7 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
     return difference || (fields[a] < fields[b] ? -1 : 1);
   });
   for (const at of order) hash.set(fields[at], values[at], NO_EXPIRY);
-  context.notify("hash", "hset", key);
+  context.notifyFields("hset", key, fields);
   return OK;
 }
 

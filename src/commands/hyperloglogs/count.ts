@@ -184,6 +184,7 @@ export const hyperloglogCommands: readonly Command[] = [
     rewrite: fromVersion(5, verbatim),
   }),
   writeCommand("pfdebug", 3, guarded(pfdebug), {
+    denyOom: true,
     keys: SUBCOMMAND_KEY,
     rewrite: fromVersion(5, verbatim),
   }),

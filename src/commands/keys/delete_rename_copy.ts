@@ -81,9 +81,11 @@ function renamenx(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function renameKey(context: DataContext, from: Bytes, to: Bytes): void {
+  const before = context.typeToOverwrite(to);
   context.ops.rename(context.db, from, context.db, to);
   context.notify("generic", "rename_from", from);
   context.notify("generic", "rename_to", to);
+  context.notifyOverwritten(to, before);
 }
 
 /** COPY source destination [DB destination-db] [REPLACE] */
@@ -105,8 +107,10 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
   if (toDb === context.db && argv[1] === argv[2]) return SAME_OBJECT;
   if (context.find(argv[1]) === undefined) return 0;
   if (!replace && context.findInDatabase(toDb, argv[2]) !== undefined) return 0;
+  const before = context.typeToOverwrite(argv[2], toDb);
   context.ops.copy(context.db, argv[1], toDb, argv[2]);
   context.notify("generic", "copy_to", argv[2], toDb);
+  context.notifyOverwritten(argv[2], before, toDb);
   return 1;
 }
 

@@ -91,6 +91,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (value === undefined) return BAD_DATA;
   const unit = { seconds: false, relative: !options.absolute };
   const expireAtMs = ttl === 0 ? NO_EXPIRY : expiryTimeMs(ttl, unit, context) ?? NO_EXPIRY;
+  const before = context.typeToOverwrite(key);
   context.ops.del(context.db, key);
   if (context.isPast(expireAtMs)) {
     if (existed) context.notify("generic", "del", key);
@@ -100,6 +101,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (expireAtMs !== NO_EXPIRY) context.ops.setExpiry(context.db, key, expireAtMs);
   if (options.use !== undefined) context.ops.usage?.set(context.db, key, options.use);
   context.notify("generic", "restore", key);
+  context.notifyOverwritten(key, before);
   return OK;
 }
 

@@ -5,11 +5,13 @@ import {
   encodingLimits,
 } from "../../storage/collections/encoding_limits.ts";
 import { LISTPACK_EMPTY_BYTES, listpackBytes } from "../../storage/listpack_size.ts";
-import type { KeyRecord } from "../../storage/redis_operations.ts";
+import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { DataContext } from "../data_context.ts";
 
-/** Longer strings have the encoding "raw" in Redis. */
+/** Longer strings have the encoding "raw" in Redis 7. */
 export const EMBEDDED_BYTES_MAX = 44;
+/** In Redis 8 the limit is for the key and the value together. */
+const EMBEDDED_WITH_KEY_MAX = 41;
 
 /** The sizes that the values -1 to -5 of list-max-listpack-size stand for, in bytes. */
 const LISTPACK_SIZES = [4096, 8192, 16384, 32768, 65536];
@@ -17,7 +19,7 @@ const LISTPACK_SIZES = [4096, 8192, 16384, 32768, 65536];
 const COUNTED_LISTPACK_BYTES_MAX = 8192;
 
 /**
- * The encoding that Redis 7.2 would use. For a list or a set of words it follows from the elements
+ * The encoding that Redis 8.8 would use. For a list or a set of words it follows from the elements
  * alone: what became small again is a listpack at once, while Redis waits.
  */
 export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
@@ -30,10 +32,15 @@ export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord):
   if (hasNewNames && type === "set" && encoding !== "intset") {
     return isSmallSet(context, key, record) ? "listpack" : "hashtable";
   }
+  if (context.version >= 6 && type === "hash" && encoding === "listpack") {
+    const expires = context.ops.collection(context.db, key, "hash")?.nextExpiryMs !== NO_EXPIRY;
+    return expires ? "listpackex" : encoding;
+  }
   if (encoding !== undefined) return encoding;
   const { value } = record;
   if (parseInt64(value) !== undefined) return "int";
-  return value.length <= EMBEDDED_BYTES_MAX ? "embstr" : "raw";
+  const bytesMax = context.version >= 6 ? EMBEDDED_WITH_KEY_MAX - key.length : EMBEDDED_BYTES_MAX;
+  return value.length <= bytesMax ? "embstr" : "raw";
 }
 
 function limitsOf(context: DataContext): typeof encodingLimits {

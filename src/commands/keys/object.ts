@@ -11,7 +11,7 @@ import { helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { EMBEDDED_BYTES_MAX, encodingOf } from "./encoding.ts";
 
-/** Redis shares one object for each integer below this, and reports a fixed reference count. */
+/** Redis 7 shares one object for each integer below this, and reports a fixed reference count. */
 const SHARED_INTEGERS = 10_000;
 const SHARED_REFCOUNT = 2147483647;
 
@@ -65,6 +65,7 @@ function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
 function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return null;
+  if (context.version >= 6) return 1;
   // Policies that compare the use of keys need an object for each of them.
   if (context.isLocal && context.ops.usage?.use.isKept) return 1;
   const value = record.type === "string" && record.long === undefined

@@ -9,6 +9,7 @@ import { readCommand } from "../define.ts";
 import { globMatches, matchesAll } from "../glob.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
+import { parseInt64 } from "../../base/int64.ts";
 
 const COUNT_DEFAULT = 10;
 /**
@@ -18,6 +19,7 @@ const GAPS_MAX = 4096;
 /** The units of work for a key or an element that is compared with a pattern. */
 const PASSED_UNITS = 4;
 const UINT64_MAX = 18446744073709551615n;
+const NOT_OF_HASH = err("NOVALUES option can only be used in HSCAN");
 const INVALID_CURSOR = err("invalid cursor");
 
 /** KEYS pattern */
@@ -42,9 +44,9 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
  * it.
  */
 function scan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[1]);
+  const cursor = parseCursor(argv[1], context.version);
   if (cursor instanceof ErrorReply) return cursor;
-  const options = parseScanOptions(argv, 2, true);
+  const options = parseScanOptions(argv, 2, "keys", context.version);
   if (options instanceof ErrorReply) return options;
   if (context.version === 1) return scanUp(context, cursor, options);
   const { ops, db } = context;
@@ -128,6 +130,8 @@ function scanUp(context: DataContext, cursor: number, options: ScanOptions): Rep
 
 /** The options of SCAN, HSCAN, SSCAN and ZSCAN. */
 export interface ScanOptions {
+  /** NOVALUES of HSCAN, or NOSCORES of ZSCAN. */
+  namesOnly: boolean;
   count: number;
   /** Undefined when every name matches. */
   pattern: Bytes | undefined;
@@ -136,19 +140,20 @@ export interface ScanOptions {
   withTypes: boolean;
 }
 
-/**
- * Parses the options from argv[start] on. TYPE and WITHTYPE are accepted only if `typed` is set.
- */
+/** Parses the options from argv[start] on, for an iteration over keys or over a collection. */
 export function parseScanOptions(
   argv: readonly Bytes[],
   start: number,
-  typed: boolean,
+  over: "keys" | "hash" | "set" | "zset",
+  version: number,
 ): ScanOptions | ErrorReply {
+  const typed = over === "keys";
   const options: ScanOptions = {
     count: COUNT_DEFAULT,
     pattern: undefined,
     type: undefined,
     withTypes: false,
+    namesOnly: false,
   };
   for (let index = start; index < argv.length; index += 2) {
     if (typed && optionName(argv[index]) === "withtype") {
@@ -156,8 +161,14 @@ export function parseScanOptions(
       index--;
       continue;
     }
-    if (index + 1 === argv.length) return SYNTAX_ERROR;
     const name = optionName(argv[index]);
+    if (version >= 6 && (name === "novalues" || (name === "noscores" && over === "zset"))) {
+      if (name === "novalues" && over !== "hash") return NOT_OF_HASH;
+      options.namesOnly = true;
+      index--;
+      continue;
+    }
+    if (index + 1 === argv.length) return SYNTAX_ERROR;
     const value = argv[index + 1];
     if (name === "count") {
       const count = parseOffset(value);
@@ -178,12 +189,14 @@ export function parseScanOptions(
 
 /**
  * Parses a cursor as strtoul does: it accepts a sign, a minus wraps around, and the text ends at a
- * zero byte. Numbers beyond 2^53 are rounded, as no valid cursor is that large.
+ * zero byte. From version 6 on, as in Redis 8, spaces may precede it, but it may not be empty or a
+ * plain negative integer. Numbers beyond 2^53 are rounded, as no valid cursor is that large.
  */
-export function parseCursor(text: Bytes): number | ErrorReply {
-  const end = text.indexOf("\0");
-  const match = /^([+-]?)(\d+)$/.exec(end < 0 ? text : text.slice(0, end));
-  if (match === null) return end === 0 || text === "" ? 0 : INVALID_CURSOR;
+export function parseCursor(text: Bytes, version: number): number | ErrorReply {
+  const [line] = text.split("\0", 1);
+  if (version < 6 ? /^\s/.test(line) : (parseInt64(line) ?? 0) < 0) return INVALID_CURSOR;
+  const match = /^[ \t-\r]*([+-]?)(\d+)$/.exec(line);
+  if (match === null) return line === "" && version < 6 ? 0 : INVALID_CURSOR;
   const value = BigInt(match[2]);
   if (value > UINT64_MAX) return INVALID_CURSOR;
   return Number(match[1] === "-" ? BigInt.asUintN(64, -value) : value);

@@ -220,10 +220,19 @@ function linsert(context: DataContext, argv: readonly Bytes[]): Reply {
   return list.length;
 }
 
+/** -2^63, which has no positive counterpart. */
+const COUNT_TOO_LOW = "-9223372036854775808";
+const COUNT_OUT_OF_RANGE = err(
+  "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+);
+
 /** LREM key count element */
 function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
+  // A followed Redis 7.0 accepts it.
+  const isChecked = context.version >= 6 && !context.isFromSource;
+  if (isChecked && argv[2] === COUNT_TOO_LOW) return COUNT_OUT_OF_RANGE;
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   const limit = count === 0 ? list.length : Math.abs(count);
@@ -237,7 +246,7 @@ function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
 /** LREM on a missing key. */
 function lremNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
   if (context.find(argv[1]) !== undefined) return undefined;
-  return parseOffset(argv[2]) === undefined ? undefined : 0;
+  return parseOffset(argv[2]) === undefined || argv[2] === COUNT_TOO_LOW ? undefined : 0;
 }
 
 /** The commands on lists, except those of search.ts, move.ts and blocking.ts. */

@@ -125,7 +125,7 @@ export function formatDouble(value: number): Bytes {
 
 /** Formats a double as Redis 7.2 does: with about as few digits as tell it from others. */
 export function formatShortDouble(value: number): Bytes {
-  if (Object.is(value, -0)) return "-0";
+  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
   if (Number.isInteger(value) && Math.abs(value) <= 2 ** 62) return String(BigInt(value));
   const sign = value < 0 ? "-" : "";
   if (Math.abs(value) === Infinity) return `${sign}inf`;
@@ -167,7 +167,12 @@ function seventeenDigits(value: number): string {
   return last % 2 === 0 ? text : `${digits.slice(0, -1)}${last - 1}e${exponent}`;
 }
 
-/** Returns a double as a reply, in the form that clients have got since the first release. */
-export function doubleReply(value: number): Reply {
-  return new DoubleReply(formatDouble(value));
+/** Formats a double for a reply. Before version 6 of the state machine it had 17 digits. */
+export function replyText(value: number, version: number): Bytes {
+  return version >= 6 ? formatShortDouble(value) : formatDouble(value);
+}
+
+/** Returns a double as a reply. */
+export function doubleReply(value: number, version: number): Reply {
+  return new DoubleReply(replyText(value, version));
 }

@@ -16,7 +16,7 @@ import { type Command, countsAsWrite, type RunnableCommand } from "../command.ts
 import { OUT_OF_MEMORY } from "../deny_oom.ts";
 import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
-import { parseWait } from "../server/wait.ts";
+import { parseWait, parseWaitAof } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
 import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
 import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
@@ -59,6 +59,11 @@ const LOCAL_CALLS: ReadonlyMap<Bytes, LocalCall> = new Map<Bytes, LocalCall>([
   ["wait", (_calls, argv) => {
     const parsed = parseWait(argv);
     return parsed instanceof ErrorReply ? parsed : 0;
+  }],
+  // A write is on this node's disk before the script runs.
+  ["waitaof", (_calls, argv) => {
+    const parsed = parseWaitAof(argv);
+    return parsed instanceof ErrorReply ? parsed : [1, 0];
   }],
   ["select", (calls, argv) => calls.select(argv[1])],
   ["publish", (calls, argv) => calls.publish("channel", argv)],
@@ -135,9 +140,11 @@ export class ScriptCalls implements ScriptHost {
   }
 
   /** redis.acl_check_cmd */
-  mayCall(argv: readonly Bytes[]): boolean | undefined {
+  mayCall(argv: readonly Bytes[]): boolean | "wrong arity" | undefined {
     const command = this.#find(argv);
     if (command === undefined) return undefined;
+    const fits = this.version < 6 || this.#commands.arityFits(command.arity, argv.length);
+    if (!fits) return "wrong arity";
     return command.path === "container" || this.#denial(command, argv) === undefined;
   }
 
@@ -234,19 +241,20 @@ export class ScriptCalls implements ScriptHost {
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
     const { isReplica, isFromSource } = this.#context;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
-    const isHeldBack = this.#context.isFull && !this.#hasWritten && command.denyOom;
+    const addsData = command.denyOom && (this.version >= 6 || command.name !== "pfdebug");
+    const isHeldBack = this.#context.isFull && !this.#hasWritten && addsData;
     return isHeldBack ? OUT_OF_MEMORY : undefined;
   }
 
   #runAllowed(command: RunnableCommand, argv: readonly Bytes[]): Reply {
     this.#context.ops.work?.step();
     if (command.path === "local") return LOCAL_CALLS.get(command.name)!(this, argv);
-    if (command.waiting?.type === "stream" && command.waiting.mayWait(argv)) {
+    if (this.version < 6 && command.waiting?.type === "stream" && command.waiting.mayWait(argv)) {
       return errQuoting(
         `${quoted(argv[0])} command is not allowed with BLOCK option from scripts`,
       );
     }
-    if (command.path === "read") this.#context.scriptHasRead = true;
+    if (command.path === "read") this.#context.onScriptRead?.(command, argv);
     else this.#hasWritten = this.#isWrite = true;
     return runNoted(this.#context, command, argv);
   }

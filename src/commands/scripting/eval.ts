@@ -17,9 +17,10 @@ import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
-import { parseHead, type ScriptHead } from "./source.ts";
+import { atVersion, parseHead, type ScriptHead } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
+import { since } from "../since.ts";
 
 const NO_SCRIPT = new ErrorReply("NOSCRIPT No matching script. Please use EVAL.");
 export const NOT_BUSY = new ErrorReply("NOTBUSY No scripts in execution right now.");
@@ -49,10 +50,10 @@ export function surroundingsOf(context: DataContext): ScriptSurroundings {
 function replyOf(
   outcome: ScriptOutcome,
   name: Bytes,
-  { observedErrors: calledErrors, unitsMax }: ScriptCalls,
+  { observedErrors: calledErrors, unitsMax, version }: ScriptCalls,
 ): Reply {
   const { kind, bytes } = outcome;
-  if (kind === "done") return decodeFromScript(bytes, calledErrors);
+  if (kind === "done") return decodeFromScript(bytes, calledErrors, version);
   if (kind === "error") {
     const { text } = decodeFromScript(bytes) as ErrorReply;
     return errQuoting(`Error running script ${name}, ${text}`);
@@ -63,7 +64,8 @@ function replyOf(
     return err(`Script stopped after ${unitsMax} units of work.${where}`);
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
-  const text = (message + where).replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ");
+  const reason = message === "" && version >= 6 ? "ERR unknown error" : message;
+  const text = (reason + where).replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ");
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
 
@@ -96,7 +98,7 @@ function ofText(context: DataContext, text: Bytes, isRead: boolean): Found | Err
   if (head instanceof ErrorReply) return head;
   const source = sourceOf(sha1, text, head);
   if ((isRead ? surroundings.findToRead(sha1) : surroundings.table.find(sha1)) === undefined) {
-    const error = compileError(surroundings, source);
+    const error = compileError(surroundings, atVersion(source, context.version));
     if (error !== undefined) return error;
     if (isRead) surroundings.keepToRead(sha1, text);
     else surroundings.table.add(sha1, text);
@@ -141,7 +143,13 @@ export function runLua(
   const args = argv.slice(3 + keyCount);
   const { db } = context;
   context.isInScript = true;
-  const outcome = surroundings.engine.run(source, keys, args, calls, isFunction ? name : undefined);
+  const outcome = surroundings.engine.run(
+    atVersion(source, context.version),
+    keys,
+    args,
+    calls,
+    isFunction ? name : undefined,
+  );
   context.isInScript = false;
   context.db = db;
   calls.ended(outcome.bytes.length);
@@ -193,6 +201,11 @@ function exists(context: DataContext, argv: readonly Bytes[]): Reply {
   return argv.slice(2).map((sha1) => table.find(sha1.toLowerCase()) === undefined ? 0 : 1);
 }
 
+/** SCRIPT SHOW sha1, of Valkey */
+function show(context: DataContext, argv: readonly Bytes[]): Reply {
+  return surroundingsOf(context).findToRead(argv[2].toLowerCase()) ?? NO_SCRIPT;
+}
+
 /** SCRIPT FLUSH [ASYNC|SYNC] */
 function flush(context: DataContext, argv: readonly Bytes[]): Reply {
   const mode = argv.length === 3 ? optionName(argv[2]) : "sync";
@@ -225,6 +238,8 @@ const HELP_LINES = [
   "    Kill the currently executing Lua script.",
   "LOAD <script>",
   "    Load a script into the scripts cache without executing it.",
+  "SHOW <sha1>",
+  "    Return the text of a script in the scripts cache.",
 ];
 
 /** EVAL and its variants. A script is one command in the log, or a read with the _RO variants. */
@@ -262,6 +277,7 @@ export function scriptCommands(commands: CommandTable): readonly Command[] {
           noScript: true,
         }),
       ],
+      ["show", since(6, readCommand("script|show", 3, show, { noScript: true }))],
       ["exists", readCommand("script|exists", -3, exists, { noScript: true })],
       [
         "flush",

@@ -26,7 +26,7 @@ function load(context: DataContext, argv: readonly Bytes[]): Reply {
     if (optionName(option) !== "replace") return errQuoting(`Unknown option given: ${option}`);
     replaces = true;
   }
-  return surroundingsOf(context).libraries.load(argv[argv.length - 1], replaces);
+  return surroundingsOf(context).libraries.load(argv[argv.length - 1], replaces, context.version);
 }
 
 /** FUNCTION DELETE library-name */
@@ -108,7 +108,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!hasRightFooter(context, argv[2])) return WRONG_FOOTER;
   const codes = readCodes(argv[2].slice(0, -FOOTER_BYTES));
   if (codes instanceof ErrorReply) return codes;
-  return surroundingsOf(context).libraries.restore(codes, policy) ?? OK;
+  return surroundingsOf(context).libraries.restore(codes, policy, context.version) ?? OK;
 }
 
 function readCodes(payload: Bytes): Bytes[] | ErrorReply {
@@ -157,7 +157,6 @@ const HELP_LINES = [
   "    Return general information on all the libraries:",
   "    * Library name",
   "    * The engine used to run the Library",
-  "    * Library description",
   "    * Functions list",
   "    * Library code (if WITHCODE is given)",
   "    It also possible to get only function that matches a pattern using LIBRARYNAME argument.",

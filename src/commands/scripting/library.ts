@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { LIBRARIES_BYTES_MAX } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX, STATE_VERSION_NEWEST } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
@@ -8,6 +8,7 @@ import { sha1Hex } from "../../scripting/lua_module.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { errQuoting } from "../help.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
+import { atVersion } from "./source.ts";
 
 /** A function that a library has registered. */
 export interface LibraryFunction {
@@ -101,6 +102,7 @@ function readLibrary(
   engine: LuaEngine,
   code: Bytes,
   isTaken: (name: Bytes) => boolean,
+  version: number,
 ): Library | ErrorReply {
   const head = parseHead(code);
   if (head instanceof ErrorReply) return head;
@@ -108,7 +110,7 @@ function readLibrary(
   if (isTaken(name)) return err(`Library '${name}' already exists`);
   const id = `library ${sha1Hex(code)}`;
   const source: LuaSource = { id, kind: "library", text: code.slice(length) };
-  const functions = functionsOf(engine.compile(source));
+  const functions = functionsOf(engine.compile(atVersion(source, version)));
   return functions instanceof ErrorReply ? functions : { name, code, source, functions };
 }
 
@@ -190,12 +192,13 @@ export class Libraries {
   }
 
   /** Adds the library in this code. Returns its name, or Redis's error. */
-  load(code: Bytes, replaces: boolean): Bytes | ErrorReply {
+  load(code: Bytes, replaces: boolean, version: number): Bytes | ErrorReply {
     const set = this.#libraries;
     const library = readLibrary(
       this.#engine(),
       code,
       (name) => !replaces && set.byName.has(name),
+      version,
     );
     if (library instanceof ErrorReply) return library;
     const old = set.byName.get(library.name);
@@ -207,10 +210,14 @@ export class Libraries {
   }
 
   /** Adds the libraries of all codes, or none of them. `policy` is that of FUNCTION RESTORE. */
-  restore(codes: readonly Bytes[], policy: "flush" | "append" | "replace"): ErrorReply | undefined {
+  restore(
+    codes: readonly Bytes[],
+    policy: "flush" | "append" | "replace",
+    version: number,
+  ): ErrorReply | undefined {
     const added = new LibrarySet();
     for (const code of codes) {
-      const library = readLibrary(this.#engine(), code, (name) => added.byName.has(name));
+      const library = readLibrary(this.#engine(), code, (name) => added.byName.has(name), version);
       if (library instanceof ErrorReply) return library;
       const error = added.collision(library);
       if (error !== undefined) return error;
@@ -261,7 +268,7 @@ export class Libraries {
     this.#positions = new Map();
     this.#last = this.#bytes = 0;
     for (const [position, code] of this.#table.rows) {
-      const library = readLibrary(this.#engine(), code, () => false);
+      const library = readLibrary(this.#engine(), code, () => false, STATE_VERSION_NEWEST);
       assert(!(library instanceof ErrorReply), "a library that was loaded can be loaded again");
       set.add(library);
       this.#positions.set(library, position);

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import { errQuoting } from "../help.ts";
+import type { LuaSource } from "../../scripting/lua_engine.ts";
 
 /** The options in the first line of a script. */
 export interface ScriptHead {
@@ -56,4 +57,9 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
     }
   }
   return { hasShebang: true, isReadOnly, allowsFull, length };
+}
+
+/** Returns the code as it is compiled and run at this version of the state machine. */
+export function atVersion(source: LuaSource, version: number): LuaSource {
+  return version >= 6 ? source : { ...source, hasOldApi: true };
 }

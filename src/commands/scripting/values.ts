@@ -18,7 +18,8 @@ import {
 } from "../../resp/reply.ts";
 import { flattened } from "../../resp/contents.ts";
 import { sized, uint32 } from "../../scripting/lua_engine.ts";
-import { formatDouble } from "../numbers/double.ts";
+import { replyText } from "../numbers/double.ts";
+import { STATE_VERSION_NEWEST } from "../../constants.ts";
 
 const double = new Float64Array(1);
 const doubleBytes = new Uint8Array(double.buffer);
@@ -93,8 +94,12 @@ function doubleOf(text: Bytes): number {
  * Decodes a script's result, in the format of `encodeForScript`, to a reply. `calledErrors`: the
  * texts of errors that came from commands that the script called.
  */
-export function decodeFromScript(bytes: Bytes, calledErrors?: ReadonlySet<Bytes>): Reply {
-  return new Decoder(bytes, calledErrors).reply();
+export function decodeFromScript(
+  bytes: Bytes,
+  calledErrors?: ReadonlySet<Bytes>,
+  version = STATE_VERSION_NEWEST,
+): Reply {
+  return new Decoder(bytes, calledErrors, version).reply();
 }
 
 /** Decodes a sequence of strings, each with its tag. */
@@ -130,9 +135,11 @@ function lineOf(text: Bytes): Bytes {
 class Decoder {
   readonly #bytes: Bytes;
   readonly #calledErrors: ReadonlySet<Bytes> | undefined;
+  readonly #version: number;
   #at = 0;
 
-  constructor(bytes: Bytes, calledErrors?: ReadonlySet<Bytes>) {
+  constructor(bytes: Bytes, calledErrors?: ReadonlySet<Bytes>, version = STATE_VERSION_NEWEST) {
+    this.#version = version;
     this.#bytes = bytes;
     this.#calledErrors = calledErrors;
   }
@@ -158,7 +165,7 @@ class Decoder {
         return this.#error(this.#sized());
       case ",": {
         const value = this.#double();
-        return new DoubleReply(Number.isNaN(value) ? "nan" : formatDouble(value));
+        return new DoubleReply(Number.isNaN(value) ? "nan" : replyText(value, this.#version));
       }
       case "(":
         return new BigNumberReply(this.#sized().replace(/[\r\n]/g, " "));

@@ -15,7 +15,7 @@ import { optionName } from "../parse.ts";
 import { moduleCommand } from "./module.ts";
 import { replicationCommands } from "./replication.ts";
 import { hotKeysCommand } from "./hot_keys.ts";
-import { slowLogCommand } from "./slowlog.ts";
+import { commandLogCommand, slowLogCommand } from "./slowlog.ts";
 import { time } from "./time.ts";
 import { wait, waitAof } from "./wait.ts";
 
@@ -91,7 +91,7 @@ export const serverCommands: readonly Command[] = [
   localCommand("lolwut", -1, lolwut),
   localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
   localCommand("wait", 3, wait, { inScriptsSince: 2 }),
-  localCommand("waitaof", 4, waitAof),
+  localCommand("waitaof", 4, waitAof, { inScriptsSince: 6 }),
   localCommand("role", 1, role),
   localCommand("monitor", 1, monitor, { noHttp: true }),
   localCommand("lastsave", 1, lastSave),
@@ -107,6 +107,7 @@ export const serverCommands: readonly Command[] = [
   configCommand,
   moduleCommand,
   slowLogCommand,
+  commandLogCommand,
   hotKeysCommand,
   latencyCommand,
   memoryCommand,

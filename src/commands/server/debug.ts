@@ -10,6 +10,7 @@ import {
   OK,
   PushReply,
   type Reply,
+  SequenceReply,
   SetReply,
   VerbatimReply,
 } from "../../resp/reply.ts";
@@ -37,10 +38,10 @@ const PROTOCOL_SAMPLES: Readonly<Record<string, Reply>> = {
     new MapReply([["key-popularity", ["key:123", 90]]]),
     "Some real reply following the attribute",
   ),
-  push: new AnnouncedReply(
-    new PushReply(["server-cpu-usage", 42]),
+  push: new SequenceReply([
     "Some real reply following the push reply",
-  ),
+    new PushReply(["server-cpu-usage", 42]),
+  ]),
   bignum: new BigNumberReply("1234567999999999999999999999999999999"),
   true: new BooleanReply(true),
   false: new BooleanReply(false),

@@ -41,7 +41,7 @@ export interface ReportSources {
 const OFF = "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this Redis " +
   'instance. You may use "CONFIG SET latency-monitor-threshold <milliseconds>." in order to ' +
   "enable it. If we weren't in a deep space mission I'd suggest to take a look at " +
-  "https://redis.io/topics/latency-monitor.\n";
+  "https://redis.io/docs/latest/operate/oss_and_stack/management/optimization/latency-monitor.\n";
 const BEGIN = "Dave, I have observed latency spikes in this Redis instance. You don't mind " +
   "talking about it, do you Dave?\n\n";
 

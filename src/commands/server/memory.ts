@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { MapReply, OK, type Reply, VerbatimReply } from "../../resp/reply.ts";
+import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from "../../resp/reply.ts";
 import { localContainer } from "../define_local.ts";
-import { doubleReply } from "../numbers/double.ts";
+import { formatShortDouble } from "../numbers/double.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { memoryUsage } from "../keys/object.ts";
@@ -15,8 +15,11 @@ const BEFORE_DATABASES: readonly (readonly [name: string, infoName: string])[] =
   ["total.allocated", "used_memory"],
   ["startup.allocated", "used_memory_startup"],
   ["replication.backlog", "mem_replication_backlog"],
+  ["replica.fullsync.buffer", "mem_replica_full_sync_buffer"],
   ["clients.slaves", "mem_clients_slaves"],
   ["clients.normal", "mem_clients_normal"],
+  ["clients.normal.shared", "mem_clients_normal_shared"],
+  ["clients.normal.unshared", "mem_clients_normal_unshared"],
   ["cluster.links", "mem_cluster_links"],
   ["aof.buffer", "mem_aof_buffer"],
   ["lua.caches", "used_memory_scripts"],
@@ -38,8 +41,12 @@ function stats({ node }: LocalContext): Reply {
   return new MapReply([
     ...BEFORE_DATABASES.map(([name, infoName]): [Bytes, Reply] => [name, figure(infoName)]),
     ["functions.caches", 0],
+    ["script.VMs", figure("used_memory_vm_total")],
     ...databases.map(([name]): [Bytes, Reply] => [`db.${name.slice(2)}`, NO_TABLES]),
+    ["overhead.db.hashtable.lut", 0],
+    ["overhead.db.hashtable.rehashing", 0],
     ["overhead.total", figure("used_memory_overhead")],
+    ["db.dict.rehashing.count", 0],
     ["keys.count", keys],
     ["keys.bytes-per-key", keys === 0 ? 0 : Math.floor(net / keys)],
     ["dataset.bytes", data],
@@ -48,13 +55,14 @@ function stats({ node }: LocalContext): Reply {
     ["allocator.allocated", allocated],
     ["allocator.active", active],
     ["allocator.resident", resident],
+    ["allocator.muzzy", 0],
     ["allocator-fragmentation.ratio", ratio(active, allocated)],
     ["allocator-fragmentation.bytes", active - allocated],
     ["allocator-rss.ratio", ratio(resident, active)],
     ["allocator-rss.bytes", resident - active],
     ["rss-overhead.ratio", ratio(1, 1)],
     ["rss-overhead.bytes", 0],
-    ["fragmentation", doubleReply(figure("mem_fragmentation_ratio"))],
+    ["fragmentation", new DoubleReply(formatShortDouble(figure("mem_fragmentation_ratio")))],
     ["fragmentation.bytes", figure("mem_fragmentation_bytes")],
     ["rss.allocated", resident],
   ]);
@@ -63,11 +71,10 @@ function stats({ node }: LocalContext): Reply {
 const NO_TABLES = new MapReply([
   ["overhead.hashtable.main", 0],
   ["overhead.hashtable.expires", 0],
-  ["overhead.hashtable.slot-to-keys", 0],
 ]);
 
 function ratio(part: number, whole: number): Reply {
-  return doubleReply(part / Math.max(1, whole));
+  return new DoubleReply(formatShortDouble(part / Math.max(1, whole)));
 }
 
 function mallocStats(): Reply {

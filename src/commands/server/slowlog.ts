@@ -1,30 +1,55 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, OK, type Reply } from "../../resp/reply.ts";
-import { localContainer } from "../define_local.ts";
+import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { localContainer, type LocalRun } from "../define_local.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
-import type { LocalContext, SlowLogEntry } from "../local_context.ts";
-import { parseOffset } from "../parse.ts";
+import { type CommandLogView, type LocalContext, type SlowLogEntry } from "../local_context.ts";
+import { optionName, parseOffset } from "../parse.ts";
 
-const ENTRIES_DEFAULT = 10;
-/** SLOWLOG GET [count]; -1: all entries. */
+const COUNT_DEFAULT = "10";
+const BAD_COUNT = err("count should be greater than or equal to -1");
+const BAD_TYPE = err("type should be one of the following: slow, large-request, large-reply");
+
+/** SLOWLOG GET [count] */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return unknownSubcommandOrArity("slowlog", argv[1]);
-  let count = ENTRIES_DEFAULT;
-  if (argv.length > 2) {
-    const parsed = parseOffset(argv[2]);
-    if (parsed === undefined || parsed < -1) {
-      return err("count should be greater than or equal to -1");
-    }
-    count = parsed === -1 ? Infinity : parsed;
-  }
-  return node.slowLog.entries.slice(0, count).map(entryReply);
+  const entries = latest(node.slowLog, argv[2] ?? COUNT_DEFAULT);
+  if (entries instanceof ErrorReply) return entries;
+  return entries.map(entryReply);
 }
 
-function entryReply(entry: SlowLogEntry): Reply {
+/** Returns so many of the latest entries; -1: all. */
+function latest(log: CommandLogView, countText: Bytes): readonly SlowLogEntry[] | ErrorReply {
+  const count = parseOffset(countText);
+  if (count === undefined || count < -1) return BAD_COUNT;
+  return count === -1 ? log.entries : log.entries.slice(0, count);
+}
+
+function reset(log: CommandLogView): Reply {
+  log.reset();
+  return OK;
+}
+
+/** A subcommand of COMMANDLOG, whose last argument names the log. */
+function onLog(run: (log: CommandLogView, argv: readonly Bytes[]) => Reply): LocalRun {
+  return ({ node }, argv) => {
+    const type = optionName(argv[argv.length - 1]);
+    if (type === "slow") return run(node.slowLog, argv);
+    if (type === "large-request") return run(node.largeCommands.requests, argv);
+    return type === "large-reply" ? run(node.largeCommands.replies, argv) : BAD_TYPE;
+  };
+}
+
+/** COMMANDLOG GET count type */
+function getOfType(log: CommandLogView, argv: readonly Bytes[]): Reply {
+  const entries = latest(log, argv[2]);
+  return entries instanceof ErrorReply ? entries : entries.map(entryReply);
+}
+
+function entryReply(entry: SlowLogEntry): readonly Reply[] {
   return [
     entry.id,
     Math.floor(entry.atMs / 1000),
-    Math.floor(entry.durationUs),
+    entry.amount,
     entry.argv,
     entry.remoteAddress,
     entry.clientName,
@@ -47,9 +72,24 @@ const HELP_LINES = [
 export const slowLogCommand = localContainer("slowlog", [
   ["get", -2, get],
   ["len", 2, ({ node }) => node.slowLog.entries.length],
-  ["reset", 2, ({ node }) => {
-    node.slowLog.reset();
-    return OK;
-  }],
+  ["reset", 2, ({ node }) => reset(node.slowLog)],
   ["help", 2, () => helpReply("SLOWLOG", HELP_LINES)],
+]);
+
+const COMMAND_LOG_HELP_LINES = [
+  "GET <count> <type>",
+  "    Return the latest <count> entries (-1: all). <type> is SLOW, LARGE-REQUEST or LARGE-REPLY.",
+  "    An entry has: id, timestamp, microseconds or bytes, arguments, client address, client name.",
+  "LEN <type>",
+  "    Return the number of entries of that log.",
+  "RESET <type>",
+  "    Remove all entries of that log.",
+];
+
+/** The command COMMANDLOG of Valkey. */
+export const commandLogCommand = localContainer("commandlog", [
+  ["get", 4, onLog(getOfType)],
+  ["len", 3, onLog((log) => log.entries.length)],
+  ["reset", 3, onLog(reset)],
+  ["help", 2, () => helpReply("COMMANDLOG", COMMAND_LOG_HELP_LINES)],
 ]);

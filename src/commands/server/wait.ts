@@ -16,6 +16,18 @@ export function parseWait(argv: readonly Bytes[]): WaitArguments | ErrorReply {
   return timeoutMs instanceof ErrorReply ? timeoutMs : { wanted, timeoutMs };
 }
 
+/** Parses the arguments of WAITAOF. */
+export function parseWaitAof(argv: readonly Bytes[]): WaitArguments | ErrorReply {
+  const local = parseOffset(argv[1]);
+  if (local === undefined) return NOT_INTEGER;
+  if (local < 0 || local > 1) return err("value is out of range, value must between 0 and 1");
+  const wanted = parseOffset(argv[2]);
+  if (wanted === undefined) return NOT_INTEGER;
+  if (wanted < 0) return err("value is out of range, must be positive");
+  const timeoutMs = parseWaitTimeout(argv[3]);
+  return timeoutMs instanceof ErrorReply ? timeoutMs : { wanted, timeoutMs };
+}
+
 function parseWaitTimeout(text: Bytes): number | ErrorReply {
   const timeoutMs = parseOffset(text);
   if (timeoutMs === undefined) return err("timeout is not an integer or out of range");
@@ -43,14 +55,8 @@ export function waitAof(
   { node, client }: LocalContext,
   argv: readonly Bytes[],
 ): Reply | Promise<Reply> {
-  const local = parseOffset(argv[1]);
-  if (local === undefined) return NOT_INTEGER;
-  if (local < 0 || local > 1) return err("value is out of range, value must between 0 and 1");
-  const wanted = parseOffset(argv[2]);
-  if (wanted === undefined) return NOT_INTEGER;
-  if (wanted < 0) return err("value is out of range, must be positive");
-  const timeoutMs = parseWaitTimeout(argv[3]);
-  if (timeoutMs instanceof ErrorReply) return timeoutMs;
-  return node.waitForReplicas(client, wanted, timeoutMs)
+  const parsed = parseWaitAof(argv);
+  if (parsed instanceof ErrorReply) return parsed;
+  return node.waitForReplicas(client, parsed.wanted, parsed.timeoutMs)
     .then((count) => count instanceof ErrorReply ? count : [1, count]);
 }

@@ -58,12 +58,13 @@ function stored(event: Bytes, combination: Combination): DataRun {
     const sets = setsAt(context, argv.slice(2));
     if (sets instanceof ErrorReply) return sets;
     const result = combineSets(combination, sets);
-    const wasThere = context.find(argv[1]) !== undefined;
+    const before = context.find(argv[1])?.type;
     context.ops.del(context.db, argv[1]);
     if (result.length > 0) {
       context.ops.edit(context.db, argv[1], "set").assign(result);
+      context.notifyOverwritten(argv[1], before);
       context.notify("set", event, argv[1]);
-    } else if (wasThere) context.notify("generic", "del", argv[1]);
+    } else if (before !== undefined) context.notify("generic", "del", argv[1]);
     return result.length;
   };
 }

@@ -145,7 +145,7 @@ function sortByNumber(
   const weights = new Float64Array(elements.length);
   for (let at = 0; at < elements.length; at++) {
     const text = by === undefined ? elements[at] : lookUp(context, by, elements[at]);
-    const weight = text === null ? 0 : weightOf(text);
+    const weight = text === null ? 0 : weightOf(context, text);
     if (weight === undefined) return NOT_DOUBLE;
     weights[at] = weight;
   }
@@ -253,10 +253,11 @@ function sortWith(canStore: boolean) {
       ? elements
       : elements.flatMap((element) => gets.map((pattern) => got(context, pattern, element)));
     if (store === undefined) return found;
-    const wasThere = context.find(store) !== undefined;
+    const before = context.find(store)?.type;
     storeList(context, store, found.map((value) => value ?? ""));
+    context.notifyOverwritten(store, before);
     if (found.length > 0) context.notify("list", "sortstore", store);
-    else if (wasThere) context.notify("generic", "del", store);
+    else if (before !== undefined) context.notify("generic", "del", store);
     return found.length;
   };
 }

@@ -38,11 +38,17 @@ function fieldOf(context: DataContext, key: Bytes, field: Bytes): Bytes | null {
   return findField(context, hash, field)?.value ?? null;
 }
 
+/** Parses the number to sort an element by. Undefined when it is no number. */
+export function weightOf({ version, isFromSource }: DataContext, text: Bytes): number | undefined {
+  if (version < 6) return weightOfRedis7(text);
+  return parseDouble(text) ?? (isFromSource ? weightOfRedis7(text) : undefined);
+}
+
 /**
- * Parses the number to sort an element by, as strtod does. The whole C string must be a number, and
- * an empty one is 0. Undefined when it is not a number or is out of a double's range.
+ * Parses a weight as strtod does. The whole C string must be a number, and an empty one is 0.
+ * Undefined when it is not a number or is out of a double's range.
  */
-export function weightOf(text: Bytes): number | undefined {
+function weightOfRedis7(text: Bytes): number | undefined {
   const plain = parseDigits(text);
   if (plain !== undefined) return plain;
   const line = cString(text);

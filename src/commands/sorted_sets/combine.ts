@@ -42,13 +42,15 @@ interface Form {
 interface Options {
   readonly weights: readonly number[] | undefined;
   readonly aggregate: Aggregate;
+  /** AGGREGATE COUNT: every member counts as if its score were 1. */
+  readonly ignoresScores: boolean;
   readonly withScores: boolean;
   /** 0: no limit. */
   readonly limit: number;
 }
 
 /**
- * ZUNION|ZINTER|ZDIFF numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]
+ * ZUNION|ZINTER|ZDIFF numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT]
  * [WITHSCORES]; the STORE variants have a destination before numkeys; ZINTERCARD … [LIMIT limit].
  */
 function combined(form: Form): DataRun {
@@ -61,7 +63,7 @@ function combined(form: Form): DataRun {
     const optionsAt = countAt + 1 + keyCount;
     const inputs = argv.slice(countAt + 1, optionsAt).map((key) => findInput(context, key));
     if (inputs.includes(WRONG_TYPE)) return WRONG_TYPE;
-    const options = parseOptions(argv, optionsAt, keyCount, form);
+    const options = parseOptions(argv, optionsAt, keyCount, form, context.version);
     if (options instanceof ErrorReply) return options;
     const sources = inputs.map((input, i) => sourceOf(input, options.weights?.[i] ?? 1));
     if (form.result === "store" && context.version < 2) {
@@ -92,10 +94,11 @@ function sourceOf(input: Input, weight: number): Source {
 function combineSources(
   operation: Combination,
   sources: readonly Source[],
-  { aggregate, limit }: Options,
+  { aggregate, ignoresScores, limit }: Options,
 ): CombinedElement[] {
   const sorted = operation === "diff" ? sources : bySize(sources);
-  const weighted = (input: number, score: number) => sorted[input].weight * score;
+  const weighted = (input: number, score: number) =>
+    sorted[input].weight * (ignoresScores ? 1 : score);
   const score: ScoreRule = {
     first: (input, score) => numberOrZero(weighted(input, score)),
     next: (total, input, score) => {
@@ -112,11 +115,13 @@ function parseOptions(
   start: number,
   keyCount: number,
   { operation, result }: Form,
+  version: number,
 ): Options | ErrorReply {
   const isWeighted = operation !== "diff" && result !== "count";
   const options = {
     weights: undefined as number[] | undefined,
     aggregate: AGGREGATES.sum,
+    ignoresScores: false,
     withScores: false,
     limit: 0,
   };
@@ -130,7 +135,9 @@ function parseOptions(
         options.weights.push(weight);
       }
     } else if (isWeighted && name === "aggregate" && i + 1 < argv.length) {
-      const aggregate = optionName(argv[++i]);
+      const word = optionName(argv[++i]);
+      options.ignoresScores = word === "count" && version >= 6;
+      const aggregate = options.ignoresScores ? "sum" : word;
       if (!Object.hasOwn(AGGREGATES, aggregate)) return SYNTAX_ERROR;
       options.aggregate = AGGREGATES[aggregate];
     } else if (result === "reply" && name === "withscores") {
@@ -146,13 +153,18 @@ function parseOptions(
   return options;
 }
 
+/** Whether a request that stores has AGGREGATE COUNT. */
+function aggregatesByCount(argv: readonly Bytes[]): boolean {
+  const count = parseOffset(argv[2]) ?? 0;
+  return count > 0 && hasWord(argv, 3 + count, /^count$/i);
+}
+
 /** ZUNIONSTORE and ZINTERSTORE. A sum of three scores depends on their order, which servers choose. */
 function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
   const count = Number(argv[2]);
   const aggregate = argv.slice(3 + count).findLast((word) => /^(sum|min|max|count)$/i.test(word));
   const kind = aggregate?.toLowerCase() ?? "sum";
-  const isKnown = !hasWord(argv, 3 + count, /^count$/i);
-  return isKnown && (kind !== "sum" || count <= 2) ? [argv] : undefined;
+  return !aggregatesByCount(argv) && (kind !== "sum" || count <= 2) ? [argv] : undefined;
 }
 
 /** The commands on several sorted sets. */
@@ -171,6 +183,7 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
         keys: FIRST_KEY,
         denyOom: true,
         copiesData: "always",
+        needsVersion: (argv) => aggregatesByCount(argv) ? 6 : 1,
         rewrite: fromVersion(5, operation === "diff" ? verbatim : rewriteStore),
       },
     ),

@@ -12,7 +12,13 @@ import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
-import { doubleReply, formatCompactDouble, formatDouble, parseDouble } from "../numbers/double.ts";
+import {
+  doubleReply,
+  formatCompactDouble,
+  formatDouble,
+  formatShortDouble,
+  parseDouble,
+} from "../numbers/double.ts";
 import { globMatches } from "../glob.ts";
 import { optionName } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
@@ -130,7 +136,7 @@ export function addMembers(
     }
     if (options.incr) {
       if (added + updated > 0) context.notify("zset", "zincr", key);
-      return isWanted ? doubleReply(score) : null;
+      return isWanted ? doubleReply(score, context.version) : null;
     }
   }
   if (added + updated > 0) context.notify("zset", "zadd", key);
@@ -169,19 +175,23 @@ function zcard(context: DataContext, argv: readonly Bytes[]): Reply {
 /** ZSCORE key member */
 function zscore(context: DataContext, argv: readonly Bytes[]): Reply {
   const zset = context.read(argv[1], "zset");
-  return zset instanceof ErrorReply ? zset : scoreReply(zset, argv[2]);
+  return zset instanceof ErrorReply ? zset : scoreReply(context, zset, argv[2]);
 }
 
 /** ZMSCORE key member [member ...] */
 function zmscore(context: DataContext, argv: readonly Bytes[]): Reply {
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
-  return argv.slice(2).map((member) => scoreReply(zset, member));
+  return argv.slice(2).map((member) => scoreReply(context, zset, member));
 }
 
-function scoreReply(zset: SortedSetOperations | undefined, member: Bytes): Reply {
+function scoreReply(
+  { version }: DataContext,
+  zset: SortedSetOperations | undefined,
+  member: Bytes,
+): Reply {
   const score = zset?.score(member);
-  return score === undefined ? null : doubleReply(score);
+  return score === undefined ? null : doubleReply(score, version);
 }
 
 /** ZRANK|ZREVRANK key member [WITHSCORE] */
@@ -195,30 +205,33 @@ function zrank(reverse: boolean): DataRun {
     const ascending = zset?.rank(argv[2]);
     if (zset === undefined || ascending === undefined) return withScore ? NIL_ARRAY : null;
     const rank = reverse ? zset.size - 1 - ascending : ascending;
-    return withScore ? [rank, scoreReply(zset, argv[2])] : rank;
+    return withScore ? [rank, scoreReply(context, zset, argv[2])] : rank;
   };
 }
 
-/** ZSCAN key cursor [MATCH pattern] [COUNT count] */
+/** ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES] */
 function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[2]);
+  const cursor = parseCursor(argv[2], context.version);
   if (cursor instanceof ErrorReply) return cursor;
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined) return ["0", []];
-  const options = parseScanOptions(argv, 3, false);
+  const options = parseScanOptions(argv, 3, "zset", context.version);
   if (options instanceof ErrorReply) return options;
   const compact = compactMembers(zset);
   const page = compact === undefined
     ? elementsAt(context, cursor, options.count, zset)
     : { cursor: "0", found: compact };
-  const format = compact === undefined ? formatDouble : formatCompactDouble;
+  // Redis shows 17 digits for a large sorted set, here alone.
+  const compactFormat = context.version >= 6 ? formatShortDouble : formatCompactDouble;
+  const format = compact === undefined ? formatDouble : compactFormat;
   const found: Bytes[] = [];
   for (const member of page.found) {
     if (options.pattern !== undefined && !globMatches(options.pattern, member, context.ops.work)) {
       continue;
     }
-    found.push(member, format(zset.score(member) ?? 0));
+    if (options.namesOnly) found.push(member);
+    else found.push(member, format(zset.score(member) ?? 0));
   }
   return [page.cursor, found];
 }

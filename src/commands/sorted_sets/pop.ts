@@ -46,7 +46,9 @@ export function popMembers(
       ? zset.range(0, count - 1)
       : zset.range(Math.max(0, zset.size - count), zset.size - 1, true),
   ];
-  const popped = members.map(({ name, score }) => [name, doubleReply(score)] as const);
+  const popped = members.map(({ name, score }) =>
+    [name, doubleReply(score, context.version)] as const
+  );
   for (const { name } of members) zset.remove(name);
   if (popped.length > 0) notifyRemoved(context, key, `zpop${end}`, zset);
   return popped;

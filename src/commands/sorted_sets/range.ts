@@ -85,7 +85,7 @@ export function membersReply(
   const pairs: (readonly [Bytes, Reply])[] = [];
   for (const { name, score } of members) {
     context.take(name.length);
-    if (withScores) pairs.push([name, doubleReply(score)]);
+    if (withScores) pairs.push([name, doubleReply(score, context.version)]);
     else names.push(name);
   }
   return withScores ? new PairsReply(pairs) : names;

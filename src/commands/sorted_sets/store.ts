@@ -24,12 +24,13 @@ export function storeCombined(
   members: readonly CombinedElement[],
   event: string,
 ): number {
-  const existed = context.find(key) !== undefined;
+  const before = context.find(key)?.type;
   context.ops.del(context.db, key);
   if (members.length > 0) {
     context.ops.edit(context.db, key, "zset").assign(members);
+    context.notifyOverwritten(key, before);
     context.notify("zset", event, key);
-  } else if (existed) context.notify("generic", "del", key);
+  } else if (before !== undefined) context.notify("generic", "del", key);
   return members.length;
 }
 

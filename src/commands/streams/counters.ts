@@ -18,11 +18,11 @@ export function signedOf(value: number | bigint): Int64 {
   return typeof value === "number" ? value : toInt64(BigInt.asIntN(64, value)) ?? 0;
 }
 
-/** Whether XDEL deleted an entry at or after this ID while older entries still exist. */
-export function hasDeletedAfter(stream: StreamOperations, id: StreamId): boolean {
+/** Whether XDEL deleted an entry at or after this ID. */
+function hasDeletedAfter(stream: StreamOperations, id: StreamId, version: number): boolean {
   const { first, maxDeletedId } = stream;
   if (first === undefined || isZeroId(maxDeletedId)) return false;
-  if (compareIds(first, maxDeletedId) > 0) return false;
+  if (version < 6 && compareIds(first, maxDeletedId) > 0) return false;
   return compareIds(id, maxDeletedId) <= 0;
 }
 
@@ -30,12 +30,13 @@ export function hasDeletedAfter(stream: StreamOperations, id: StreamId): boolean
 type Counted = Pick<StreamOperations, "first" | "length" | keyof StreamCounters>;
 
 /** The number of entries added up to this ID; READ_UNKNOWN when that is unknown. */
-export function readCountAt(stream: Counted, id: StreamId): Int64 {
+export function readCountAt(stream: Counted, id: StreamId, version = 1): Int64 {
   const { first, length, lastId, maxDeletedId } = stream;
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
   const toLast = compareIds(id, lastId);
   if (first === undefined && toLast <= 0) return added;
+  if (version >= 6 && !isZeroId(id) && compareIds(id, maxDeletedId) < 0) return READ_UNKNOWN;
   if (toLast === 0) return added;
   if (toLast > 0 || first === undefined) return READ_UNKNOWN;
   if (!isZeroId(maxDeletedId) && compareIds(maxDeletedId, first) >= 0) return READ_UNKNOWN;
@@ -44,14 +45,39 @@ export function readCountAt(stream: Counted, id: StreamId): Int64 {
   return difference(added, toFirst < 0 ? length : length - 1);
 }
 
+/** The number of entries that a group has read once it moves on from `position` to the entry `id`. */
+export function countRead(
+  stream: StreamOperations,
+  position: StreamId,
+  id: StreamId,
+  before: Int64,
+  version: number,
+): Int64 {
+  // Entries that were trimmed or deleted before the group read them count as read.
+  const isNext = version >= 6
+    ? compareIds(position, stream.first ?? id) >= 0 && !hasDeletedAfter(stream, position, version)
+    : !hasDeletedAfter(stream, id, version);
+  if (before !== READ_UNKNOWN && isNext) return addInt64(before, 1) ?? READ_UNKNOWN;
+  return stream.entriesAdded === 0 ? before : readCountAt(stream, id, version);
+}
+
 /** The number of entries that a group has yet to read; undefined when that is unknown. */
-export function lagOf(stream: StreamOperations, group: StreamGroup): Int64 | undefined {
+export function lagOf(
+  stream: StreamOperations,
+  { lastId, entriesRead }: StreamGroup,
+  version: number,
+): Int64 | undefined {
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
-  if (group.entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, group.lastId)) {
-    return difference(added, group.entriesRead);
+  if (version >= 6) {
+    const { first, maxDeletedId } = stream;
+    if (first === undefined) return 0;
+    if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
   }
-  const read = readCountAt(stream, group.lastId);
+  if (entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId, version)) {
+    return difference(added, entriesRead);
+  }
+  const read = readCountAt(stream, lastId, version);
   return read === READ_UNKNOWN ? undefined : difference(added, read);
 }
 

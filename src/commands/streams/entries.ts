@@ -53,6 +53,9 @@ const ADDED_NEGATIVE = err("entries_added must be positive");
 const BELOW_DELETED = err(
   "The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
 );
+const BELOW_LAST_DELETED = err(
+  "The ID specified in XSETID is smaller than current max_deleted_entry_id",
+);
 const BELOW_TOP = err("The ID specified in XSETID is smaller than the target stream top item");
 const BELOW_LENGTH = err(
   "The entries_added specified in XSETID is smaller than the target stream length",
@@ -183,7 +186,7 @@ function xdel(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED] */
 function xtrim(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseAddOrTrim(argv, false, context.version);
+  const options = parseAddOrTrim(argv, false, context.version, context.isFromSource);
   if (options instanceof ErrorReply) return options;
   const [, key] = argv;
   if (context.find(key) === undefined) return 0;
@@ -219,6 +222,9 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.find(argv[1]) === undefined) return NO_SUCH_KEY;
   const stream = context.edit(argv[1], "stream");
   if (stream instanceof ErrorReply) return stream;
+  // A followed Redis 7.0 accepts such an ID.
+  const isChecked = context.version >= 6 && !context.isFromSource;
+  if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return BELOW_LAST_DELETED;
   if (stream.last !== undefined) {
     if (compareIds(lastId, stream.last) < 0) return BELOW_TOP;
     if (entriesAdded !== undefined && stream.length > entriesAdded) return BELOW_LENGTH;
@@ -255,7 +261,7 @@ function rewriteTrim(
   context: DataContext,
   { trimmed }: Changes,
 ): Commands | undefined {
-  const options = parseAddOrTrim(argv, false, context.version);
+  const options = parseAddOrTrim(argv, false, context.version, context.isFromSource);
   return options instanceof ErrorReply
     ? undefined
     : trimCommands(context, argv[1], options, trimmed);

@@ -15,6 +15,7 @@ import { helpReply, noGroup, quoted, unknownSubcommandOrArity } from "../help.ts
 import { optionName } from "../parse.ts";
 import { parseId, parseIdOrEnd } from "./id.ts";
 import { verbatim } from "../rewrite.ts";
+import { signedOf } from "./counters.ts";
 
 const NEEDS_KEY = err(
   "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
@@ -64,6 +65,15 @@ function parseOptions(argv: readonly Bytes[], isCreate: boolean): PositionOption
   return options;
 }
 
+/** A group cannot have read more entries than were added. */
+function readAtMost(
+  { version }: DataContext,
+  { entriesAdded }: StreamOperations,
+  { entriesRead }: PositionOptions,
+): Int64 {
+  return version >= 6 && entriesRead > entriesAdded ? signedOf(entriesAdded) : entriesRead;
+}
+
 /** XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD entries-read] */
 function create(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseOptions(argv, true);
@@ -79,7 +89,7 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
   if (found === undefined) stream.setCounters({});
-  stream.addGroup(name, id, options.entriesRead);
+  stream.addGroup(name, id, readAtMost(context, stream, options));
   context.notify("stream", "xgroup-create", key);
   return OK;
 }
@@ -94,7 +104,7 @@ function setId(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length !== 5 && argv.length !== 7) return unknownSubcommandOrArity("xgroup", argv[1]);
   const id: StreamId | ErrorReply = argv[4] === "$" ? stream.lastId : parseIdOrEnd(argv[4]);
   if (id instanceof ErrorReply) return id;
-  group.setPosition(id, options.entriesRead);
+  group.setPosition(id, readAtMost(context, stream, options));
   context.notify("stream", "xgroup-setid", argv[2]);
   return OK;
 }

@@ -48,7 +48,9 @@ function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
     ["entries-added", signedOf(stream.entriesAdded)],
     ["recorded-first-entry-id", idText(first ?? ID_ZERO)],
   ];
-  if (stream.produced.isUsed) pushAll(head, producedInfo(stream.produced, context.wallMs));
+  if (context.version >= 6 || stream.produced.isUsed) {
+    pushAll(head, producedInfo(stream.produced, context.wallMs));
+  }
   if (count !== undefined) return new MapReply([...head, ...fullInfo(stream, count, context)]);
   return new MapReply([
     ...head,
@@ -58,7 +60,6 @@ function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   ]);
 }
 
-/** Redis 8.6 has these fields for all streams. */
 function producedInfo(produced: ProducedIds, wallMs: number): (readonly [Reply, Reply])[] {
   const { producers, ids } = produced.tracked(wallMs);
   return [
@@ -88,26 +89,25 @@ function parseFull(argv: readonly Bytes[]): number | undefined | ErrorReply {
 function fullInfo(
   stream: StreamOperations,
   count: number,
-  { wall }: DataContext,
+  context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
   const entries = firstOf(stream.range(ID_ZERO, ID_MAX), count).map(entryReply);
-  const groups = stream.groups().map((group) => fullGroup(stream, group, count, wall.offsetMs));
+  const groups = stream.groups().map((group) => fullGroup(stream, group, count, context));
   return [["entries", entries], ["groups", groups]];
 }
 
-/** `wallAheadMs` converts log times to Unix times. */
 function fullGroup(
   stream: StreamOperations,
   group: StreamGroup,
   count: number,
-  wallAheadMs: number,
+  { wall: { offsetMs: wallAheadMs }, version }: DataContext,
 ): Reply {
   const pending = firstOf(group.pendingFrom(ID_ZERO), count);
   return new MapReply([
     ["name", group.name],
-    ...positionOf(stream, group),
+    ...positionOf(stream, group, version),
     ["pel-count", group.pendingCount],
-    ...releasedCount(group),
+    ...releasedCount(group, version),
     [
       "pending",
       pending.map((each) => [idText(each), each.consumer ?? "", ...deliveryOf(each, wallAheadMs)]),
@@ -136,9 +136,11 @@ function fullConsumer(
   ]);
 }
 
-/** Redis 8.8 has this field for all groups. */
-function releasedCount({ releasedCount }: StreamGroup): readonly (readonly [Reply, Reply])[] {
-  return releasedCount === 0 ? [] : [["nacked-count", releasedCount]];
+function releasedCount(
+  { releasedCount }: StreamGroup,
+  version: number,
+): readonly (readonly [Reply, Reply])[] {
+  return version < 6 && releasedCount === 0 ? [] : [["nacked-count", releasedCount]];
 }
 
 function deliveryOf(entry: PendingEntry, wallAheadMs: number): Reply[] {
@@ -149,12 +151,13 @@ function deliveryOf(entry: PendingEntry, wallAheadMs: number): Reply[] {
 function positionOf(
   stream: StreamOperations,
   group: StreamGroup,
+  version: number,
 ): readonly (readonly [Reply, Reply])[] {
   const { lastId, entriesRead } = group;
   return [
     ["last-delivered-id", idText(lastId)],
     ["entries-read", entriesRead === READ_UNKNOWN ? null : entriesRead],
-    ["lag", lagOf(stream, group) ?? null],
+    ["lag", lagOf(stream, group, version) ?? null],
   ];
 }
 
@@ -168,7 +171,7 @@ function groupsInfo(context: DataContext, argv: readonly Bytes[]): Reply {
       ["name", group.name],
       ["consumers", group.consumers().length],
       ["pending", group.pendingCount],
-      ...positionOf(stream, group),
+      ...positionOf(stream, group, context.version),
     ])
   );
 }

@@ -15,14 +15,20 @@ import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { following, parseId, takenEntry } from "./id.ts";
-import { hasBlockOption, hasLaterOption, parseRead } from "./read_arguments.ts";
+import {
+  hasBlockOption,
+  hasLaterOption,
+  parseRead,
+  UNBALANCED,
+  UNBALANCED_BEFORE,
+} from "./read_arguments.ts";
 import { ReplyBounds } from "./reply_bounds.ts";
 
 const GROUP_ID = err(
   "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> " +
     "option.",
 );
-/** The most entries for a client that was blocked and gave no COUNT. */
+/** Before version 6: the most entries for a client that was blocked and gave no COUNT. */
 export const WAITING_COUNT = 1000;
 
 /**
@@ -31,6 +37,7 @@ export const WAITING_COUNT = 1000;
  */
 function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   const request = parseRead(argv, false);
+  if (request === UNBALANCED && context.version < 6) return UNBALANCED_BEFORE;
   if (request instanceof ErrorReply) return request;
   const { keys, keysAt, blockMs } = request;
   const isWoken = context.wokenBy !== undefined;
@@ -46,7 +53,8 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     if (id instanceof ErrorReply) return id;
     ids.push(id);
   }
-  const count = request.count === 0 && isWoken ? WAITING_COUNT : request.count;
+  const isOfOneKey = isWoken && context.version < 6;
+  const count = request.count === 0 && isOfOneKey ? WAITING_COUNT : request.count;
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const [at, key] of keys.entries()) {
     if (bounds.isReached) break;
@@ -57,7 +65,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     bounds.begin(key);
     const entries = entriesAfter(context, stream, ids[at], count, bounds);
     if (entries.length > 0) found.push([key, entries]);
-    if (isWoken) break;
+    if (isOfOneKey) break;
   }
   if (found.length > 0) return new KeyedReply(found);
   if (blockMs === undefined) return NIL_ARRAY;

@@ -4,7 +4,11 @@ import { optionName, parseOffset } from "../parse.ts";
 
 const TIMEOUT_NOT_INTEGER = err("timeout is not an integer or out of range");
 const TIMEOUT_NEGATIVE = err("timeout is negative");
-const UNBALANCED = err(
+export const UNBALANCED = err(
+  "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.",
+);
+/** The same before version 6, which a script may have returned or stored. */
+export const UNBALANCED_BEFORE = err(
   "Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.",
 );
 const UNBALANCED_OF_GROUP = err(

@@ -1,10 +1,8 @@
-import { addInt64, type Int64 } from "../../base/int64.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, KeyedReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import {
   type PendingEntry,
-  READ_UNKNOWN,
   type StreamEntry,
   type StreamGroup,
   type StreamOperations,
@@ -23,7 +21,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { noGroup, quoted } from "../help.ts";
 import { since } from "../since.ts";
-import { hasDeletedAfter, oneMore, readCountAt, signedOf } from "./counters.ts";
+import { countRead, oneMore, signedOf } from "./counters.ts";
 import { entryReply, following, parseId } from "./id.ts";
 import { blockMsOf, readMayWait, WAITING_COUNT } from "./read.ts";
 import { hasBlockOption, hasLaterOption, parseRead, type ReadRequest } from "./read_arguments.ts";
@@ -32,11 +30,7 @@ import type { Commands } from "../rewrite.ts";
 import { claimCommands, setIdCommand } from "./rewrites.ts";
 import { pushAll } from "../../base/arrays.ts";
 
-const DOLLAR_ID = err(
-  "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
-    "consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would " +
-    "just return an empty result set.",
-);
+/** What blocked clients were answered before version 6. */
 const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
 const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
 
@@ -57,8 +51,9 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   const request = parseRead(argv, true);
   if (request instanceof ErrorReply) return request;
   const { keys, blockMs } = request;
-  if (context.wokenBy !== undefined) {
-    return serveWoken(context, request, context.wokenBy) ?? new Waiting(keys, 0);
+  const { wokenBy } = context;
+  if (wokenBy !== undefined && context.version < 6) {
+    return serveWoken(context, request, wokenBy) ?? new Waiting(keys, 0);
   }
   const sources: Source[] = [];
   for (let at = 0; at < keys.length; at++) {
@@ -70,12 +65,15 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   const found: [Bytes, Reply][] = [];
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const { key, id } of sources) {
-    if (!bounds.isReached) noteAttempt(context, key, request.group, request.consumer);
+    if (!bounds.isReached && wokenBy === undefined) {
+      noteAttempt(context, key, request.group, request.consumer);
+    }
     const entries = readSource(context, request, key, id, request.count, bounds);
     if (entries !== undefined) found.push([key, entries]);
   }
   if (found.length > 0) return new KeyedReply(found);
   if (blockMs === undefined) return NIL_ARRAY;
+  if (wokenBy !== undefined) return new Waiting(keys, 0);
   return new Waiting(keys, blockMs, undefined, untilIdle(context, argv));
 }
 
@@ -113,7 +111,7 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   return NIL_ARRAY;
 }
 
-/** Returns the reply for a blocked client; undefined when there is still no entry for it. */
+/** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
 function serveWoken(context: DataContext, request: ReadRequest, key: Bytes): Reply | undefined {
   const stream = context.read(key, "stream");
   if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
@@ -122,6 +120,14 @@ function serveWoken(context: DataContext, request: ReadRequest, key: Bytes): Rep
   const count = request.count || WAITING_COUNT;
   const entries = readSource(context, request, key, ID_MAX, count, bounds);
   return entries && new KeyedReply([[key, entries]]);
+}
+
+function meaningless(id: Bytes): ErrorReply {
+  return err(
+    `The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of ` +
+      `this consumer by specifying a proper ID, or use the > ID to get new messages. The ${id} ID ` +
+      "would just return an empty result set.",
+  );
 }
 
 /** Checks a stream and its group, and returns the ID to read from. */
@@ -139,7 +145,7 @@ function sourceId(
         "GROUP option",
     );
   }
-  if (text === "$") return DOLLAR_ID;
+  if (text === "$" || (text === "+" && context.version >= 6)) return meaningless(text);
   return text === ">" ? ID_MAX : parseId(text);
 }
 
@@ -170,7 +176,9 @@ function readSource(
   const stream = context.edit(key, "stream");
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
   if (stream instanceof ErrorReply || group === undefined) return undefined;
-  seeConsumer(context, key, group, consumer, isNew);
+  // A consumer is active when entries become pending for it.
+  const getsPending = context.version < 6 || !noAck || idle.length > 0;
+  seeConsumer(context, key, group, consumer, isNew && getsPending);
   if (!isNew) return readHistory(context, stream, group, consumer, following(id), count, bounds);
   const claimed: Reply[] = [];
   for (const pending of idle) {
@@ -181,7 +189,7 @@ function readSource(
   const more = claimMs === undefined ? 0 : 2 * headerBytes(0);
   const entries = isFull || !hasNew
     ? []
-    : takeNew(stream, group, count && count - claimed.length, (entry) => {
+    : takeNew(context, stream, group, count && count - claimed.length, (entry) => {
       if (bounds.isReached) return false;
       bounds.add(entry, more);
       for (const word of entry.words) context.hold(ITEM_BYTES + word.length);
@@ -286,6 +294,7 @@ export function seeConsumer(
  * allows it, and moves its position.
  */
 function takeNew(
+  { version }: DataContext,
   stream: StreamOperations,
   group: StreamGroup,
   count: number,
@@ -295,20 +304,13 @@ function takeNew(
   let { entriesRead } = group;
   for (const entry of stream.range(following(group.lastId), ID_MAX)) {
     if (!mayTake(entry)) break;
-    entriesRead = countRead(stream, entry, entriesRead);
+    entriesRead = countRead(stream, entries.at(-1) ?? group.lastId, entry, entriesRead, version);
     entries.push(entry);
     if (entries.length === count) break;
   }
   const last = entries[entries.length - 1];
   if (last !== undefined) group.setPosition(idOf(last), entriesRead);
   return entries;
-}
-
-function countRead(stream: StreamOperations, id: StreamId, before: Int64): Int64 {
-  if (before !== READ_UNKNOWN && !hasDeletedAfter(stream, id)) {
-    return addInt64(before, 1) ?? READ_UNKNOWN;
-  }
-  return stream.entriesAdded === 0 ? before : readCountAt(stream, id);
 }
 
 /** Returns the pending entries of a consumer from an ID on. */

@@ -110,6 +110,8 @@ export function parseAddOrTrim(
   }
   if (limit !== undefined && limit > 0 && strategy === undefined) return LIMIT_ALONE;
   if (!isAdd && strategy === undefined) return NO_STRATEGY;
+  // Redis replaces "~" by "=" for its replicas, and leaves LIMIT in the command.
+  if (isFromSource && version >= 6 && !isApproximate) limit = undefined;
   if (limit !== undefined && !isApproximate) return LIMIT_EXACT;
   limit ??= isApproximate ? limitOf((limits ?? NODE_LIMITS).entries) : 0;
   const trim = strategy && { ...strategy, isApproximate, limit };

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, WRONG_TYPE, wrongArity } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
+import { FIRST_KEY, ifMissing, readCommand, writeCommand } from "../define.ts";
 import type { FoundKey } from "../found_key.ts";
 import { optionName } from "../parse.ts";
 import { since } from "../since.ts";
@@ -71,6 +71,12 @@ function delex(context: DataContext, argv: readonly Bytes[]): Reply {
   return 1;
 }
 
+/** DELIFEQ key value, of Valkey */
+function delifeq(context: DataContext, [, key, value]: readonly Bytes[]): Reply {
+  const reply = delex(context, ["delex", key, "ifeq", value]);
+  return reply === NEEDS_STRING ? WRONG_TYPE : reply;
+}
+
 /** The key of the request. DELEX reads its value only for a comparison. */
 function delexKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   return [{ key: argv[1], flags: [argv.length === 2 ? "RM" : "RW", "delete"] }];
@@ -80,4 +86,5 @@ function delexKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 export const stringCompareCommands: readonly Command[] = [
   readCommand("digest", 2, digest, { keys: FIRST_KEY }),
   { ...since(2, writeCommand("delex", -2, delex, { keys: FIRST_KEY })), keysAndFlags: delexKeys },
+  since(6, writeCommand("delifeq", 3, delifeq, { keys: FIRST_KEY, noopReply: ifMissing(0) })),
 ];

@@ -50,7 +50,7 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
  */
 function set(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 3) {
-    context.ops.set(context.db, argv[1], argv[2], NO_EXPIRY);
+    overwrite(context, argv[1], argv[2], NO_EXPIRY);
     context.notify("string", "set", argv[1]);
     return OK;
   }
@@ -121,7 +121,14 @@ export function setUntil(
   expireAtMs: number,
 ): void {
   if (context.isPast(expireAtMs)) context.ops.del(context.db, key);
-  else context.ops.set(context.db, key, value, expireAtMs);
+  else overwrite(context, key, value, expireAtMs);
+}
+
+/** Sets a value, and sends the events of an overwritten key. */
+function overwrite(context: DataContext, key: Bytes, value: Bytes, expireAtMs: number): void {
+  const before = context.typeToOverwrite(key);
+  context.ops.set(context.db, key, value, expireAtMs);
+  context.notifyOverwritten(key, before);
 }
 
 /** `setUntil`, which also sends the event. */
@@ -271,7 +278,7 @@ function setWithExpiry(
 function getset(context: DataContext, argv: readonly Bytes[]): Reply {
   const before = get(context, argv);
   if (before === WRONG_TYPE) return before;
-  context.ops.set(context.db, argv[1], argv[2], NO_EXPIRY);
+  overwrite(context, argv[1], argv[2], NO_EXPIRY);
   context.notify("string", "set", argv[1]);
   return before;
 }
@@ -349,8 +356,14 @@ function msetnx(context: DataContext, argv: readonly Bytes[]): Reply {
 function setPairs(context: DataContext, argv: readonly Bytes[]): void {
   const pairs: [Bytes, Bytes][] = [];
   for (let index = 1; index < argv.length; index += 2) pairs.push([argv[index], argv[index + 1]]);
+  if (context.notifier === undefined) return context.ops.mset(context.db, pairs);
+  const types = new Map(pairs.map(([key]) => [key, context.typeToOverwrite(key)]));
   context.ops.mset(context.db, pairs);
-  for (let index = 1; index < argv.length; index += 2) context.notify("string", "set", argv[index]);
+  for (const [key] of pairs) {
+    context.notifyOverwritten(key, types.get(key));
+    context.notify("string", "set", key);
+    types.set(key, "string");
+  }
 }
 
 /** SET is replicated verbatim unless an option depends on time or on the previous value. */

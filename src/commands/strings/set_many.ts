@@ -5,7 +5,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { parseExpiry } from "../keys/expiry_time.ts";
-import { parseInt32 } from "../parse.ts";
+import { optionName, parseInt32 } from "../parse.ts";
 import { since } from "../since.ts";
 import { parseOptions, setUntil } from "./get_set.ts";
 
@@ -18,7 +18,8 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count instanceof ErrorReply || count < 1) return WRONG_COUNT;
   const end = 2 + count * 2;
   if (end > argv.length) return TOO_FEW_PAIRS;
-  const options = parseOptions(argv, end, false);
+  const isRewritten = context.isFromSource && context.version >= 6;
+  const options = parseOptions(isRewritten ? lastExpiry(argv, end) : argv, end, false);
   if (options instanceof ErrorReply) return options;
   const { condition, unit, keepTtl } = options;
   if (options.get || options.operand !== undefined) return SYNTAX_ERROR;
@@ -37,6 +38,18 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
     if (context.isPast(expireAtMs)) context.notify("expired", "expired", argv[i]);
   }
   return 1;
+}
+
+/**
+ * Drops the relative expiries before a PXAT among the options. Of a repeated EX or PX, Redis 8.8
+ * rewrites only the last one for its replicas.
+ */
+function lastExpiry(argv: readonly Bytes[], optionsAt: number): readonly Bytes[] {
+  const names = argv.slice(optionsAt).map(optionName);
+  if (!names.includes("pxat")) return argv;
+  const isRelative = (at: number) =>
+    names[at - optionsAt] === "ex" || names[at - optionsAt] === "px";
+  return argv.filter((_, at) => !isRelative(at) && !isRelative(at - 1));
 }
 
 /** The command MSETEX. */

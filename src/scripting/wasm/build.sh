@@ -100,6 +100,14 @@ patch ltable.c 'while (gnext(othern) != mp) othern = gnext(othern);' \
 patch lua_struct.c 'const char \*fmt = luaL_checkstring(L, 1);' '& MORE(lua_objlen(L, 1));'
 patch lua_struct.c 'const char \*e = (const char \*)memchr(data+pos, .*, ld - pos);' \
   '& MORE((e == NULL ? ld - pos : e - (data + pos)) >> 4);'
+# The option of cjson by which an empty array stays one: see redis_api.c.
+patch lua_cjson.c '        len = lua_array_length(l, cfg, json);' \
+  '        if (is_marked_array(l)) {\
+            json_append_array(l, cfg, current_depth, json, lua_objlen(l, -1));\
+            break;\
+        }\
+&'
+patch lua_cjson.c '    /\* Handle empty arrays \*/' '    mark_array(l);'
 
 core=(lapi lcode ldebug ldo ldump lfunc lgc llex lmem lobject lopcodes lparser lstate lstring ltable
   ltm lundump lvm lzio strbuf fpconv lauxlib lbaselib lmathlib ltablib lstrlib lua_cjson lua_struct
@@ -107,7 +115,7 @@ core=(lapi lcode ldebug ldo ldump lfunc lgc llex lmem lobject lopcodes lparser l
 clang-14 --target=wasm32-wasi -O2 -std=gnu11 -DNDEBUG -DLUA_USELONGLONG -DSTRUCT_INT='long long' \
   -DENABLE_CJSON_GLOBAL=0 -include "$here/host.h" -I"$work" -I"$here" \
   -Wno-deprecated-declarations -mexec-model=reactor -nostartfiles \
-  -ffunction-sections -Wl,--no-entry,--gc-sections,--strip-all,--stack-first,-z,stack-size=4194304 \
+  -ffunction-sections -Wl,--no-entry,--gc-sections,--strip-all,--stack-first,-z,stack-size=4190208 \
   -Wl,--export-table,--export=__stack_pointer,--export=__heap_base,--allow-undefined \
   -o lua.wasm "${core[@]/%/.c}" "$here"/{memory,values,redis_api,main}.c -lm
 node - lua.wasm "$here/lua_wasm.json" "$mode" <<'JS'

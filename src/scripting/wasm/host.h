@@ -16,7 +16,7 @@ IMPORT(attempt) void host_attempt(void (*f)(struct lua_State *, void *), struct 
 IMPORT(raise) _Noreturn void host_raise(void);
 /* Runs a command; its reply, in the shapes of RESP2 or RESP3, is in the exchange buffer then. */
 IMPORT(call) void host_call(const void *arguments, int count, int protocol);
-/* 1: may be run; 0: may not; -1: there is no such command. */
+/* 1: may be run; 0: may not; -1: there is no such command; -2: wrong arity. */
 IMPORT(may_call) int host_may_call(const void *arguments, int count);
 IMPORT(log) void host_log(int level, const char *text, int length);
 /* Writes the 40 hexadecimal digits of the SHA-1. */
@@ -42,6 +42,10 @@ extern int counts_more;
 extern char *exchange;
 char *exchange_room(size_t bytes);
 extern size_t exchange_used;
+
+/* redis_api.c: marks the table on the top of the stack as an array, if the script asked for it. */
+void mark_array(struct lua_State *L);
+int is_marked_array(struct lua_State *L);
 
 /* Depth of the pattern that is being matched: see build.sh. */
 extern int match_depth;

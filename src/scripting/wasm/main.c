@@ -101,6 +101,14 @@ static void boot_functions(lua_State *L, const char *version, int version_number
   push_library_api(L, register_function, version, version_number);
   protect_reads(L);
   lua_setfield(L, -2, "redis");
+  if (run.has_api_8) {
+    push_library_api(L, register_function, version, version_number);
+    lua_pushliteral(L, "server.");
+    lua_pushcclosure(L, register_function, 1);
+    lua_setfield(L, -2, "register_function");
+    protect_reads(L);
+    lua_setfield(L, -2, "server");
+  }
   protect_reads(L);
   protect_writes(L);
   lua_setfield(L, LUA_REGISTRYINDEX, LIBRARY_GLOBALS);
@@ -141,7 +149,8 @@ static int boot_protected(lua_State *L, void *argument) {
 }
 
 /* Makes the state; the version is a C string in the exchange buffer. 0, or -1 and an error. */
-EXPORT(boot) int boot(int is_for_functions, int version_number) {
+EXPORT(boot) int boot(int is_for_functions, int version_number, int has_api_8) {
+  run.has_api_8 = has_api_8;
   Boot arguments = {is_for_functions, version_number};
   state = lua_newstate(allocate, NULL);
   return protect(boot_protected, &arguments);
@@ -210,6 +219,7 @@ static int call_script(lua_State *L, int argument_count) {
   lua_sethook(L, look_at_budget, LUA_MASKCOUNT, INSTRUCTIONS_PER_LOOK);
   run.is_running = 1;
   run.protocol = 2;
+  run.budget_start = budget;
   int status = lua_pcall(L, argument_count, 1, handler);
   lua_sethook(L, NULL, 0, 0);
   run.is_running = 0;
@@ -248,7 +258,10 @@ static int is_name(const char *name, size_t length) {
   return 1;
 }
 
+/* Raises an error of register_function, whose upvalue is the name that it was called by, if any. */
 static int fail(lua_State *L, const char *text) {
+  const char *name = lua_tostring(L, lua_upvalueindex(1));
+  if (name != NULL) text = luaL_gsub(L, text, "redis.", name);
   push_error(L, text);
   return lua_error(L);
 }

@@ -18,6 +18,11 @@
 #define SIZES (SMALL_SIZES + 8 * 20)
 
 extern unsigned char __heap_base;
+/*
+ * Scripts see addresses, in tostring() and in the order of pairs(), so the heap must always begin
+ * here. If the static data grow beyond it, take the space from the stack in build.sh.
+ */
+#define HEAP_START ((unsigned char *)4224736)
 
 int64_t budget;
 int counts_more;
@@ -68,9 +73,12 @@ void *malloc(size_t bytes) {
     free_blocks[index] = *(void **)block;
     return block;
   }
-  if (heap_end == NULL) heap_end = (unsigned char *)(((size_t)&__heap_base + 15) & ~(size_t)15);
+  if (heap_end == NULL) {
+    if (&__heap_base > HEAP_START) __builtin_trap();
+    heap_end = HEAP_START;
+  }
   unsigned char *end = heap_end + HEADER_BYTES + size_of(index);
-  size_t before = heap_end - &__heap_base, after = end - &__heap_base;
+  size_t before = heap_end - HEAP_START, after = end - HEAP_START;
   if ((after - 1) / PAGE_BYTES != (before - 1) / PAGE_BYTES && !host_may_grow(after)) return NULL;
   grow_to(end);
   Header *header = (Header *)heap_end;

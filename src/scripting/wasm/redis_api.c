@@ -156,7 +156,9 @@ static int redis_log(lua_State *L) {
     return raise_error(L, "First argument must be a number (log level).");
   }
   int level = lua_tonumber(L, 1);
-  if (level < 0 || level > 3) return raise_error(L, "Invalid debug level.");
+  if (level < 0 || level > 3) {
+    return raise_error(L, run.has_api_8 ? "Invalid log level." : "Invalid debug level.");
+  }
   luaL_Buffer text;
   luaL_buffinit(L, &text);
   for (int i = 2; i <= count; i++) {
@@ -192,7 +194,10 @@ static int redis_set_repl(lua_State *L) {
   if (!run.is_running) {
     return raise_error(L, "redis.set_repl can only be called inside a script invocation");
   }
-  if (lua_gettop(L) != 1) return raise_error(L, "redis.set_repl() requires two arguments.");
+  if (lua_gettop(L) != 1) {
+    return raise_error(L, run.has_api_8 ? "redis.set_repl() requires one argument."
+                                        : "redis.set_repl() requires two arguments.");
+  }
   int flags = lua_tonumber(L, 1);
   if ((flags & ~(REPL_AOF | REPL_REPLICA)) != 0) {
     return raise_error(
@@ -208,6 +213,7 @@ static int redis_acl_check_cmd(lua_State *L) {
   int count = take_arguments(L);
   if (count == 0) return lua_error(L);
   int may = host_may_call(arguments, count);
+  if (may == -2) return raise_error(L, "Wrong number of args for redis.acl_check_cmd()");
   if (may < 0) return raise_error(L, "Invalid command passed to redis.acl_check_cmd()");
   lua_pushboolean(L, may);
   return 1;
@@ -274,6 +280,49 @@ static int math_random(lua_State *L) {
   return 1;
 }
 
+/* --- os.clock and arrays of cjson ------------------------------------------------------------- */
+
+/* About what a processor does in a second. */
+#define UNITS_PER_SECOND 2.5e8
+
+/* The work of the run so far, since its time would differ between nodes. */
+static int os_clock(lua_State *L) {
+  lua_pushnumber(L, (run.budget_start - budget) / UNITS_PER_SECOND);
+  return 1;
+}
+
+#define ARRAY_MARK "__is_cjson_array"
+
+static int marks_arrays;
+
+static int cjson_decode_array_with_array_mt(lua_State *L) {
+  static const char *const words[] = {"off", "on", NULL};
+  luaL_argcheck(L, lua_gettop(L) <= 1, 2, "found too many arguments");
+  if (lua_isboolean(L, 1)) marks_arrays = lua_toboolean(L, 1);
+  else if (!lua_isnoneornil(L, 1)) marks_arrays = luaL_checkoption(L, 1, NULL, words);
+  lua_pushboolean(L, marks_arrays);
+  return 1;
+}
+
+void mark_array(lua_State *L) {
+  if (!marks_arrays) return;
+  luaL_checkstack(L, 2, "too deep a table");
+  lua_createtable(L, 0, 1);
+  lua_pushboolean(L, 1);
+  lua_setfield(L, -2, ARRAY_MARK);
+  lua_enablereadonlytable(L, -1, 1);
+  lua_setmetatable(L, -2);
+}
+
+int is_marked_array(lua_State *L) {
+  if (!run.has_api_8) return 0;
+  luaL_checkstack(L, 2, "too deep a table");
+  if (!luaL_getmetafield(L, -1, ARRAY_MARK)) return 0;
+  int is_marked = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return is_marked;
+}
+
 /* --- what a script sees ----------------------------------------------------------------------- */
 
 typedef struct {
@@ -336,6 +385,20 @@ static void open_libraries(lua_State *L) {
   }
 }
 
+static void open_api_8(lua_State *L) {
+  static const Function os[] = {{"clock", os_clock}};
+  static const Function cjson[] = {
+      {"decode_array_with_array_mt", cjson_decode_array_with_array_mt}};
+  lua_getglobal(L, "redis");
+  lua_setglobal(L, "server");
+  lua_newtable(L);
+  set_functions(L, os, COUNT(os));
+  lua_setglobal(L, "os");
+  lua_getglobal(L, "cjson");
+  set_functions(L, cjson, COUNT(cjson));
+  lua_pop(L, 1);
+}
+
 void open_api(lua_State *L, const char *version, int version_number) {
   static const Function api[] = {
       {"call", redis_call},
@@ -366,6 +429,7 @@ void open_api(lua_State *L, const char *version, int version_number) {
   lua_getglobal(L, "math");
   set_functions(L, random, COUNT(random));
   lua_pop(L, 1);
+  if (run.has_api_8) open_api_8(L);
 }
 
 void open_eval_api(lua_State *L) {

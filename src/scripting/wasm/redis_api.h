@@ -12,6 +12,10 @@ typedef struct {
   int is_loading;
   /* The RESP version of replies, 2 or 3. */
   int protocol;
+  /* Scripts see the API of Redis 8.8 and the name `server`, not only the API of Redis 7.0. */
+  int has_api_8;
+  /* The budget at the start. */
+  long long budget_start;
 } Run;
 extern Run run;
 

@@ -24,11 +24,11 @@ export class ClientPause {
     return this.#held.size;
   }
 
-  /** Never shortens a pause in progress; "none" ends it. */
+  /** Never shortens or weakens a pause in progress; "none" ends it. */
   set(untilMs: number, mode: "none" | "write" | "all"): void {
     this.#untilMs = mode === "none" ? 0 : Math.max(this.#untilMs, untilMs);
+    if (mode === "write" && this.#mode === "all") return;
     this.#mode = mode;
-    // The new mode may hold back fewer commands.
     for (const session of this.#held) this.#resume(session);
     this.#held.clear();
   }

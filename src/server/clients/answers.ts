@@ -9,6 +9,7 @@ import { SampleTimer } from "../metrics/call_timer.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnLack, UnreadReplies } from "./unread_replies.ts";
+import { OwnMessages } from "./own_messages.ts";
 
 const CALLS_PER_LOOK = 16;
 
@@ -37,10 +38,13 @@ export interface AnswersOptions {
 export class Answers {
   readonly metrics = new Metrics();
   readonly unread = new UnreadReplies();
+  readonly ownMessages = new OwnMessages();
   /** The monotonic clock at the last tick: exact enough to date a command. */
   nowMs: number;
   /** Called with each command that ran. */
   onCommand: CommandListener | undefined;
+  /** Receives each command that ran, for COMMANDLOG. */
+  largeCommands: { ran(session: Session, argv: readonly Bytes[], reply: Reply): void } | undefined;
   /** Called with the duration of each expiry pass. */
   onExpiry: ((durationMs: number) => void) | undefined;
   /** Called with each command that begins; undefined while nobody needs it. */
@@ -67,6 +71,7 @@ export class Answers {
     if (this.onBegin !== undefined && !isStep(command)) this.onBegin(session, command, argv);
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
+    this.metrics.countRequest(session.traffic);
   }
 
   /** Refuses a request. Returns false if commands of the session in progress come first. */
@@ -97,25 +102,29 @@ export class Answers {
     if (!session.idle && !(command.isApart && session.mayAnswerLater)) return false;
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
+    this.metrics.countRequest(session.traffic);
     const { clock, fatal } = this.#options;
     this.#timer.before(command);
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
+    this.ownMessages.begin(session);
     const reply = command.run({ client: session, node: this.#options.node() }, argv);
     if (this.onBegin !== undefined) this.onBegin(session, command, argv);
     const silent = isSkipped || session.replyMode !== "on";
     const ranMs = this.#timer.after(command);
     const finish = (value: Reply, latencyMs: number) => {
       this.metrics.countCall(command, ranMs, value, latencyMs);
-      this.onCommand?.(session, command, argv, ranMs, value);
+      this.#report(session, command, argv, ranMs, value);
       this.touch(session);
       // Pub/sub messages are delivered whatever CLIENT REPLY says.
       if (!silent || value instanceof SequenceReply) deliver(session, value);
     };
     if (!(reply instanceof Promise)) {
       finish(reply, ranMs);
+      this.ownMessages.end();
       return true;
     }
+    this.ownMessages.end();
     session.localBegins();
     const startMs = clock.monotonicMs() - ranMs;
     reply.then((value) => {
@@ -137,8 +146,20 @@ export class Answers {
     const nowMs = this.#options.clock.monotonicMs();
     const durationMs = nowMs - startMs;
     this.metrics.countCall(command, durationMs, reply);
-    this.onCommand?.(session, command, argv, durationMs, reply);
+    this.#report(session, command, argv, durationMs, reply);
     return nowMs;
+  }
+
+  #report(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    durationMs: number,
+    reply: Reply,
+  ): void {
+    session.traffic.commands++;
+    this.onCommand?.(session, command, argv, durationMs, reply);
+    this.largeCommands?.ran(session, argv, reply);
   }
 
   monotonicMs(): number {
@@ -165,7 +186,7 @@ export class Answers {
     if (command.isStep) return true;
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
-    this.onCommand?.(session, command, withoutUser(pending.argv), durationMs, reply);
+    this.#report(session, command, withoutUser(pending.argv), durationMs, reply);
     return true;
   }
 

@@ -20,9 +20,13 @@ const LETTERS: Readonly<Record<EventClass, string>> = {
   evicted: "e",
   miss: "m",
   new: "n",
+  overwritten: "o",
+  "type changed": "c",
 };
 /** The classes that "A" stands for. */
 const ALL = "g$lshzxetd";
+/** The letters that choose channels: two for keys, and four for the fields of hashes. */
+const CHANNELS = /[KESTIV]/;
 
 export interface KeyspaceEventsOptions {
   readonly pubsub: PubSub;
@@ -50,8 +54,8 @@ export class KeyspaceEvents implements TouchListener {
   /** Applies a value of notify-keyspace-events. */
   configure(classes: Bytes): void {
     this.#letters = new Set(classes.replace("A", ALL));
-    const isOn = this.#letters.has("K") || this.#letters.has("E");
-    this.#options.setNotifier(isOn ? this.#notify : undefined);
+    const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(classes) });
+    this.#options.setNotifier(CHANNELS.test(classes) ? notifier : undefined);
     this.#options.touches.update();
   }
 
@@ -65,7 +69,7 @@ export class KeyspaceEvents implements TouchListener {
     this.#notify("new", "new", key, db);
   }
 
-  readonly #notify: Notifier = (eventClass, event, key, db) => {
+  readonly #notify: Notifier = (eventClass, event, key, db, fields) => {
     if (!this.#letters.has(LETTERS[eventClass])) return;
     const { pubsub, notifications } = this.#options;
     const send = (channel: Bytes, payload: Bytes) =>
@@ -75,5 +79,19 @@ export class KeyspaceEvents implements TouchListener {
     if (eventClass !== "miss" && !pubsub.isHeard) return;
     if (this.#letters.has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (this.#letters.has("E")) send(`__keyevent@${db}__:${event}`, key);
+    if (fields === undefined) return;
+    const has = (letter: string) => this.#letters.has(letter);
+    const list = has("S") || has("T") || has("V") ? fields.map(withLength).join(",") : "";
+    if (has("S")) send(`__subkeyspace@${db}__:${key}`, `${event}|${list}`);
+    if (has("T")) send(`__subkeyevent@${db}__:${event}`, `${withLength(key)}|${list}`);
+    // A line break separates the key from the field.
+    if (has("I") && !key.includes("\n")) {
+      for (const field of fields) send(`__subkeyspaceitem@${db}__:${key}\n${field}`, event);
+    }
+    if (has("V")) send(`__subkeyspaceevent@${db}__:${event}|${key}`, list);
   };
+}
+
+function withLength(name: Bytes): Bytes {
+  return `${name.length}:${name}`;
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { ClientView, Consistency } from "../../commands/client_view.ts";
+import { ClientTraffic, type ClientView, type Consistency } from "../../commands/client_view.ts";
 import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
@@ -36,6 +36,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   restriction: User | undefined;
   noEvict = false;
   noTouch = false;
+  acceptsRedirects = false;
+  readonly traffic = new ClientTraffic();
   /** See DataContext. */
   readonly deepestFirst: boolean = false;
   replyMode: "on" | "off" | "skip" = "on";

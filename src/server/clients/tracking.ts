@@ -10,15 +10,11 @@ import {
 import { PushReply } from "../../resp/reply.ts";
 import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { Answers } from "./answers.ts";
-import { withoutUser } from "../entries/run_as.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 
 /** The channel that tells subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
-
-/** Commands that run a script, with the number of keys and the keys after its name. */
-const SCRIPTS = /^(eval|evalsha|fcall)(_ro)?$/;
 
 export interface TrackingOfNodeOptions {
   readonly answers: Answers;
@@ -114,12 +110,12 @@ export class Tracking implements TouchListener {
   }
 
   /**
-   * Returns a command as it runs for a tracking client. A read notes its keys. A script notes the
-   * keys that it was given, if it called a read. Uses up CLIENT CACHING.
+   * Returns a command as it runs for a tracking client. A read notes its keys, and so does each
+   * read that a script calls. Uses up CLIENT CACHING.
    */
   noting(session: Session, command: DataCommand, isOneOfMany = false): DataCommand {
     const { tracking } = session;
-    const isScript = SCRIPTS.test(command.name);
+    const isScript = command.runsScript === true;
     // In Redis, SORT counts as a write, whatever its options.
     const isWriter = command.onlyReads !== undefined || command.tries !== undefined;
     const isReader = command.path === "read" && !isWriter;
@@ -142,11 +138,12 @@ export class Tracking implements TouchListener {
 
   #notingScript(session: Session, { run }: DataCommand): DataCommand["run"] {
     return (context, argv) => {
-      context.scriptHasRead = false;
-      const reply = run(context, argv);
-      const words = withoutUser(argv);
-      if (context.scriptHasRead) this.note(session, words.slice(3, 3 + Number(words[2])));
-      return reply;
+      context.onScriptRead = (read, words) => this.note(session, keysOf(read, words));
+      try {
+        return run(context, argv);
+      } finally {
+        context.onScriptRead = undefined;
+      }
     };
   }
 

@@ -34,7 +34,7 @@ export class DataLimits {
   readonly emptyBytes = EMPTY_BYTES;
   readonly #ops: RedisOperations;
   #policies: readonly (EvictionPolicy | undefined)[] = ALL.map(() => undefined);
-  #peakBytes = 0;
+  #peak = { bytes: 0, atMs: 0 };
 
   constructor(ops: RedisOperations) {
     this.#ops = ops;
@@ -90,9 +90,11 @@ export class DataLimits {
     return bytes;
   }
 
-  /** The highest value of `usedBytes` so far, as each call has seen it. */
-  peakBytes(): number {
-    return this.#peakBytes = Math.max(this.#peakBytes, this.usedBytes());
+  /** The highest value of `usedBytes` so far, as each call has seen it, and the time of that call. */
+  peak(nowMs: number): { readonly bytes: number; readonly atMs: number } {
+    const bytes = this.usedBytes();
+    if (bytes > this.#peak.bytes) this.#peak = { bytes, atMs: nowMs };
+    return this.#peak;
   }
 
   /** Whether a limit is exceeded and no key can be evicted for it. */

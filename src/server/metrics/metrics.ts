@@ -4,6 +4,7 @@ import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
 import type { Command, RunnableCommand } from "../../commands/command.ts";
 import type { KeyMetrics } from "./key_metrics.ts";
 import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { ClientTraffic } from "../../commands/client_view.ts";
 
 /** The metrics of one command, as in INFO commandstats. */
 export interface CommandMetrics {
@@ -48,6 +49,17 @@ export class Metrics {
   /** How often RESP clients' sockets had data, and got some. */
   socketReads = 0;
   socketWrites = 0;
+  /** Requests that began, and how many reads of a socket completed one or more. */
+  requests = 0;
+  readsWithRequests = 0;
+  /** Turns of the loop, and the time that they took in milliseconds. */
+  turns = 0;
+  turnsMs = 0;
+  turnsWithRequests = 0;
+  #requestsAtTurn = 0;
+  /** The same over the last second or so: their rate, and their mean duration. */
+  turnsPerSecond = 0;
+  recentTurnMs = 0;
   /** The time taken by deleting expired keys, milliseconds. */
   expiryMs = 0;
   /** From the server that the cluster follows. */
@@ -69,6 +81,8 @@ export class Metrics {
   #tickMs: number | undefined;
   #sampledAtMs = 0;
   #sampledCommands = 0;
+  #sampledTurns = 0;
+  #sampledTurnsMs = 0;
   #sampledBytesIn = 0;
   #sampledBytesOut = 0;
   #sampledSourceBytesIn = 0;
@@ -84,6 +98,26 @@ export class Metrics {
   /** The number of errors answered, by code (ERR, WRONGTYPE, …). */
   get errors(): ReadonlyMap<string, number> {
     return this.#errors;
+  }
+
+  /** The run time of all commands, milliseconds. */
+  get commandsMs(): number {
+    let sum = 0;
+    for (const { totalMs } of this.#commands.values()) sum += totalMs;
+    return sum;
+  }
+
+  /** Counts a request of a connection that begins. */
+  countRequest(traffic: ClientTraffic): void {
+    this.requests++;
+    if (traffic.countRequest()) this.readsWithRequests++;
+  }
+
+  countTurn(durationMs: number): void {
+    this.turns++;
+    this.turnsMs += durationMs;
+    if (this.requests > this.#requestsAtTurn) this.turnsWithRequests++;
+    this.#requestsAtTurn = this.requests;
   }
 
   /** Updates the rate of commands and the delay of ticks; `nowMs` on a monotonic clock. */
@@ -103,6 +137,11 @@ export class Metrics {
     this.sourceBytesInPerSecond = (sourceBytes - this.#sampledSourceBytesIn) * 1000 / passedMs;
     this.replicaBytesOutPerSecond = (replicaBytes - this.#sampledReplicaBytesOut) * 1000 /
       passedMs;
+    const turns = this.turns - this.#sampledTurns;
+    this.turnsPerSecond = Math.round(turns * 1000 / passedMs);
+    this.recentTurnMs = (this.turnsMs - this.#sampledTurnsMs) / Math.max(1, turns);
+    this.#sampledTurns = this.turns;
+    this.#sampledTurnsMs = this.turnsMs;
     this.#sampledAtMs = nowMs;
     this.#sampledCommands = this.commandsProcessed;
     this.#sampledBytesIn = this.bytesIn;
@@ -164,6 +203,16 @@ export class Metrics {
     this.recentOutputBytes.reset();
     this.socketReads = 0;
     this.socketWrites = 0;
+    this.requests =
+      this.readsWithRequests =
+      this.turnsWithRequests =
+      this.#requestsAtTurn =
+        0;
+    this.turns =
+      this.turnsMs =
+      this.#sampledTurns =
+      this.#sampledTurnsMs =
+        0;
     this.expiryMs = 0;
     this.sourceBytesIn = 0;
     this.replicaBytesOut = 0;

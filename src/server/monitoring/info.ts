@@ -13,6 +13,7 @@ import { unusedFields } from "./info_unused.ts";
 import { keySizesSection } from "./key_sizes.ts";
 import { isVoter } from "../../raft/quorum.ts";
 import { roleOf } from "../cluster/role.ts";
+import type { SlowCounts } from "./slow_log.ts";
 
 type Lines = InfoLines;
 type Section = (sources: InfoSources) => Lines;
@@ -24,6 +25,7 @@ const SECTIONS: Record<string, Section> = {
   persistence: persistenceSection,
   stats: statsSection,
   replication: replicationSection,
+  threads: threadsSection,
   cpu: cpuSection,
   modules: modulesSection,
   commandstats: commandStatsSection,
@@ -35,9 +37,12 @@ const SECTIONS: Record<string, Section> = {
   keyspace: keyspaceSection,
   keysizes: ({ server }) => keySizesSection(server.ops.usage),
 };
-const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keysizes"]);
+const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keysizes", "threads"]);
 /** Many programs ask for "all" every few seconds, and this section reads many keys. */
 const NOT_IN_ALL = "keysizes";
+
+/** As in Redis, a client is active for this long after a command. */
+const ACTIVE_MS = 512;
 
 /** The text of INFO for these sections, with their names in lower case. */
 export function formatInfo(names: readonly string[], sources: InfoSources): Bytes {
@@ -126,11 +131,13 @@ function clientsSection({ server, limits }: InfoSources): Lines {
   let blocked = server.connections.pause.heldCount;
   let subscribed = 0;
   let watching = 0;
+  let active = 0;
   const watched = new Set<string>();
   const blocking = server.group.waiters.keyCounts;
   for (const session of server.sessions.values()) {
     if (session.blocked !== undefined) blocked++;
     if (session.type === "pubsub") subscribed++;
+    if (session.lastActiveMs > server.answers.nowMs - ACTIVE_MS) active++;
     const keys = session.watches?.keys ?? [];
     if (keys.length > 0) watching++;
     for (const { db, key } of keys) watched.add(`${db}:${key}`);
@@ -147,6 +154,7 @@ function clientsSection({ server, limits }: InfoSources): Lines {
     ["pubsub_clients", subscribed],
     ["watching_clients", watching],
     ["clients_in_timeout_table", 0],
+    ["active_clients", active],
     ["total_watched_keys", watched.size],
     ["total_blocking_keys", blocking.all],
     ["total_blocking_keys_on_nokey", blocking.orNone],
@@ -168,10 +176,11 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
     ["rdb_changes_since_last_save", dumps.changes],
     ["rdb_bgsave_in_progress", dumps.isSaving ? 1 : 0],
     ["rdb_last_save_time", Math.floor(dumps.savedAtMs / 1000)],
-    ["rdb_last_bgsave_status", dumps.hasFailed ? "err" : "ok"],
+    ["rdb_last_bgsave_status", dumps.failures > 0 ? "err" : "ok"],
     ["rdb_last_bgsave_time_sec", seconds(dumps.tookMs)],
     ["rdb_current_bgsave_time_sec", seconds(dumps.takesMs)],
     ["rdb_saves", dumps.saves],
+    ["rdb_saves_consecutive_failures", dumps.failures],
     ["rdb_last_load_keys_expired", 0],
     ["rdb_last_load_keys_loaded", 0],
     ["aof_enabled", 1],
@@ -211,7 +220,7 @@ function backupLines(backup: BackupStatus | undefined): Lines {
   ];
 }
 
-function statsSection({ server }: InfoSources): Lines {
+function statsSection({ server, slowLog }: InfoSources): Lines {
   const { metrics } = server;
   const keyMetrics = metricsSince(metrics.keysBefore, server.keyMetrics);
   const { refused } = server.connections.access;
@@ -242,6 +251,9 @@ function statsSection({ server }: InfoSources): Lines {
     ["sync_partial_err", syncs.refused],
     ["expired_subkeys", keyMetrics.expiredFields],
     ["expired_keys", keyMetrics.expiredKeys],
+    // No read deletes an expired key.
+    ["expired_subkeys_active", keyMetrics.expiredFields],
+    ["expired_keys_active", keyMetrics.expiredKeys],
     ["expire_cycle_cpu_milliseconds", Math.round(metrics.expiryMs)],
     ["evicted_keys", keyMetrics.evictedKeys],
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
@@ -262,6 +274,19 @@ function statsSection({ server }: InfoSources): Lines {
     ["pubsub_channels", server.connections.pubsub.names("channel").size],
     ["pubsub_patterns", server.connections.pubsub.names("pattern").size],
     ["pubsubshard_channels", server.connections.pubsub.names("shard").size],
+    ["eventloop_cycles", metrics.turns],
+    ["eventloop_duration_sum", Math.round(metrics.turnsMs * 1000)],
+    ["eventloop_duration_cmd_sum", Math.round(metrics.commandsMs * 1000)],
+    ["instantaneous_eventloop_cycles_per_sec", metrics.turnsPerSecond],
+    ["instantaneous_eventloop_duration_usec", Math.round(metrics.recentTurnMs * 1000)],
+    ["eventloop_cycles_with_clients_processing", metrics.turnsWithRequests],
+    ["total_client_processing_events", metrics.socketReads],
+    ["avg_pipeline_length_sum", metrics.requests],
+    ["avg_pipeline_length_cnt", metrics.readsWithRequests],
+    ["avg_pipeline_length", (metrics.requests / Math.max(1, metrics.readsWithRequests)).toFixed(2)],
+    ["slowlog_commands_count", slowLog.counts.count],
+    ["slowlog_commands_time_ms_max", slowLog.counts.maxMs.toFixed(2)],
+    ["slowlog_commands_time_ms_sum", slowLog.counts.totalMs.toFixed(2)],
   ];
 }
 
@@ -344,6 +369,12 @@ function replicationSection({ server, log }: InfoSources): Lines {
   ];
 }
 
+/** The main thread serves all sockets. */
+function threadsSection({ server: { sessions, metrics } }: InfoSources): Lines {
+  const { socketReads, socketWrites } = metrics;
+  return [["io_thread_0", `clients=${sessions.size},reads=${socketReads},writes=${socketWrites}`]];
+}
+
 function cpuSection(): Lines {
   const { user, system } = process.cpuUsage();
   // Bun and Deno do not tell it for one thread, but the main one does nearly all.
@@ -359,7 +390,7 @@ function cpuSection(): Lines {
   ];
 }
 
-function commandStatsSection({ server }: InfoSources): Lines {
+function commandStatsSection({ server, slowLog }: InfoSources): Lines {
   const lines: [string, string][] = [];
   for (const [name, { calls, totalMs, rejected, failed }] of server.metrics.commands) {
     const usec = Math.round(totalMs * 1000);
@@ -367,10 +398,17 @@ function commandStatsSection({ server }: InfoSources): Lines {
     lines.push([
       `cmdstat_${name}`,
       `calls=${calls},usec=${usec},usec_per_call=${perCall},` +
-      `rejected_calls=${rejected},failed_calls=${failed}`,
+      `rejected_calls=${rejected},failed_calls=${failed}` +
+      slowFields(slowLog.countsByCommand.get(name)),
     ]);
   }
   return lines;
+}
+
+function slowFields(counts: SlowCounts | undefined): string {
+  if (counts === undefined) return "";
+  return `,slowlog_count=${counts.count},slowlog_time_ms_sum=${counts.totalMs.toFixed(2)}` +
+    `,slowlog_time_ms_max=${counts.maxMs.toFixed(2)}`;
 }
 
 function latencyStatsSection({ server, limits }: InfoSources): Lines {

@@ -17,7 +17,8 @@ export function memorySection(sources: InfoSources): InfoLines {
   // As in Redis, what is compared with maxmemory: the data, wherever they lie.
   const used = dataLimits.usedBytes();
   const data = dataLimits.dataBytes();
-  const peak = dataLimits.peakBytes();
+  const nowMs = server.monotonicMs();
+  const { bytes: peak, atMs: peakAtMs } = dataLimits.peak(nowMs);
   // What the process needs, by the node's own count. used_memory_heap also has the garbage.
   const needed = programBytes + logCacheBytes() + clientBytes + scripting.table.bytes + heldBytes;
   return [
@@ -27,6 +28,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["used_memory_rss_human", human(rss)],
     ["used_memory_peak", peak],
     ["used_memory_peak_human", human(peak)],
+    ["used_memory_peak_time", Math.floor((server.wallMs() - (nowMs - peakAtMs)) / 1000)],
     ["used_memory_peak_perc", percent(used, peak)],
     ["used_memory_overhead", used - data],
     ["used_memory_startup", dataLimits.emptyBytes],

@@ -6,6 +6,7 @@ import type { ServeConfig } from "../config.ts";
 import type { Limits } from "../limits.ts";
 import type { Dumps } from "../rdb_export/dumps.ts";
 import type { Server } from "../server.ts";
+import type { SlowLog } from "./slow_log.ts";
 
 /** The sources of INFO. */
 export interface InfoSources {
@@ -25,6 +26,7 @@ export interface InfoSources {
     readonly freedObjects: number;
   };
   readonly dumps: Dumps;
+  readonly slowLog: SlowLog;
   readonly hotKeys: HotKeysView;
   /** Memory that recent entries of the log take. */
   readonly logCacheBytes: () => number;

@@ -4,11 +4,58 @@ import type { SlowLogEntry } from "../../commands/local_context.ts";
 import { redacted } from "./redacted.ts";
 import type { KeptWords, Limits } from "../limits.ts";
 import type { Session } from "../clients/session.ts";
+import { resolve } from "../../commands/table.ts";
+import { ErrorReply } from "../../resp/reply.ts";
 
-/** The slow log: the latest commands that took longer than a limit, newest first. */
-export class SlowLog {
+/** How often commands were slow, and for how long. */
+export class SlowCounts {
+  count = 0;
+  totalMs = 0;
+  maxMs = 0;
+
+  add(durationMs: number): void {
+    this.count++;
+    this.totalMs += durationMs;
+    this.maxMs = Math.max(this.maxMs, durationMs);
+  }
+}
+
+/** The latest commands that exceeded a limit, newest first. */
+export class CommandLog {
   entries: SlowLogEntry[] = [];
   #nextId = 0;
+
+  /** Adds an entry. `amount`: what exceeded the limit, in microseconds or bytes. */
+  keep(
+    session: Session,
+    argv: readonly Bytes[],
+    amount: number,
+    nowMs: number,
+    { entriesMax, words }: { readonly entriesMax: number; readonly words: KeptWords },
+  ): void {
+    if (entriesMax > 0) {
+      this.entries.unshift({
+        id: this.#nextId++,
+        atMs: nowMs,
+        amount,
+        argv: trim(redacted(argv), words, joinedIn(argv)),
+        remoteAddress: session.remoteAddress,
+        clientName: session.name,
+      });
+    }
+    if (this.entries.length > entriesMax) this.entries.length = entriesMax;
+  }
+
+  reset(): void {
+    this.entries = [];
+  }
+}
+
+/** The log of slow commands, with their counts since the start or the last CONFIG RESETSTAT. */
+export class SlowLog extends CommandLog {
+  counts = new SlowCounts();
+  /** By full command name. */
+  readonly countsByCommand = new Map<string, SlowCounts>();
 
   add(
     session: Session,
@@ -16,20 +63,21 @@ export class SlowLog {
     durationMs: number,
     nowMs: number,
     { slowLogMax, slowLogWords }: Pick<Limits, "slowLogMax" | "slowLogWords">,
-  ) {
-    this.entries.unshift({
-      id: this.#nextId++,
-      atMs: nowMs,
-      durationUs: Math.round(durationMs * 1000),
-      argv: trim(redacted(argv), slowLogWords, joinedIn(argv)),
-      remoteAddress: session.remoteAddress,
-      clientName: session.name,
-    });
-    if (this.entries.length > slowLogMax) this.entries.length = slowLogMax;
+  ): void {
+    const limits = { entriesMax: slowLogMax, words: slowLogWords };
+    this.keep(session, argv, Math.round(durationMs * 1000), nowMs, limits);
+    if (slowLogMax === 0) return;
+    this.counts.add(durationMs);
+    const command = resolve(argv);
+    if (command instanceof ErrorReply) return;
+    const counts = this.countsByCommand.get(command.name) ?? new SlowCounts();
+    this.countsByCommand.set(command.name, counts);
+    counts.add(durationMs);
   }
 
-  reset(): void {
-    this.entries = [];
+  resetCounts(): void {
+    this.counts = new SlowCounts();
+    this.countsByCommand.clear();
   }
 }
 

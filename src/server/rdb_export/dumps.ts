@@ -18,7 +18,8 @@ export class Dumps implements DumpsView {
   savedAtMs: number;
   /** Files written since the start. */
   saves = 0;
-  hasFailed = false;
+  /** How many saves have failed since the last that did not. */
+  failures = 0;
   /** How long the last file took in milliseconds. Undefined before the first. */
   tookMs: number | undefined;
   readonly #options: DumpsOptions;
@@ -70,11 +71,11 @@ export class Dumps implements DumpsView {
       const ms = Math.round(this.takesMs ?? 0);
       const { index, keys, bytes } = file;
       logger.info("dump saved", { path: this.#path, index, keys, bytes, ms });
-      this.hasFailed = false;
+      this.failures = 0;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("dump not saved", { path: this.#path, reason });
-      this.hasFailed = true;
+      this.failures++;
       return reason;
     } finally {
       this.tookMs = this.takesMs;

@@ -159,8 +159,9 @@ export class Effects implements EffectsView, TouchListener {
       this.#text += commands.join("");
       return;
     }
-    // As Redis does it: what the first command selects stands before MULTI.
-    if (commands[0].startsWith(SELECT)) this.#text += commands.shift();
+    // Before version 6, as in Redis 7.0, the first SELECT preceded MULTI.
+    const selectsBefore = commands.length <= 2 || this.#version < 6;
+    if (selectsBefore && commands[0].startsWith(SELECT)) this.#text += commands.shift();
     const isOne = commands.length === 1;
     this.#text += isOne ? commands[0] : encoded(["MULTI"]) + commands.join("") + encoded(["EXEC"]);
   }

@@ -154,7 +154,7 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
 function loaded(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [number, id, offset, db, ...libraries] = words;
   if (source.state.loads !== Number(number)) return STALE;
-  const refusal = context.scripting?.libraries.restore(libraries, "flush");
+  const refusal = context.scripting?.libraries.restore(libraries, "flush", context.version);
   if (refusal !== undefined) return refusal;
   const { ops } = context;
   for (let db = 0; db < DATABASE_COUNT; db++) {

@@ -60,7 +60,7 @@ function deleteExpiredFields(
   }
   const deleted = names.length;
   context.effects?.replace(db, key, deleted === 0 ? [] : [["HDEL", key, ...names]]);
-  if (deleted > 0) context.notify("hash", "hexpired", key, db);
+  context.notifyFields("hexpired", key, names, db);
   if (hash.size === 0) context.notify("generic", "del", key, db);
   return { seen: due.length, deleted };
 }

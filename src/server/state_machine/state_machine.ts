@@ -31,6 +31,7 @@ import { type Applying, REPLY_LOST, TOO_MUCH, Undo, type UndoOptions } from "../
 import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import { type LocalBlocking, WaitingCommands } from "../blocked_clients/waiting_commands.ts";
+import type { OwnMessages } from "../clients/own_messages.ts";
 
 /** Receives the replies to commands that came through this node. */
 export interface LocalReplies {
@@ -38,6 +39,7 @@ export interface LocalReplies {
   readonly incarnation: number;
   readonly blocking: LocalBlocking;
   readonly notifications: Notifications;
+  readonly ownMessages?: OwnMessages;
   /** Makes the stream for replicas that speak Redis's protocol. */
   readonly effects?: Effects;
   /** Milliseconds of a monotonic clock. */
@@ -152,6 +154,7 @@ export class StateMachine implements Applying {
         this.applyOnce(entry);
         isDone = true;
       } catch (error) {
+        this.#local.ownMessages?.end();
         // An error between commands happens on this node alone.
         if (this.#running === undefined) throw error;
         const pending = this.#running ?? undefined;
@@ -339,6 +342,7 @@ export class StateMachine implements Applying {
       context.prng = context.isLocal ? context.readPrng : this.#prng;
       if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;
       this.#running = pending;
+      this.#local.ownMessages?.begin(pending.session);
       if (command.path === "write") this.#limit.begin(applied.argv);
       const reply = command.waiting === undefined
         ? runIfAllowed(context, command, applied.argv)
@@ -349,6 +353,7 @@ export class StateMachine implements Applying {
         if (command.path === "write") this.#digest = digestReply(this.#digest, reply);
         this.#local.reply(pending, reply, timer.after(command));
       }
+      this.#local.ownMessages?.end();
       if (recorder.listener !== undefined) this.#serveWoken();
       // Reset even if nobody listens any more, so that no later command gets this session.
       this.#local.notifications.current = undefined;

@@ -9,8 +9,6 @@ import { readValue } from "../../../src/commands/rdb/read.ts";
 import type { DumpedValue } from "../../../src/commands/rdb/value.ts";
 import { needsNewerVersion, writeValue } from "../../../src/commands/rdb/write.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
-import { withoutActivity } from "../../compat/compare.ts";
-import { withPlainNumbers } from "../../compat/later_words.ts";
 import { LocalRunner } from "../local_runner.ts";
 import { bulkStrings, RedisReference, type ReferenceConnection } from "../redis_reference.ts";
 
@@ -82,9 +80,9 @@ beforeAll(async () => {
 });
 afterAll(() => reference?.stop());
 
-/** The replies to READS, with scores in their shortest form. */
-function plainScores(replies: readonly Bytes[]): Bytes[] {
-  return replies.map((reply, at) => READS[at][0] === "ZRANGE" ? withPlainNumbers(reply) : reply);
+/** The format of Redis 7.0, which DUMP writes, lacks the time of a consumer's last activity. */
+function withoutActiveTime(reply: Bytes): Bytes {
+  return reply.replace(/(active-time\r\n):-?\d+/g, "$1");
 }
 
 /** Returns all visible properties of the key "k", from redis-server and from Balsa. */
@@ -93,7 +91,7 @@ async function shown(runner: LocalRunner): Promise<[unknown, unknown]> {
   const [members, fields] = replies.splice(-2);
   const { ops } = runner.context;
   const type = ops.find(0, "k")?.type;
-  const ours = READS.map((argv) => withoutActivity(runner.exec(argv, 2)));
+  const ours = READS.map((argv) => runner.exec(argv, 2));
   const set = type === "set" ? [...ops.collection(0, "k", "set")?.members() ?? []].sort() : members;
   const hash = type === "hash"
     ? [...ops.collection(0, "k", "hash")?.entries() ?? []].map(([name, { value }]) => [name, value])
@@ -102,11 +100,11 @@ async function shown(runner: LocalRunner): Promise<[unknown, unknown]> {
   const pairs = words.flatMap((word, i) => i % 2 === 0 ? [[word, words[i + 1]]] : []);
   return [
     [
-      plainScores(replies),
+      replies.map(withoutActiveTime),
       type === "set" ? bulkStrings(members).sort() : members,
       type === "hash" ? pairs.sort() : fields,
     ],
-    [plainScores(ours), set, Array.isArray(hash) ? hash.sort() : hash],
+    [ours.map(withoutActiveTime), set, Array.isArray(hash) ? hash.sort() : hash],
   ];
 }
 
@@ -148,7 +146,8 @@ describe("values go to redis-server and back", () => {
       const [, , theirs] = await redis.exec([["FLUSHALL"], command, ["DUMP", "k"]]);
       const runner = new LocalRunner(Date.now());
       runner.exec(["RESTORE", "k", "0", bulk(theirs)], 2);
-      expect(bulk(runner.exec(["DUMP", "k"], 2))).toBe(bulk(theirs));
+      // The footers differ: Balsa writes the version of Redis 7.0, which more servers accept.
+      expect(bulk(runner.exec(["DUMP", "k"], 2)).slice(0, -10)).toBe(bulk(theirs).slice(0, -10));
     }
   });
 });

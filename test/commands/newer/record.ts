@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { RedisReference } from "../redis_reference.ts";
 import { argvOf, parseRows, ROW_FILES } from "./rows.ts";
 
-// Writes the replies into the rows of this folder, as the redis-server on the PATH gives them.
+// Writes the replies into the rows of this folder, as redis-server 8.8 gives them.
 const reference = await RedisReference.start();
 for (const path of ROW_FILES) {
   const text = readFileSync(path, "utf8");

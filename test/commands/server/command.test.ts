@@ -14,11 +14,14 @@ import { type FakeClient, FakeNode } from "../fake_views.ts";
 const moduleCommands = Object.assign({}, ...MODULE_TYPES.map((type) => type.descriptions));
 
 let redis: RealRedis;
+/** Debian's redis-server 7.0, from which the descriptions of commands are made. */
+let described: RealRedis;
 
 beforeAll(async () => {
   redis = await RealRedis.start();
+  described = await RealRedis.startProgram("redis-server");
 });
-afterAll(() => redis.stop());
+afterAll(() => Promise.all([redis.stop(), described.stop()]));
 
 /** Returns all commands, with the subcommands after their container. */
 function everyCommand(): readonly Command[] {
@@ -44,8 +47,8 @@ interface Pair {
   readonly client: FakeClient;
 }
 
-async function connect(protocol: 2 | 3): Promise<Pair> {
-  const real = await redis.connect();
+async function connect(protocol: 2 | 3, server = described): Promise<Pair> {
+  const real = await server.connect();
   if (protocol === 3) await real.send(["HELLO", "3"]);
   const node = new FakeNode();
   const client = node.connect();
@@ -102,8 +105,28 @@ test("a command of Redis 7.0 is rejected above maxmemory if Redis flags it so", 
   const differences = (await sharedCommands()).filter(({ name, denyOom = false }) =>
     denyOom !== statusesOf(metadata[name].info[1]).includes("denyoom")
   );
-  // PFDEBUG is meant for tests.
-  expect(differences.map(({ name }) => name)).toEqual(["pfdebug"]);
+  expect(differences.map(({ name }) => name)).toEqual([]);
+});
+
+test("COMMAND INFO has the arity, keys and flags on data of Redis 8.8", async () => {
+  const pair = await connect(2, redis);
+  const essentials = (raw: Bytes) => {
+    const [name, arity, flags, ...keys] = childrenOf(childrenOf(raw)[0]);
+    const kept = childrenOf(flags).filter((flag) => /^\+(write|readonly|denyoom)\r/.test(flag));
+    return [name, arity, ...kept, ...keys.slice(0, 3)].join("");
+  };
+  const differences: unknown[] = [];
+  for (const { name, denyOom = false } of everyCommand()) {
+    const [ours, theirs] = await both(pair, ["COMMAND", "INFO", name]);
+    if (theirs === "*1\r\n$-1\r\n") continue;
+    // Subscriptions take memory of the process, and maxmemory limits the data alone.
+    if (/^[ps]?subscribe$/.test(name)) continue;
+    const [actual, expected] = [ours, theirs].map(essentials);
+    const isAsFlagged = denyOom === expected.includes("+denyoom");
+    if (actual !== expected || !isAsFlagged) differences.push({ actual, expected, denyOom });
+  }
+  pair.real.close();
+  expect(differences).toEqual([]);
 });
 
 test("each command has metadata", async () => {

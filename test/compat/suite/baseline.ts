@@ -23,7 +23,7 @@ export async function baselineOf(
   unit: string,
   isFast: boolean,
 ): Promise<UnitBaseline> {
-  const path = join(cacheDirectory(), isFast ? "baseline-fast.json" : "baseline.json");
+  const path = join(cacheDirectory(), isFast ? "baseline-8.8-fast.json" : "baseline-8.8.json");
   const kept: Record<string, UnitBaseline> = existsSync(path)
     ? JSON.parse(readFileSync(path, "utf8"))
     : {};

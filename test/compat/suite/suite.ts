@@ -172,11 +172,7 @@ export async function suiteMain(args: readonly string[]): Promise<number> {
       fast: { type: "boolean", default: false },
     },
   });
-  for (const program of ["tclsh", "redis-server"]) {
-    if (!hasProgram(program)) {
-      throw new Error(`Cannot run Redis's tests: no ${program} on the PATH`);
-    }
-  }
+  if (!hasProgram("tclsh")) throw new Error("Cannot run Redis's tests: no tclsh on the PATH");
   const suite = suiteDirectory(values.suite);
   const units = values.files === undefined ? UNITS : parseUnits(values.files, suite);
   const targets = TARGETS.filter((target) => values.on.split(",").includes(target));

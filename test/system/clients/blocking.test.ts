@@ -255,7 +255,7 @@ test("who waits for a stream hears that it is gone, also behind one who waits fo
   const words = ["XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "mixed", ">"];
   const second = await blocked(two.port, ...words);
   await other.command("DEL", "mixed");
-  expect(String(((await second.read()) as RespError).text)).toStartWith("UNBLOCKED");
+  expect(String(((await second.read()) as RespError).text)).toStartWith("NOGROUP");
   await other.command("RPUSH", "mixed", "x");
   expect(await first.read()).toEqual(["mixed", "x"]);
   for (const client of [first, second, other]) client.close();

@@ -376,3 +376,55 @@ test("a client that CLIENT PAUSE holds back counts as blocked", async () => {
   expect(await reply).toBe("OK");
   writer.close();
 });
+
+test("CLIENT INFO counts the bytes, commands and reads of a connection", async () => {
+  const [ours, theirs] = await Promise.all([balsa, redis].map(async ({ port }) => {
+    const each = await RespClient.open(port);
+    await each.command("SET", "counted", "1");
+    await each.pipeline([["GET", "counted"], ["GET", "counted"]]);
+    await each.command("WATCH", "one", "two");
+    const line = String(await each.command("CLIENT", "INFO"));
+    each.close();
+    return line.match(/ (watch|tot-net-\w+|tot-cmds|read-events|avg-pipeline-len-\w+)=\d+/g);
+  }));
+  expect(ours).toEqual(theirs);
+});
+
+test("INFO counts slow commands until CONFIG RESETSTAT", async () => {
+  await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0");
+  await client.pipeline([["CONFIG", "RESETSTAT"], ["DEBUG", "SLEEP", "0.02"], [
+    "SLOWLOG",
+    "RESET",
+  ]]);
+  await client.command("CONFIG", "SET", "slowlog-log-slower-than", "-1");
+  const info = String(await client.command("INFO", "stats", "commandstats"));
+  expect(info).toContain("slowlog_commands_count:3\r");
+  expect(Number(/slowlog_commands_time_ms_max:(.*)/.exec(info)?.[1])).toBeGreaterThan(19);
+  expect(info).toMatch(/cmdstat_debug:.*,slowlog_count=1,slowlog_time_ms_sum=/);
+  await client.command("CONFIG", "RESETSTAT");
+  expect(await client.command("INFO", "stats")).toContain("slowlog_commands_count:0\r");
+  await client.command("CONFIG", "SET", "slowlog-log-slower-than", "10000");
+});
+
+test("above maxmemory, HEXPIRE runs and PFDEBUG is rejected, as in redis-server", async () => {
+  const [ours, theirs] = await Promise.all([balsa, redis].map(async ({ port }) => {
+    const each = await RespClient.open(port);
+    await each.pipeline([["HSET", "full", "f", "v"], ["PFADD", "sketch", "a"]]);
+    await each.command("CONFIG", "SET", "maxmemory", "1");
+    const replies = await each.pipeline([
+      ["HEXPIRE", "full", "1000", "FIELDS", "1", "f"],
+      ["PFDEBUG", "TODENSE", "sketch"],
+    ]);
+    await each.command("CONFIG", "SET", "maxmemory", "0");
+    each.close();
+    return replies;
+  }));
+  expect(ours).toEqual(theirs);
+});
+
+test("a small hash is a listpackex once a field expires", async () => {
+  await client.command("HSET", "coded", "f", "v");
+  expect(await client.command("OBJECT", "ENCODING", "coded")).toBe("listpack");
+  await client.command("HEXPIRE", "coded", "1000", "FIELDS", "1", "f");
+  expect(await client.command("OBJECT", "ENCODING", "coded")).toBe("listpackex");
+});

@@ -11,12 +11,55 @@ function events(classes: string, rows: string): string {
     s: CONFIG SET notify-keyspace-events ${classes}
     p: CONFIG SET notify-keyspace-events ${classes}
     p: FLUSHALL
-    s: PSUBSCRIBE __key*
+    s: PSUBSCRIBE __*
     ${lines.map(([command, count]) => `p: ${command}\n    s< ${count}`).join("\n    ")}
     p: CONFIG SET notify-keyspace-events ""`;
 }
 
 const SCRIPTS: Readonly<Record<string, string>> = {
+  "fields of hashes": events(
+    "hSTIV",
+    String.raw`
+    HSET h a 1 "b,:|" 2 c 3 | 6
+    HSETNX h d 4 | 4
+    HSETNX h d 4 | 0
+    HINCRBY h a 1 | 4
+    HINCRBYFLOAT h a 1.5 | 4
+    HEXPIRE h 1000 FIELDS 3 a none c | 5
+    HPERSIST h FIELDS 2 a d | 4
+    HGETEX h EX 1000 FIELDS 2 d none | 4
+    HGETEX h PERSIST FIELDS 2 a d | 4
+    HGETEX h PXAT 1 FIELDS 1 d | 4
+    HSETEX h EX 1000 FIELDS 2 e 5 f 6 | 10
+    HSETEX h PXAT 1 FIELDS 1 e 5 | 8
+    HPEXPIREAT h 1 FIELDS 1 f | 4
+    HGETDEL h FIELDS 2 none a | 4
+    HDEL h c none | 4
+    HSET "line\nbreak" a 1 | 3
+    HPEXPIRE "line\nbreak" 200 FIELDS 1 a | 6`,
+  ),
+  "overwritten keys and changed types": events(
+    "Eg$lszoc",
+    `
+    SET k 1 | 1
+    SET k 2 | 2
+    SETEX k 1000 3 | 3
+    GETSET k 4 | 2
+    INCR k | 1
+    RPUSH l 1 | 1
+    MSET l 1 new 2 new 3 | 6
+    SADD s 1 | 1
+    SUNIONSTORE k s | 3
+    SINTERSTORE k s | 2
+    SORT s STORE k | 3
+    ZUNIONSTORE k 1 s | 3
+    BITOP NOT k l | 3
+    COPY s k REPLACE | 3
+    COPY s k REPLACE | 2
+    RENAME l k | 4
+    SUNIONSTORE k none | 1`,
+  ),
+  "a class beside A": events("EAo", "SET k 1 | 1\nSET k 2 | 2"),
   "strings and keys": events(
     "KEA",
     `

@@ -49,13 +49,30 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     p: PUBSUB CHANNELS
     p: PUBSUB CHANNELS n*1
     p: PUBSUB CHANNELS x*
-    a> PUNSUBSCRIBE
-    a< 2
+    a: PUNSUBSCRIBE h?llo
+    a: PUNSUBSCRIBE
     a: PUNSUBSCRIBE other
     a: PING
     a: UNSUBSCRIBE news.1
     a: PING
     B: PUNSUBSCRIBE news.*`,
+  "a message to oneself follows the reply": `
+    A: SUBSCRIBE own
+    A> PUBLISH own 1
+    A< 2
+    A: MULTI
+    A: PUBLISH own 2
+    A: PING
+    A> EXEC
+    A< 2
+    A: MULTI
+    A: PUBLISH own 3
+    A: SET k v
+    A> EXEC
+    A< 2
+    A> EVAL "redis.call('publish', 'own', '4') return 'done'" 0
+    A< 2
+    A: UNSUBSCRIBE own`,
   "shard channels": `
     a> SSUBSCRIBE s1 s2
     a< 2

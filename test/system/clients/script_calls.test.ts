@@ -20,7 +20,9 @@ function mask(raw: string): string {
   const lines = raw.split("\r\n").filter((line) => /^(cmdstat|errorstat|total_)/.test(line));
   return lines
     .filter((line) => !/^cmdstat_(client|dbsize)|^total_(?!commands_p|error_r)/.test(line))
-    .map((line) => line.replace(/usec=\d+,usec_per_call=[\d.]+,/, "")).sort().join("\n");
+    .map((line) => line.replace(/usec=\d+,usec_per_call=[\d.]+,|,slowlog_.*/g, "")).sort().join(
+      "\n",
+    );
 }
 
 const LIBRARY = "#!lua name=lib\\n" +

@@ -73,14 +73,17 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     A: EVAL "redis.call('set','m','2')" 2 k l
     p: MSET k 2 l 2
     A: EVAL "redis.call('get','m')" 2 k l
-    p: SET k 3
-    A< 1
-    p: SET l 3
+    p: MSET k 3 l 3
+    p: SET m 3
     A< 1
     A: EVAL_RO "redis.call('ping')" 2 k l
     p: MSET k 4 l 4
-    A: EVAL_RO "redis.call('get','m')" 1 k
+    A: EVAL_RO "return redis.call('mget','k','m')" 0
     p: SET k 5
+    A< 1
+    p: SET m 5
+    A< 1
+    A: EVAL "redis.call('get','l') redis.call('set','l','6')" 0
     A< 1
     A: PING
     A: CLIENT TRACKING OFF`,

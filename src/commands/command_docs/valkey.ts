@@ -1,0 +1,64 @@
+import { KEY, token } from "./arguments.ts";
+import type { Description, Descriptions } from "./describe.ts";
+
+const LOG_TYPE = {
+  name: "type",
+  type: "oneof",
+  arguments: ["SLOW", "LARGE-REQUEST", "LARGE-REPLY"].map(token),
+};
+
+function ofCommandLog(summary: string, more: Partial<Description>): Description {
+  return {
+    summary,
+    since: "8.1.0",
+    group: "server",
+    complexity: "O(N) where N is the number of entries",
+    flags: ["admin", "loading", "stale"],
+    categories: ["@admin", "@slow", "@dangerous"],
+    ...more,
+  };
+}
+
+/** Commands that Valkey has and Redis does not. `since` is a version of Valkey. */
+export const valkeyCommands: Descriptions = {
+  delifeq: {
+    summary: "Deletes a key if its value equals a string.",
+    since: "9.0.0",
+    group: "string",
+    complexity: "O(1)",
+    arguments: [KEY, { name: "value", type: "string" }],
+    flags: ["fast"],
+    access: ["RW", "access", "delete"],
+  },
+  "script|show": {
+    summary: "Returns the text of a cached script.",
+    since: "8.0.0",
+    group: "scripting",
+    complexity: "O(1)",
+    arguments: [{ name: "sha1", type: "string" }],
+    flags: ["noscript"],
+    categories: ["@slow", "@scripting"],
+  },
+  "client|capa": {
+    summary: "Declares what the client can handle.",
+    since: "8.0.0",
+    group: "connection",
+    complexity: "O(1)",
+    arguments: [{ name: "capability", type: "string", flags: { "~+": ["multiple"] } }],
+    flags: ["noscript", "loading", "stale"],
+    categories: ["@slow", "@connection"],
+  },
+  commandlog: ofCommandLog("A container for the logs of slow and large commands.", {
+    flags: [],
+    categories: ["@slow"],
+  }),
+  "commandlog|get": ofCommandLog("Returns the latest entries of a log.", {
+    arguments: [{ name: "count", type: "integer" }, LOG_TYPE],
+  }),
+  "commandlog|len": ofCommandLog("Returns the length of a log.", { arguments: [LOG_TYPE] }),
+  "commandlog|reset": ofCommandLog("Removes all entries of a log.", { arguments: [LOG_TYPE] }),
+  "commandlog|help": ofCommandLog("Returns help on the subcommands.", {
+    flags: ["loading", "stale"],
+    categories: ["@slow"],
+  }),
+};

@@ -1,0 +1,115 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
+import { err, ErrorReply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import type { ClientView } from "../client_view.ts";
+import { errQuoting, quoted } from "../help.ts";
+import type { LocalContext } from "../local_context.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { ageSecondsOf, flagsOf, idleSecondsOf, parseClientType } from "./client_info.ts";
+
+/** Whether a client is selected. */
+export type ClientFilter = (client: ClientView) => boolean;
+
+/** Makes the filter of an option. `title` is the option's name for errors, as "NOT-DB". */
+type Parse = (value: Bytes, context: LocalContext, title: string) => ClientFilter | ErrorReply;
+
+const ID_NOT_POSITIVE = err("client-id should be greater than 0");
+
+/** The options that also exist with the prefix NOT-. */
+const PROPERTIES: ReadonlyMap<string, Parse> = new Map<string, Parse>([
+  ["addr", (value) => (client) => client.remoteAddress === value],
+  ["laddr", (value) => (client) => client.localAddress === value],
+  ["ip", (value) => (client) => client.remoteAddress.replace(/^\[|\]?:\d+$/g, "") === value],
+  ["name", (value) => (client) => value !== "" && client.name === value],
+  ["lib-name", (value) => (client) => value !== "" && client.libName === value],
+  ["lib-ver", (value) => (client) => value !== "" && client.libVersion === value],
+  ["type", (value) => {
+    const type = parseClientType(value);
+    return type instanceof ErrorReply ? type : (client) => client.type === type;
+  }],
+  ["user", (value, { node }) => {
+    if (node.acl.user(value) === undefined) return errQuoting(`No such user '${quoted(value)}'`);
+    return (client) => client.user === value;
+  }],
+  ["db", (value, _context, title) => {
+    const db = parseOffset(value);
+    if (db === undefined) return err(`${title} is not an integer or out of range`);
+    if (db >= 0 && db < DATABASE_COUNT) return (client) => client.db === db;
+    return err(`${title} number should be between 0 and ${DATABASE_COUNT - 1}`);
+  }],
+  ["flags", letters("flags", /^[OSMPxbtRBdcuAUreTIiEN]*$/, flagsOf)],
+  ["capa", letters("capa", /^r*$/, (client) => client.acceptsRedirects ? "r" : "")],
+]);
+
+const OTHER_OPTIONS: ReadonlyMap<string, Parse> = new Map<string, Parse>([
+  ["maxage", atLeast("maxage", ageSecondsOf)],
+  ["idle", atLeast("idle", idleSecondsOf)],
+  ["skipme", (value, { client: asking }) => {
+    const answer = optionName(value);
+    if (answer !== "yes" && answer !== "no") return SYNTAX_ERROR;
+    return (client) => answer === "no" || client.id !== asking.id;
+  }],
+]);
+
+/** An option that selects the clients with all of its letters. */
+function letters(name: string, valid: RegExp, of: (client: ClientView) => string): Parse {
+  return (value, _context, title) => {
+    if (valid.test(value)) return (client) => [...value].every((each) => of(client).includes(each));
+    const filter = title.startsWith("NOT-") ? title : "provided";
+    return errQuoting(`Unknown ${name} found in the ${filter} filter: ${quoted(value)}`);
+  };
+}
+
+function atLeast(name: string, secondsOf: (client: ClientView, nowMs: number) => number): Parse {
+  return (value, { node }) => {
+    const seconds = parseOffset(value);
+    if (seconds === undefined) return err(`${name} is not an integer or out of range`);
+    if (seconds < 1) return err(`${name} should be greater than 0`);
+    const nowMs = node.monotonicMs();
+    return (client) => secondsOf(client, nowMs) >= seconds;
+  };
+}
+
+/**
+ * Parses the options of CLIENT LIST and CLIENT KILL, which are those of Redis and of Valkey. A
+ * client must match all; of a repeated option the last one counts. `skipsMe`: the default of SKIPME.
+ */
+export function parseClientFilter(
+  context: LocalContext,
+  argv: readonly Bytes[],
+  skipsMe: boolean,
+): ClientFilter | ErrorReply {
+  const filters = new Map<string, ClientFilter>();
+  if (skipsMe) filters.set("skipme", (client) => client.id !== context.client.id);
+  for (let at = 2; at < argv.length;) {
+    const option = optionName(argv[at++]);
+    const name = option.replace(/^not-/, "");
+    if (at === argv.length) return SYNTAX_ERROR;
+    let filter: ClientFilter | ErrorReply;
+    if (name === "id") {
+      const ids = leadingIntegers(argv, at);
+      if (ids.length === 0 || ids.some((id) => id < 1)) return ID_NOT_POSITIVE;
+      const wanted = new Set(ids);
+      filter = (client) => wanted.has(client.id);
+      at += ids.length;
+    } else {
+      const parse = PROPERTIES.get(name) ?? OTHER_OPTIONS.get(option);
+      filter = parse?.(argv[at++], context, option.toUpperCase()) ?? SYNTAX_ERROR;
+    }
+    if (filter instanceof ErrorReply) return filter;
+    const matches = filter;
+    filters.set(option, name === option ? matches : (client) => !matches(client));
+  }
+  const all = [...filters.values()];
+  return (client) => all.every((filter) => filter(client));
+}
+
+function leadingIntegers(argv: readonly Bytes[], from: number): number[] {
+  const integers: number[] = [];
+  for (let at = from; at < argv.length; at++) {
+    const integer = parseOffset(argv[at]);
+    if (integer === undefined) break;
+    integers.push(integer);
+  }
+  return integers;
+}

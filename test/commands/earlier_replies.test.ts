@@ -1,0 +1,76 @@
+/** Entries of the log from before version 6 keep the replies and effects that they had. */
+
+import { expect, test } from "bun:test";
+import { resolve } from "../../src/commands/table.ts";
+import { splitInline } from "../../src/resp/inline.ts";
+import { ErrorReply } from "../../src/resp/reply.ts";
+import { LocalRunner } from "./local_runner.ts";
+
+const STREAM = "XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 0";
+const TRIMMED = `${STREAM}; XREADGROUP GROUP g c COUNT 1 STREAMS s >; XTRIM s MAXLEN 1; ` +
+  "XREADGROUP GROUP g c STREAMS s >";
+const LIBRARY = `"#!lua name=l\\nserver.register_function('f', function() return 1 end)"`;
+
+/** Commands, and a part of the last reply at version 5 and at version 6. */
+const CASES: readonly (readonly [commands: string, before: string, now: string])[] = [
+  ["ZINCRBY z 0.1 a", "\n0.10000000000000001\r", "\n0.1\r"],
+  ["ZADD z 0.1 a; ZPOPMIN z", "\n0.10000000000000001\r", "\n0.1\r"],
+  ["ZADD z 0.1 a; ZSCAN z 0", "\n0.10000000000000001\r", "\n0.1\r"],
+  ['EVAL "return {double=0.1}" 0', "\n0.10000000000000001\r", "\n0.1\r"],
+  ["GEOADD g 13.361389 38.115556 a; GEOPOS g a", "13.36138933897018433", "13.361389338970184\r"],
+  ["ZADD z 5 a; ZUNIONSTORE u 1 z AGGREGATE COUNT", "syntax error", ":1"],
+  ["ZADD z 5 a; ZSCAN z 0 NOSCORES", "syntax error", "*1\r\n$1\r\na"],
+  ["GEOSEARCHSTORE d g BYPOLYGON 3 0 0 1 0 0 1", "syntax error", ":0"],
+  [`${TRIMMED}; XINFO GROUPS s`, "lag\r\n:1", "lag\r\n:0"],
+  [`${STREAM}; XDEL s 3; XSETID s 2`, "+OK", "smaller than current max_deleted_entry_id"],
+  [`${STREAM}; XGROUP SETID s g 1 ENTRIESREAD 9; XINFO GROUPS s`, "read\r\n:9", "read\r\n:3"],
+  [`${STREAM}; XINFO STREAM s`, "*20\r\n", "*32\r\n"],
+  ["XREAD STREAMS a b 0", "an ID or '$'", "an ID, '+', or '$'"],
+  ["HSET h f v; HEXPIRE h 9 FIELDS 1 f NX", "must match the number", ":1"],
+  ["HGETEX h FOO FIELDS 1 f", "Mandatory argument", "unknown argument"],
+  ["HSETEX h NX FIELDS 1 f v", "unknown argument", ":1"],
+  ["BITCOUNT none x y", ":0", "not an integer"],
+  ["BITPOS none 1 x", ":-1", "not an integer"],
+  ["LREM none -9223372036854775808 a", ":0", "out of range"],
+  ['RPUSH l ""; SORT l STORE d', ":1", "can't be converted"],
+  ['SCAN ""', "*2", "invalid cursor"],
+  ["SET a 1; OBJECT REFCOUNT a", ":2147483647", ":1\r"],
+  ["SET a 1; DELIFEQ a 1", "needs version 6", ":1"],
+  ["EVAL \"return server.call('PING')\" 0", "nonexistent global variable 'server'", "+PONG"],
+  ['EVAL "return type(os)" 0', "nonexistent global variable 'os'", "table"],
+  ['EVAL "error({})" 0', "- script:", "-ERR unknown error script:"],
+  ["EVAL \"return redis.call('XREAD','BLOCK',0,'STREAMS','s',0)\" 0", "not allowed", "$-1"],
+  [`FUNCTION LOAD ${LIBRARY}`, "nonexistent global variable 'server'", "$1\r\nl"],
+];
+
+function lastReply(version: number, commands: string): string {
+  const runner = new LocalRunner(1_800_000_000_000);
+  runner.context.version = version;
+  return commands.split("; ").map((line) => runner.exec(splitInline(line)!, 2)).at(-1)!;
+}
+
+for (const [commands, before, now] of CASES) {
+  test(commands.split("; ").at(-1)!, () => {
+    // Twice, as a compiled script is kept.
+    for (let round = 0; round < 2; round++) {
+      expect(lastReply(5, commands)).toContain(before);
+      expect(lastReply(6, commands)).toContain(now);
+    }
+  });
+}
+
+test("a script sees the addresses and the memory that it saw before version 6", () => {
+  const script = "EVAL \"return tostring({}) .. ' ' .. collectgarbage('count')\" 0";
+  expect(lastReply(5, script)).toContain("table: 0x40f548 19.7314453125");
+});
+
+test("AGGREGATE COUNT is refused until all nodes know it", () => {
+  const needed = (line: string) => {
+    const argv = line.split(" ");
+    const command = resolve(argv);
+    if (command instanceof ErrorReply || command.path === "local") throw new Error(line);
+    return command.needsVersion?.(argv);
+  };
+  expect(needed("ZUNIONSTORE d 2 a b AGGREGATE COUNT")).toBe(6);
+  expect(needed("ZUNIONSTORE d 2 a count AGGREGATE MIN")).toBe(1);
+});
