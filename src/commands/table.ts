@@ -195,7 +195,8 @@ export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
   for (let i = 1; i < argv.length && args.length < 128; i++) {
     args += `'${quoted(argv[i], 128 - args.length)}' `;
   }
-  return errQuoting(`unknown command '${quoted(argv[0], 128)}', with args beginning with: ${args}`);
+  const rest = argv.length === 1 ? "" : `, with args beginning with: ${args}`;
+  return errQuoting(`unknown command '${quoted(argv[0], 128)}'${rest}`);
 }
 
 /** Returns the keys in `argv` in order; empty without keys. Expects a valid arity. */

@@ -23,7 +23,7 @@ test("resolve walks containers", () => {
 });
 
 test("resolve answers Redis's errors", () => {
-  expect(errorOf("foo")).toBe("ERR unknown command 'foo', with args beginning with: ");
+  expect(errorOf("foo")).toBe("ERR unknown command 'foo'");
   expect(errorOf("foo", "a\r\nb", "c")).toBe(
     "ERR unknown command 'foo', with args beginning with: 'a  b' 'c' ",
   );

@@ -257,10 +257,10 @@ function memoryBytes(text: Bytes): number | undefined {
 }
 
 /** The event classes that "A" includes, in the order that CONFIG GET shows. */
-const ALL_CLASSES = "g$lshzxetd";
-const OTHER_CLASSES = "KEm";
-/** Events of new keys. "A" does not include them, and CONFIG GET does not show them beside "A". */
-const NEW_KEYS = "n";
+const ALL_CLASSES = "g$lshzxetda";
+const OTHER_CLASSES = "KEmSTIV";
+/** Events of new and overwritten keys, which "A" does not include. */
+const NEW_KEYS = "noc";
 
 /** The classes of keyspace notifications, one letter each. */
 export function eventClasses(): ConfigType {
@@ -271,12 +271,12 @@ export function eventClasses(): ConfigType {
         if (letter === "A") { for (const each of ALL_CLASSES) letters.add(each); }
         else if ((ALL_CLASSES + OTHER_CLASSES + NEW_KEYS).includes(letter)) letters.add(letter);
         else {
-          return { error: "Invalid event class character. Use 'Ag$lshzxeKEtmdn'." };
+          return { error: "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'." };
         }
       }
       const kept = (of: string) => [...of].filter((letter) => letters.has(letter)).join("");
-      const classes = kept(ALL_CLASSES) === ALL_CLASSES ? "A" : kept(ALL_CLASSES + NEW_KEYS);
-      return { value: classes + kept(OTHER_CLASSES) };
+      const classes = kept(ALL_CLASSES) === ALL_CLASSES ? "A" : kept(ALL_CLASSES);
+      return { value: classes + kept(NEW_KEYS + OTHER_CLASSES) };
     },
   };
 }

@@ -109,6 +109,8 @@ export class RespSession extends Session {
     this.#decoder.requestBytesMax = this.#limits.requestBytesMax;
     this.#server.metrics.bytesIn += chunk.length;
     this.#server.metrics.socketReads++;
+    this.traffic.bytesIn += chunk.length;
+    this.traffic.reads++;
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
     this.#server.connections.clientMemory.grew(chunk.length);
@@ -172,6 +174,7 @@ export class RespSession extends Session {
     if (this.#isCutOff) return true;
     const bytes = encodedBytes(reply, this.protocol);
     metrics.bytesOut += bytes;
+    this.traffic.bytesOut += bytes;
     metrics.socketWrites++;
     // Pushes are not requested by the client, so the limits for text apply to them.
     if (reply instanceof PushReply) this.#queue.push(encodeReply(reply, this.protocol));
@@ -288,6 +291,7 @@ export class RespSession extends Session {
     const { bytes } = this.#turn;
     const { metrics } = this.#server;
     metrics.bytesOut += bytes;
+    this.traffic.bytesOut += bytes;
     metrics.socketWrites++;
     if (this.type === "slave") metrics.replicaBytesOut += bytes;
     if (this.#queue.bytes > 0 || bytes > 2 * OUTPUT_CHUNK_BYTES) {

@@ -88,7 +88,7 @@ describe("balsa cli, used as redis-cli is", () => {
       "NULL",
       "1",
       '"PONG"',
-      "ERROR,\"ERR unknown command 'NO', with args beginning with: \"",
+      "ERROR,\"ERR unknown command 'NO'\"",
       "",
     ].join("\n"));
     expect(await out(["--json"], lines)).toBe([
@@ -98,7 +98,7 @@ describe("balsa cli, used as redis-cli is", () => {
       "null",
       "2",
       '"PONG"',
-      "error:\"ERR unknown command 'NO', with args beginning with: \"",
+      "error:\"ERR unknown command 'NO'\"",
       "",
     ].join("\n"));
     expect(await out(["--json", "-2", "HGETALL", "h"])).toBe('["f1","v1","f2","é"]\n');
@@ -114,7 +114,7 @@ describe("balsa cli, used as redis-cli is", () => {
     const many = "*2\r\n$4\r\nINCR\r\n$2\r\nin\r\n".repeat(5000);
     expect(await runBalsa([...flags, "--pipe"], {}, `${many}NOPE\r\n`)).toEqual({
       code: 1,
-      stdout: "ERR unknown command 'NOPE', with args beginning with: \nerrors: 1, replies: 5001\n",
+      stdout: "ERR unknown command 'NOPE'\nerrors: 1, replies: 5001\n",
       stderr: "",
     });
     expect(await out(["GET", "in"])).toBe("5000\n");

@@ -57,6 +57,14 @@ for (const testCase of PROTOCOL_CASES) {
   }, 180_000);
 }
 
+// redis-server 8.8 goes on waiting for its end.
+test("too large a bulk header is refused", async () => {
+  const bytes = "*1\r\n$" + "1".repeat(64 * 1024 + 1);
+  expect(await answers(balsa.port, { name: "", bytes, then: "closes" })).toBe(
+    "-ERR Protocol error: too big bulk count string\r\n",
+  );
+});
+
 test("a bulk of 512 MiB is refused", async () => {
   const bytes = "*2\r\n$4\r\nECHO\r\n$536870912\r\n";
   expect(await answers(balsa.port, { name: "", bytes, then: "closes" })).toBe(

@@ -94,7 +94,6 @@ export const PROTOCOL_CASES: readonly ProtocolCase[] = [
   closes("a closing quote before a letter", 'ECHO "a"b\r\n'),
   closes("too large an inline request", "x".repeat(INLINE_MAX + 1)),
   closes("too large an array header", "*" + "1".repeat(INLINE_MAX + 1)),
-  closes("too large a bulk header", "*1\r\n$" + "1".repeat(2 * INLINE_MAX)),
   closes("an HTTP POST", "POST / HTTP/1.1\r\nHost: x\r\n\r\n"),
   closes("an HTTP Host header", "GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
   waits("half an array header", "*1"),
