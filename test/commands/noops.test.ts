@@ -27,7 +27,7 @@ const CHOICES = [
   "GETEX K PERSIST|DEL K|UNLINK K K|EXPIRE K D|PEXPIRE K D [GT]|EXPIREAT K T|PEXPIREAT K T [x]",
   "PERSIST K|XADD x * a b|XGROUP CREATE x g $ MKSTREAM|XACK x g 1-1|XACK y g 1-1|XDEL x 1-1",
   "XREADGROUP GROUP g c STREAMS x >|XREADGROUP GROUP g c COUNT N STREAMS x N|DEL x|XTRIM x MAXLEN N",
-  "PFADD p N|PFADD p N I|PFADD p|PFADD K N|PFDEBUG TODENSE p|DEL p",
+  "PFADD p N|PFADD p N I|PFADD p|PFADD K N|PFDEBUG TODENSE p|DEL p|DELIFEQ K V",
 ].flatMap((line) => line.split("|"));
 
 /** Everything that a command could change, and how often. */

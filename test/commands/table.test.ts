@@ -28,7 +28,7 @@ test("resolve answers Redis's errors", () => {
     "ERR unknown command 'foo', with args beginning with: 'a  b' 'c' ",
   );
   expect(errorOf("f".repeat(200))).toBe(
-    `ERR unknown command '${"f".repeat(128)}', with args beginning with: `,
+    `ERR unknown command '${"f".repeat(128)}'`,
   );
   expect(errorOf("client")).toBe("ERR wrong number of arguments for 'client' command");
   expect(errorOf("client", "nope")).toBe("ERR unknown subcommand 'nope'. Try CLIENT HELP.");

@@ -169,7 +169,7 @@ export function spansOfPolygon(center: Position, vertices: readonly Position[]):
   const corners = [bounds.minLongitude, bounds.maxLongitude].flatMap((longitude) =>
     [bounds.minLatitude, bounds.maxLatitude].map((latitude) => ({ longitude, latitude }))
   );
-  const reach = Math.max(...corners.map((corner) => distanceMeters(center, corner)));
+  const reach = corners.reduce((most, corner) => Math.max(most, distanceMeters(center, corner)), 0);
   for (let step = stepOf(reach, latitude);; step--) {
     const cell = cellOf({ longitude: center.longitude, latitude }, step);
     if (step > 1 && !neighboursCover(cell, bounds)) continue;

@@ -179,6 +179,8 @@ export const hyperloglogCommands: readonly Command[] = [
   readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
   writeCommand("pfmerge", -2, guarded(pfmerge), {
     keys: ALL_KEYS,
+    // Without a source, Redis's key specifications find no key at all.
+    keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
     denyOom: true,
     copiesData: "always",
     rewrite: fromVersion(5, verbatim),

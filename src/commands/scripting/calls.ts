@@ -150,6 +150,10 @@ export class ScriptCalls implements ScriptHost {
 
   #denial(command: RunnableCommand, argv: readonly Bytes[]): Denial | undefined {
     const { scriptUser } = this.#context;
+    // Before version 6, the key of a PFMERGE without sources was not checked.
+    if (this.version < 6 && command.name === "pfmerge") {
+      command = { ...command, keysAndFlags: undefined };
+    }
     if (scriptUser === undefined) return undefined;
     const catalog = catalogNow();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");

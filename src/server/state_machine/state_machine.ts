@@ -332,6 +332,7 @@ export class StateMachine implements Applying {
         if (pending !== undefined) this.#giveUp(pending, failure ?? REPLY_LOST);
         continue;
       }
+      this.#local.ownMessages?.begin(pending.session);
       context.db = applied.db;
       const command = pending.command;
       timer.before(command);
@@ -342,7 +343,6 @@ export class StateMachine implements Applying {
       context.prng = context.isLocal ? context.readPrng : this.#prng;
       if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;
       this.#running = pending;
-      this.#local.ownMessages?.begin(pending.session);
       if (command.path === "write") this.#limit.begin(applied.argv);
       const reply = command.waiting === undefined
         ? runIfAllowed(context, command, applied.argv)

@@ -428,3 +428,15 @@ test("a small hash is a listpackex once a field expires", async () => {
   await client.command("HEXPIRE", "coded", "1000", "FIELDS", "1", "f");
   expect(await client.command("OBJECT", "ENCODING", "coded")).toBe("listpackex");
 });
+
+test("the key of a PFMERGE without sources is found, and checked", async () => {
+  expect(await client.command("COMMAND", "GETKEYS", "PFMERGE", "sum")).toEqual(["sum"]);
+  await client.command("ACL", "SETUSER", "merger", "on", "nopass", "~own", "+@all");
+  const merger = await RespClient.open(balsa.port);
+  await merger.command("AUTH", "merger", "x");
+  const script = "return redis.call('PFMERGE', 'sum')";
+  const replies = await merger.pipeline([["PFMERGE", "sum"], ["EVAL", script, "0"]]);
+  expect(replies).toEqual([expect.any(RespError), expect.any(RespError)]);
+  expect(await client.command("EXISTS", "sum")).toBe(0);
+  merger.close();
+});
