@@ -94,10 +94,24 @@ async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
   for (const key of await client.command("KEYS", "*") as string[]) {
     const type = String(await client.command("TYPE", key));
     view[key] = (await client.pipeline(readsOf(key, type))).map(orThrow);
+    if (type === "stream") view[key] = view[key].map(withoutLaterFields);
     if (type === "hash" || type === "set") (view[key][0] as string[]).sort();
   }
   client.close();
   return view;
+}
+
+/** The fields of XINFO STREAM that all streams have from version 6 of the state machine on. */
+const LATER_FIELD = /^(idmp-\w+|[pi]ids-\w+|nacked-count)$/;
+
+/** Removes these fields where they have their defaults: a restored node is at the newest version. */
+function withoutLaterFields(reply: Decoded): Decoded {
+  if (!Array.isArray(reply)) return reply;
+  const isUnused = reply[reply.indexOf("iids-added") + 1] === 0;
+  const isDropped = (at: number) =>
+    typeof reply[at] === "string" && LATER_FIELD.test(reply[at]) &&
+    (reply[at] === "nacked-count" ? reply[at + 1] === 0 : isUnused);
+  return reply.filter((_, at) => !isDropped(at) && !isDropped(at - 1)).map(withoutLaterFields);
 }
 
 /** Expects equal digests of all replies, and equal data as each node has them. */

@@ -8,30 +8,32 @@ const POSITIVE = "Number of fields must be a positive integer";
 const MISMATCH = "The `numfields` parameter must match the number of arguments";
 const NEGATIVE = "invalid expire time, must be >= 0";
 
-/** Commands that redis-server 7.0 does not have, with the errors of Redis 8.0. */
+/** Commands that redis-server 7.0 does not have, with the errors of Redis 8.8. */
 const REFUSED: readonly (readonly [string, string])[] = [
   ["HGETEX h FIELDS 1", `${ARITY} for 'hgetex' command`],
-  ["HGETEX h XFIELDX 1 a", MISSING],
-  ["HGETEX h PXAT 1 1", MISSING],
-  ["HGETEX h PERSIST 1 FIELDS 1 a", MISSING],
-  ["HGETEX h FIELDS 2 a", MISMATCH],
-  ["HGETEX h FIELDS 1 a b", MISMATCH],
-  ["HGETEX h FIELDS 0 a", POSITIVE],
-  ["HGETEX h FIELDS 9223372036854775808 a", POSITIVE],
+  ["HGETEX h XFIELDX 1 a", "unknown argument: XFIELDX"],
+  ["HGETEX h PXAT 1 1", "unknown argument: 1"],
+  ["HGETEX h PERSIST 1 FIELDS 1 a", "unknown argument: 1"],
+  ["HGETEX h FIELDS 2 a", ARITY],
+  ["HGETEX h FIELDS 1 a b", "unknown argument: b"],
+  ["HGETEX h FIELDS 0 a", "invalid number of fields"],
+  ["HGETEX h FIELDS 9223372036854775808 a", "invalid number of fields"],
   ["HGETEX h EX x FIELDS 1 a", "value is not an integer or out of range"],
   ["HGETEX h PX -1 FIELDS 1 a", NEGATIVE],
   ["HGETEX h EX 281474976710656 FIELDS 1 a", "invalid expire time in 'hgetex' command"],
   ["HSETEX h FIELDS 2 a 1", ARITY],
   ["HSETEX h FIELDS 2 a 1 b", ARITY],
-  ["HSETEX h FIELDS 1 a 1 b", ARITY],
-  ["HSETEX h NX FIELDS 1 a 1", "unknown argument: NX"],
+  ["HSETEX h FIELDS 1 a 1 b", "unknown argument: b"],
+  ["HSETEX h NX XX FIELDS 1 a 1", "Only one of NX or XX arguments can be specified"],
   ["HSETEX h FIELDS 0 a 1", "invalid number of fields"],
   ["HSETEX h FXX FNX FIELDS 1 a 1", "Only one of FXX or FNX arguments can be specified"],
   ["HEXPIRE h -1 FIELDS 1 a", NEGATIVE],
   ["HEXPIRE h 10 NX FIELDS 0 a", "Parameter `numFields` should be greater than 0"],
-  ["HEXPIRE h 10 NX FIELDS 2 a", MISMATCH],
+  ["HEXPIRE h 10 NX FIELDS 2 a", ARITY],
   ["HPERSIST h FIELDS 2 a", MISMATCH],
   ["HTTL h FIELDS 1 a b", MISMATCH],
+  ["HTTL h XFIELDX 1 a", MISSING],
+  ["HPERSIST h FIELDS 0 a", POSITIVE],
 ];
 
 describe("fields that expire", () => {
