@@ -104,14 +104,14 @@ async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
 /** The fields of XINFO STREAM that all streams have from version 6 of the state machine on. */
 const LATER_FIELD = /^(idmp-\w+|[pi]ids-\w+|nacked-count)$/;
 
-/** Removes these fields where they have their defaults: a restored node is at the newest version. */
+/** Removes these fields: a restored node is at the newest version, and tracked IDs expire. */
 function withoutLaterFields(reply: Decoded): Decoded {
   if (!Array.isArray(reply)) return reply;
-  const isUnused = reply[reply.indexOf("iids-added") + 1] === 0;
-  const isDropped = (at: number) =>
-    typeof reply[at] === "string" && LATER_FIELD.test(reply[at]) &&
-    (reply[at] === "nacked-count" ? reply[at + 1] === 0 : isUnused);
-  return reply.filter((_, at) => !isDropped(at) && !isDropped(at - 1)).map(withoutLaterFields);
+  const isUsed = reply.includes("iids-added") && reply[reply.indexOf("iids-added") + 1] !== 0;
+  const isDropped = (name: Decoded) =>
+    typeof name === "string" && LATER_FIELD.test(name) && (!isUsed || name.endsWith("-tracked"));
+  return reply.filter((name, at) => !isDropped(name) && !isDropped(reply[at - 1]))
+    .map(withoutLaterFields);
 }
 
 /** Expects equal digests of all replies, and equal data as each node has them. */
