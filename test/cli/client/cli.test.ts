@@ -51,8 +51,7 @@ describe("balsa cli, used as redis-cli is", () => {
 
   test("a line may repeat its command, or leave", async () => {
     const input = "INCR x\n3 INCR x\r\n0 INCR x\n3\nECHO end";
-    const answers = "1\n2\n3\n4\nInvalid repeat count\nERR unknown command '3', with args " +
-      "beginning with: \n\nend\n";
+    const answers = "1\n2\n3\n4\nInvalid repeat count\nERR unknown command '3'\n\nend\n";
     expect(await out([], input)).toBe(answers);
     for (const word of ["quit", "exit", "QUIT now"]) {
       expect(await runBalsa(flags, {}, `ECHO a\n${word}\nECHO b\n`))
