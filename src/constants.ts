@@ -13,6 +13,8 @@ export const DATABASE_COUNT = 16;
  * and then exchanged with it.
  */
 export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
+/** One more database holds the search indexes. */
+export const INDEX_DATABASE = STORED_DATABASE_COUNT;
 
 /**
  * The newest version of the state machine that this release knows. What commands of the log do

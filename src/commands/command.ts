@@ -28,6 +28,8 @@ interface CommandBase {
   readonly findKeys?: (argv: readonly Bytes[]) => readonly Bytes[];
   /** Returns the keys and their flags, where Redis's key specifications can't describe them. */
   readonly keysAndFlags?: (argv: readonly Bytes[]) => readonly FoundKey[];
+  /** Whether a request changes keys that it does not name, so that its user needs `allkeys`. */
+  readonly needsAllKeys?: (argv: readonly Bytes[]) => boolean;
   /** Redis's DENYOOM: the command adds data, so it is rejected above maxmemory or on a full disk. */
   readonly denyOom?: boolean;
   /** Whether it counts as a write where writes are paused or rejected. Default: by `path`. */
@@ -178,6 +180,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     since: from.since,
     keys: from.keys,
     findKeys: from.findKeys,
+    needsAllKeys: from.needsAllKeys,
     keysAndFlags: from.keysAndFlags,
     subcommands: from.subcommands,
     alone: from.alone,

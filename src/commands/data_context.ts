@@ -13,6 +13,7 @@ import {
 } from "../storage/wall_offsets.ts";
 import type { Denial } from "./acl/denial.ts";
 import type { DataCommand } from "./command.ts";
+import type { SearchCatalog } from "./search/index/catalog.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
@@ -137,6 +138,8 @@ export class DataContext {
   readonly source: SourceTable | undefined;
   /** The stream for replicas. Set in writes only. */
   readonly stream: StreamTable | undefined;
+  /** The search indexes. Set in writes only. */
+  readonly search: SearchCatalog | undefined;
 
   constructor(
     ops: RedisOperations,
@@ -148,6 +151,7 @@ export class DataContext {
       readonly settings?: SettingsTable;
       readonly source?: SourceTable;
       readonly stream?: StreamTable;
+      readonly search?: SearchCatalog;
     } = {},
   ) {
     this.ops = ops;
@@ -158,6 +162,7 @@ export class DataContext {
     this.settings = metadata.settings;
     this.source = metadata.source;
     this.stream = metadata.stream;
+    this.search = metadata.search;
   }
 
   /** Resets the state of the running command after it threw. */

@@ -9,6 +9,7 @@ import type { HotKeysView } from "./server/hot_keys_view.ts";
 import type { LatencyMonitorView } from "./server/latency_view.ts";
 import type { MigrateRequest } from "./keys/migrate_request.ts";
 import type { TrackingOptions } from "./connection/tracking_view.ts";
+import type { SearchView } from "./search/view.ts";
 import type { PubSubView } from "./pubsub/view.ts";
 
 /** One entry of SLOWLOG or COMMANDLOG. */
@@ -115,6 +116,7 @@ export interface NodeView {
   readonly sentinel: SentinelView;
   readonly pubsub: PubSubView;
   readonly dumps: DumpsView;
+  readonly search: SearchView;
   /**
    * WAIT: returns how many other nodes have stored all writes of this connection. It settles when
    * `wanted` nodes have, or after the timeout (0: none). CLIENT UNBLOCK can end it with an error.

@@ -6,6 +6,15 @@ import type { ModuleType } from "./module_type.ts";
 /** The built-in types that Redis has in modules. */
 export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType];
 
+/** The version of the state machine that introduced search indexes. */
+export const SEARCH_SINCE = 6;
+
+/** The entries of MODULE LIST. */
+export const MODULES: readonly ModuleType["module"][] = [
+  ...MODULE_TYPES.map((type) => type.module),
+  { name: "search", version: 21000 },
+];
+
 /** The descriptor for a name from TYPE or an RDB file; undefined if no module type has it. */
 export function moduleType(name: ModuleTypeName): ModuleType;
 export function moduleType(name: string): ModuleType | undefined;

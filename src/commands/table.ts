@@ -39,6 +39,7 @@ import { scanCommands } from "./keys/scan.ts";
 import { scanNamesCommands } from "./keys/scan_names.ts";
 import type { CommandTable } from "./scripting/calls.ts";
 import { scriptCommands } from "./scripting/eval.ts";
+import { searchCommands } from "./search/commands.ts";
 import { serverCommands } from "./server/admin.ts";
 import { setCommands } from "./sets/members.ts";
 import { setAlgebraCommands } from "./sets/algebra.ts";
@@ -131,6 +132,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   streamProducedCommands,
   streamInfoCommands,
   ...MODULE_TYPES.map((type) => type.commands),
+  searchCommands,
   dumpCommands,
   [migrateCommand],
 ];

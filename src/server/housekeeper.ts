@@ -1,8 +1,10 @@
 import type { Clock, Timer } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { isDiskFull } from "../storage/files.ts";
+import { isShort } from "./cluster/disk_guard.ts";
 import type { LogPurger, LogUsers } from "./cluster/log_purger.ts";
 import type { NodeStorage } from "./node_storage.ts";
+import { InitialScan } from "./search/initial_scan.ts";
 
 /** Time for writes to state.db between two turns of the loop. */
 const FLUSH_BUDGET_MS = 2;
@@ -38,6 +40,7 @@ export class Housekeeper {
   readonly #options: HousekeeperOptions;
   /** Where the log ended when nothing was left to write, and no space to give back. */
   #tidyBytes = -1;
+  readonly #scan: InitialScan;
   #timer: Timer | undefined;
   #stopped = false;
   #isDiskFull = false;
@@ -50,7 +53,9 @@ export class Housekeeper {
   #quietPeriods = GIVE_BACK_AFTER - 1;
 
   constructor(options: HousekeeperOptions) {
-    this.#options = options;
+    const { storage: { ops, metadata }, clock, users, fatal } = this.#options = options;
+    const mustWait = () => ops.isReplacing || ops.unwritten.isMuch || isShort(users.diskState());
+    this.#scan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
   }
 
   /** Whether nothing waits to be written, and no space can be given back to a nearly full disk. */
@@ -70,6 +75,7 @@ export class Housekeeper {
         this.#tidyBytes = this.#options.storage.log.endBytes;
       });
     }
+    this.#scan.tick();
     this.#restWhenQuiet(nowMs);
     if (this.#timer === undefined && this.#options.storage.ops.flushWaitMs() === 0) this.#plan(0);
   }
@@ -88,6 +94,7 @@ export class Housekeeper {
 
   stop(): void {
     this.#stopped = true;
+    this.#scan.stop();
     this.#timer?.cancel();
   }
 

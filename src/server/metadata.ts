@@ -1,4 +1,5 @@
 import { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
+import { SearchCatalog } from "../commands/search/index/catalog.ts";
 import { IDEMPOTENCY_BYTES_MAX, SCRIPT_TEXTS_BYTES_MAX } from "../constants.ts";
 import { ChangesTable } from "../storage/metadata/changes.ts";
 import { IdempotencyTable } from "../storage/metadata/idempotency.ts";
@@ -27,6 +28,7 @@ export interface Metadata {
   readonly settings: SettingsTable;
   readonly source: SourceTable;
   readonly stream: StreamTable;
+  readonly search: SearchCatalog;
 }
 
 /** Makes them empty, until a state.db is loaded. `changesBytes`: size of the changes to keep. */
@@ -46,6 +48,7 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     settings,
     source: new SourceTable(settings),
     stream: new StreamTable(settings),
+    search: new SearchCatalog(),
   };
 }
 

@@ -169,6 +169,12 @@ function open(
       changes: changes.recorder,
     });
     ops.retry.reserve = reserve;
+    metadata.search.onDefect = (index, error) =>
+      options.logger?.error("an internal error has stopped an index", {
+        index,
+        error: String(error),
+      });
+    metadata.search.attach(ops);
     const parts = { log, snapshots, ops, metadata, reserve };
     return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
   } catch (error) {

@@ -12,6 +12,7 @@ import type { LatencyView, NodeView, RoleView } from "../commands/local_context.
 import type { ClientView } from "../commands/client_view.ts";
 import type { MigrateRequest } from "../commands/keys/migrate_request.ts";
 import type { TrackingOptions } from "../commands/connection/tracking_view.ts";
+import type { SearchView } from "../commands/search/view.ts";
 import type { PubSubView } from "../commands/pubsub/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import type { AccessControl } from "./clients/access_control.ts";
@@ -54,6 +55,7 @@ export class ServerNodeView implements NodeView {
   readonly sentinel: SentinelView;
   readonly pubsub: PubSubView;
   readonly dumps: DumpsView;
+  readonly search: SearchView;
   readonly #options: NodeViewOptions;
 
   constructor(options: NodeViewOptions) {
@@ -67,6 +69,7 @@ export class ServerNodeView implements NodeView {
     const { server } = options;
     this.largeCommands = new LargeCommandLogs(options.limits, options.clock);
     server.answers.largeCommands = this.largeCommands;
+    this.search = server.longReads;
     this.pubsub = {
       subscription: (client) => server.connections.subscriptionOf(client as Session),
       publish: (...message) => {

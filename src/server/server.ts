@@ -37,6 +37,7 @@ import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import { RaftDriver } from "./cluster/raft_driver.ts";
 import { RequestTimeouts } from "./request_timeouts.ts";
+import { LongReads } from "./search/long_reads.ts";
 import { Reads } from "./reads/reads.ts";
 import type { ServerOptions } from "./options.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
@@ -60,6 +61,7 @@ export class Server {
   readonly answers: Answers;
   readonly group: RaftGroup;
   readonly connections: Connections;
+  readonly longReads: LongReads;
   readonly throttle: WriteThrottle;
   readonly driver: RaftDriver;
   readonly ops: RedisOperations;
@@ -251,6 +253,17 @@ export class Server {
       clock,
       diskSpace,
     );
+    this.longReads = new LongReads({
+      ops,
+      catalog: metadata.search,
+      clock,
+      submit: (session, command, argv) => this.#submit(session, command, argv),
+      schedule: options.schedule,
+      requestTimeoutMs,
+      memoryBytes,
+      threw: (error) => machine.undo.readThrew(error),
+      fatal,
+    });
     log.onWritten = schedule;
     this.node = options.view(this);
   }

@@ -54,6 +54,23 @@ export function readsAllKeys(
   );
 }
 
+/** Whether the user may read the value of a key, by any command. */
+export function mayReadKey({ selectors }: User, db: number, key: Bytes): boolean {
+  return selectors.some((selector) =>
+    hasDatabase(selector, db) &&
+    (selector.allKeys || allowsKey(selector, { key, flags: ["access"] }))
+  );
+}
+
+/** Whether `mayReadKey` holds for all keys of a database. */
+export function mayReadAllKeys({ selectors }: User, db: number): boolean {
+  return selectors.some((selector) => hasDatabase(selector, db) && selector.allKeys);
+}
+
+function hasDatabase({ databases }: Selector, db: number): boolean {
+  return databases?.includes(db) ?? true;
+}
+
 /** Whether any rule of the user gives access to a key. */
 export function seesKey({ selectors }: User, key: Bytes): boolean {
   return selectors.some(({ allKeys, keys }) =>
@@ -86,6 +103,7 @@ function denialBy(
     return { reason: "command", object: command.name, at: 0 };
   }
   if (!selector.allKeys) {
+    if (command.needsAllKeys?.(argv)) return { reason: "key", object: "*", at: 0 };
     for (const found of keysOf(catalog, command, argv)) {
       if (allowsKey(selector, found)) continue;
       return { reason: "key", object: found.key, at: argv.indexOf(found.key) };

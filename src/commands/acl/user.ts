@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
-import { MODULE_TYPES } from "../module_types.ts";
+import { MODULE_TYPES, SEARCH_SINCE } from "../module_types.ts";
 import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
@@ -46,7 +46,8 @@ const CORE_CATEGORIES: readonly string[] = [
 /** The command categories of a release with this version of the state machine. */
 export function categoriesAt(version: number): readonly string[] {
   const types = MODULE_TYPES.filter(({ since }) => since <= version);
-  return [...CORE_CATEGORIES, ...types.map((type) => type.aclCategory)];
+  const search = version >= SEARCH_SINCE ? ["search"] : [];
+  return [...CORE_CATEGORIES, ...types.map((type) => type.aclCategory), ...search];
 }
 
 const NO_SELECTOR: Selector = {

@@ -3,7 +3,7 @@ import type { InfoLines, InfoSources } from "./info_sources.ts";
 import { machine, release, type } from "node:os";
 import process from "node:process";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { MODULE_TYPES } from "../../commands/module_types.ts";
+import { MODULES } from "../../commands/module_types.ts";
 import { BALSA_VERSION, DATABASE_COUNT, REDIS_VERSION } from "../../constants.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
 import { metricsSince } from "../metrics/key_metrics.ts";
@@ -74,7 +74,7 @@ function hotKeysSection({ hotKeys }: InfoSources): Lines {
 }
 
 function modulesSection(): Lines {
-  return MODULE_TYPES.map(({ module: { name, version } }) => [
+  return MODULES.map(({ name, version }) => [
     "module",
     `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`,
   ]);

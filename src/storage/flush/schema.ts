@@ -1,4 +1,4 @@
-import { STORED_DATABASE_COUNT } from "../../constants.ts";
+import { INDEX_DATABASE } from "../../constants.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
@@ -108,7 +108,7 @@ export function addDatabases(sql: SqlDatabase): void {
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
   const count = pragma(sql, "SELECT count(*) FROM database");
-  for (let db = count; db < STORED_DATABASE_COUNT; db++) add.run(db, db);
+  for (let db = count; db <= INDEX_DATABASE; db++) add.run(db, db);
 }
 
 function create(sql: SqlDatabase): void {

@@ -1,3 +1,4 @@
+import { INDEX_DATABASE } from "../../constants.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
 import { BY_NAME } from "../collections/named_collection.ts";
 import { BY_SCORE } from "../collections/sorted_set.ts";
@@ -60,7 +61,7 @@ const PAGE_ENTRIES = `
     all_bytes
   FROM (
     SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}
     LEFT JOIN page AS p ON p.owner = k.owner WHERE k.owner IS NOT NULL
   ) AS leaf
   CROSS JOIN json_each(iif(data < x'01', ${unsigned("data", "2", 2)}, 0)) AS count
@@ -93,7 +94,7 @@ const VIEWS: Readonly<Record<string, string>> = {
       strftime('%Y-%m-%d %H:%M:%f',
         (k.expire_at_ms + coalesce(json_extract(a.wall, '$.offsetMs'), 0)) / 1000.0, 'unixepoch'
       ) AS expires_utc
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot, applied AS a`,
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}, applied AS a`,
   page_entries: PAGE_ENTRIES,
   hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
     FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,

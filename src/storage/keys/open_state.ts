@@ -21,6 +21,7 @@ import { TreeCursor } from "../pages/tree.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import { RecordedDatabase } from "../sqlite/recorded_database.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
+import type { KeyObserver } from "./index_store.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
 import { Ledger } from "./ledger.ts";
 
@@ -31,6 +32,7 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly work: WorkMeter;
   readonly sideTables: readonly SideTable[];
   readonly changes: ChangeRecorder | undefined;
+  readonly indexes: { readonly observer: KeyObserver | undefined };
 }
 
 /** An open state.db, with its data in memory and the changes to write to it. */
@@ -93,7 +95,9 @@ export class OpenState implements KeyspaceContext {
     this.isBetween = this.isChanged = true;
     this.work.step();
     // Clients do not see the databases beyond the first 16.
-    if (db < DATABASE_COUNT) this.#options.changes?.touch(kind, db, key);
+    if (db >= DATABASE_COUNT) return;
+    this.#options.changes?.touch(kind, db, key);
+    if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);
   }
 
   /** Notes that an entry is applied. */

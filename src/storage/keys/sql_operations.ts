@@ -28,6 +28,7 @@ import {
 } from "../redis_operations.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import type { FoldersRequest, NamePage, NamesRequest, Page, PageRequest } from "../types.ts";
+import { IndexStore } from "./index_store.ts";
 import { KeyNames } from "./key_names.ts";
 import { KeyUsage } from "./key_usage.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -53,6 +54,7 @@ export class SqlRedisOperations implements RedisOperations {
   #checkpointer: Checkpointer;
   readonly #options: SqlRedisOperationsOptions;
   readonly usage = new KeyUsage(() => this.#state);
+  readonly indexes = new IndexStore(() => this.#state);
   /** Reports long commands while they run. */
   readonly work: WorkMeter;
   /** The error that stopped the last write to state.db. */
@@ -82,8 +84,19 @@ export class SqlRedisOperations implements RedisOperations {
       hashSeed,
       sideTables,
       flushWriter,
+      indexes: this.indexes,
       work: this.work,
     }, former);
+  }
+
+  #reopen(sql: SqlDatabase): void {
+    this.#state = this.#open(sql, this.#state);
+    this.indexes.observer?.reopened();
+  }
+
+  /** Whether `replace` is in progress, so that nothing may change. */
+  get isReplacing(): boolean {
+    return this.#isReplacing;
   }
 
   /** The changes that wait to be written. The caller should slow down clients with many writes. */
@@ -312,6 +325,7 @@ export class SqlRedisOperations implements RedisOperations {
     const keyspace = this.#state.keyspaces[db];
     if (keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
     this.#state.emptyDatabase(db);
+    this.indexes.observer?.flushed(db);
   }
 
   swap(dbA: number, dbB: number): void {
@@ -320,6 +334,7 @@ export class SqlRedisOperations implements RedisOperations {
     if (dbB < DATABASE_COUNT) this.#state.changed("swap", keyspace, String(dbB));
     else this.#state.changed("flush", keyspace, "");
     this.#state.swapDatabases(dbA, dbB);
+    this.indexes.observer?.swapped(dbA, dbB);
   }
 
   // --- expiry --------------------------------------------------------------------------------
@@ -339,6 +354,7 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   setApplied(state: Readonly<AppliedState>): void {
+    this.indexes.observer?.endEntry();
     this.#state.setApplied(state);
   }
 
@@ -431,7 +447,7 @@ export class SqlRedisOperations implements RedisOperations {
   goBack(): void {
     if (this.#isReplacing) return;
     this.flusher.abandon();
-    this.#state = this.#open(this.#state.tables.sql, this.#state);
+    this.#reopen(this.#state.tables.sql);
   }
 
   reload(): void {
@@ -487,7 +503,7 @@ export class SqlRedisOperations implements RedisOperations {
     const { sql, checkpointer } = replace();
     this.#checkpointer = checkpointer;
     this.#isReplacing = false;
-    this.#state = this.#open(sql, this.#state);
+    this.#reopen(sql);
   }
 
   /** Whether a large command has arrived in part. A flush would write its pieces as well. */

@@ -127,13 +127,20 @@ export class PackedPage {
   }
 
   value(index: number): Bytes {
-    const from = this.#valueAt(index);
+    const from = this.valueAt(index);
     const to = this.#startOf(index + 1);
     return from === to ? "" : sliceWord(this.#bytes, from, to);
   }
 
   valueLength(index: number): number {
-    return this.#startOf(index + 1) - this.#valueAt(index);
+    return this.#startOf(index + 1) - this.valueAt(index);
+  }
+
+  /** Copies the bytes with the values of [from, to). Returns by how much their offsets change. */
+  copyValues(from: number, to: number, target: Buffer, at: number): number {
+    const start = this.valueAt(from);
+    this.#bytes.copy(target, at, start, this.#startOf(to));
+    return at - start;
   }
 
   /** The value of an entry that has a number. */
@@ -301,7 +308,8 @@ export class PackedPage {
       : start + 5 + (this.#view.getUint32(start + 1) | 0);
   }
 
-  #valueAt(index: number): number {
+  /** The offset of a value in the segment. */
+  valueAt(index: number): number {
     const sizeClass = this.#bytes[this.#slots + index * SLOT_BYTES] & 3;
     return this.#tagAt(this.#startOf(index)) + tagBytes(sizeClass);
   }

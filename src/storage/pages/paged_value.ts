@@ -8,7 +8,7 @@ import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 import type { KeyType } from "../types.ts";
 import { copyTree } from "./copy_tree.ts";
-import type { EntryValue } from "./page.ts";
+import type { EntryValue, PackedPage } from "./page.ts";
 import type { PageStore } from "./page_store.ts";
 import type { TreeCursor } from "./tree.ts";
 import { Walk } from "./walk.ts";
@@ -35,6 +35,14 @@ export interface ValueHost {
   /** Notes the change of a dirty tree. It deletes the key of an empty collection. */
   treeChanged(key: Bytes, record: CacheRecord, change: TreeChange): void;
   setNextExpiry(record: CacheRecord, nextExpiryMs: number): void;
+}
+
+/** The entries of a section and key whose names are in [from, to). */
+export interface EntryRange {
+  readonly section: number;
+  readonly key: number;
+  readonly from: Bytes;
+  readonly to: Bytes;
 }
 
 export interface TreeChange {
@@ -193,6 +201,31 @@ export abstract class PagedValue {
     walk.key = key;
     walk.name = name;
     return walk;
+  }
+
+  /**
+   * Visits the entries of a section and key whose names are in [from, to), for at most `leavesMax`
+   * leaves. `visit` must use no value. Returns the name to continue from, or undefined at the end.
+   */
+  visitLeaves(
+    { section, key, from, to }: EntryRange,
+    leavesMax: number,
+    visit: (page: PackedPage, from: number, to: number) => void,
+  ): Bytes | undefined {
+    const { cursor } = this;
+    const record = this.#begin();
+    if (record === undefined) return undefined;
+    cursor.seek(record, section, key, from);
+    for (;; leavesMax--) {
+      const { leaf, index } = cursor;
+      const found = leaf.search(section, key, to, index);
+      const end = found < 0 ? ~found : found;
+      if (index < end) {
+        if (leavesMax <= 0) return leaf.name(index);
+        visit(leaf, index, end);
+      }
+      if (end < leaf.count || !cursor.nextLeaf()) return undefined;
+    }
   }
 
   /** Gives a missing key a copy of this value. */

@@ -94,6 +94,19 @@ export class TreeCursor {
     return rank >= 0 && rank < page.count;
   }
 
+  /** Moves to the first entry of the next leaf. Returns false if there is none. */
+  nextLeaf(): boolean {
+    let depth = this.#depth - 1;
+    while (depth >= 0 && this.#children[depth] + 1 === this.#path[depth].count) depth--;
+    if (depth < 0) return false;
+    let page = this.#descend(depth, this.#children[depth] + 1);
+    while (page.level > 0) page = this.#descend(++depth, 0);
+    this.leaf = page;
+    this.index = 0;
+    this.#soughtAt = -1;
+    return true;
+  }
+
   #descend(depth: number, child: number): PackedPage {
     this.#children[depth] = child;
     const record = this.#store.find(this.root, this.#path[depth].tag(child));

@@ -1,0 +1,105 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { errQuoting, quoted } from "../help.ts";
+import { parseDouble } from "../numbers/double.ts";
+
+/** Thrown to answer a search command with an error. Nothing must have changed before. */
+export class SearchError extends Error {
+  readonly reply: ErrorReply;
+
+  /** A text gets the code ERR. */
+  constructor(reply: Bytes | ErrorReply) {
+    super(typeof reply === "string" ? reply : reply.text);
+    this.reply = typeof reply === "string" ? errQuoting(reply) : reply;
+  }
+}
+
+/** Returns the reply of `run`, or that of a SearchError that it throws. */
+export function orRefusal<T extends Reply | Promise<Reply>>(run: () => T): T | ErrorReply {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof SearchError) return error.reply;
+    throw error;
+  }
+}
+
+/** A client's word for an error message. */
+export function shown(word: Bytes): Bytes {
+  return `'${quoted(word, 128)}'`;
+}
+
+/** The error for an option that RediSearch has and Balsa does not. */
+export function unsupported(what: Bytes): SearchError {
+  return new SearchError(`${what} is not supported: see the manual's page on search`);
+}
+
+/** Reads the arguments of a search command in order. All methods throw SearchError. */
+export class Arguments {
+  readonly #argv: readonly Bytes[];
+  #at: number;
+
+  constructor(argv: readonly Bytes[], at = 0) {
+    this.#argv = argv;
+    this.#at = at;
+  }
+
+  get isEnd(): boolean {
+    return this.#at >= this.#argv.length;
+  }
+
+  /** The next argument in upper case, without taking it. "" at the end. */
+  peek(): string {
+    return this.#argv[this.#at]?.slice(0, 64).toUpperCase() ?? "";
+  }
+
+  /** Takes the next argument if it is this keyword. */
+  accept(keyword: string): boolean {
+    if (this.peek() !== keyword) return false;
+    this.#at++;
+    return true;
+  }
+
+  /** Takes the next argument. `option` names what it belongs to. */
+  text(option: string): Bytes {
+    if (this.isEnd) throw new SearchError(`Bad arguments for ${option}: an argument is missing`);
+    return this.#argv[this.#at++];
+  }
+
+  /** Takes the next argument, and returns it in upper case. */
+  keyword(option: string): string {
+    return this.text(option).slice(0, 64).toUpperCase();
+  }
+
+  number(option: string, min = -Infinity, max = Infinity): number {
+    const text = this.text(option);
+    const number = parseDouble(text);
+    if (number !== undefined && number >= min && number <= max) return number;
+    const range = max < Infinity
+      ? ` from ${min} to ${max}`
+      : min > -Infinity
+      ? ` of ${min} or more`
+      : "";
+    throw new SearchError(`Bad arguments for ${option}: ${shown(text)} is not a number${range}`);
+  }
+
+  integer(option: string, min = 0, max = Infinity): number {
+    const number = this.number(option, min, max);
+    if (Number.isSafeInteger(number)) return number;
+    throw new SearchError(`Bad arguments for ${option}: ${number} is not an integer`);
+  }
+
+  /** Takes a count, and as many arguments. */
+  list(option: string): Bytes[] {
+    const count = this.integer(option);
+    if (count > this.#argv.length - this.#at) {
+      throw new SearchError(`Bad arguments for ${option}: expected ${count} arguments`);
+    }
+    return this.#argv.slice(this.#at, this.#at += count);
+  }
+
+  /** The error for the next argument, which the command does not know. */
+  unknown(): SearchError {
+    return new SearchError(`Unknown argument ${shown(this.#argv[this.#at] ?? "")}`);
+  }
+}

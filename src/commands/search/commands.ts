@@ -1,0 +1,77 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, OK } from "../../resp/reply.ts";
+import type { Command, DataCommand, LocalCommand } from "../command.ts";
+import type { Description, Descriptions } from "../command_docs/describe.ts";
+import { type DataRun, type DataTraits, writeCommand } from "../define.ts";
+import { localCommand, type LocalRun } from "../define_local.ts";
+import { SEARCH_SINCE } from "../module_types.ts";
+import { since } from "../since.ts";
+import { orRefusal } from "./arguments.ts";
+import { ftAliasadd, ftAliasdel, ftAliasupdate, ftAlter, ftCreate, ftDropindex } from "./define.ts";
+import { ftInfo, ftList } from "./info.ts";
+import { ftSearch, ftTagvals } from "./search.ts";
+
+/** Defines a command that changes definitions. A cluster that follows a Redis may have indexes. */
+export function indexWrite(
+  name: string,
+  arity: number,
+  run: DataRun,
+  traits: DataTraits = {},
+): DataCommand {
+  const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
+  const all = { noScript: true, refusedOnReplica: false, ...traits };
+  return since(SEARCH_SINCE, writeCommand(name, arity, answer, all));
+}
+
+/** Defines a command that reads an index. It runs in slices, so no transaction can contain it. */
+export function indexRead(name: string, arity: number, run: LocalRun): LocalCommand {
+  const answer: LocalRun = (context, argv) => orRefusal(() => run(context, argv));
+  return localCommand(name, arity, answer, { inMulti: "refused", readOnlyToken: true });
+}
+
+/** The form in which RediSearch replicates a command: it ignores errors with this text. */
+function ignoring(text: Bytes, run: DataRun): DataRun {
+  return (context, argv) => {
+    const reply = orRefusal(() => run(context, argv));
+    return reply instanceof ErrorReply && reply.text.includes(text) ? OK : reply;
+  };
+}
+
+const DROPS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
+
+/** The commands with their summaries. */
+const ENTRIES: readonly (readonly [Command, string])[] = [
+  [indexWrite("ft.create", -2, ftCreate, { denyOom: true }), "Creates an index."],
+  [indexWrite("ft.alter", -2, ftAlter, { denyOom: true }), "Adds fields to an index."],
+  [indexWrite("ft.dropindex", -2, ftDropindex, DROPS), "Deletes an index, and with DD its keys."],
+  [indexWrite("ft.aliasadd", 3, ftAliasadd), "Adds an alias to an index."],
+  [indexWrite("ft.aliasupdate", 3, ftAliasupdate), "Adds an alias, or moves it to another index."],
+  [indexWrite("ft.aliasdel", 2, ftAliasdel), "Deletes an alias."],
+  [indexRead("ft._list", 1, ftList), "Returns the names of all indexes."],
+  [indexRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
+  [indexRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
+  [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
+  ...[
+    indexWrite("ft._createifnx", -2, ignoring("already exists", ftCreate), { denyOom: true }),
+    indexWrite("ft._alterifnx", -2, ignoring("Duplicate field", ftAlter), { denyOom: true }),
+    indexWrite("ft._dropindexifx", -2, ignoring("Unknown index", ftDropindex), DROPS),
+    indexWrite("ft._aliasaddifnx", 3, ignoring("already exists", ftAliasadd)),
+    indexWrite("ft._aliasdelifx", 2, ignoring("does not exist", ftAliasdel)),
+  ].map((command) => [command, "An internal command of the replication from Redis."] as const),
+];
+
+/** The commands of RediSearch. */
+export const searchCommands: readonly Command[] = ENTRIES.map(([command]) => command);
+
+export const searchDescriptions: Descriptions = Object.fromEntries(
+  ENTRIES.map(([{ name, path }, summary]): [string, Description] => [name, {
+    summary,
+    since: "1.0.0",
+    group: "module",
+    complexity: name === "ft.search" ? "O(N) for N candidates." : "O(1)",
+    flags: path === "write"
+      ? ["module", "noscript"]
+      : ["readonly", "module", "noscript", "no_multi"],
+    categories: ["@search", path === "write" ? "@write" : "@read"],
+  }]),
+);

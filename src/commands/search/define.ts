@@ -1,0 +1,126 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import type { DataContext } from "../data_context.ts";
+import { JSON_TYPE } from "../json/documents.ts";
+import { Arguments, SearchError } from "./arguments.ts";
+import type { SearchCatalog } from "./index/catalog.ts";
+import { parseDefinition, withFields } from "./index/parse_schema.ts";
+import type { Definition } from "./index/schema.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { UNKNOWN_INDEX } from "./lookup.ts";
+
+const INDEXES_MAX = 256;
+const ALIASES_MAX = 256;
+/** The limit for a definition as JSON. */
+const DEFINITION_BYTES_MAX = 256 * 1024;
+
+/** Libraries compare these texts. */
+export const INDEX_EXISTS = new ErrorReply("Index already exists");
+export const ALIAS_EXISTS = new ErrorReply("Alias already exists");
+export const NO_ALIAS = new ErrorReply("Alias does not exist");
+
+function catalogOf({ search }: DataContext): SearchCatalog {
+  if (search === undefined) throw new SearchError("Indexes cannot be changed here");
+  return search;
+}
+
+function indexOf(context: DataContext, name: Bytes): SearchIndex {
+  const index = catalogOf(context).find(context.db, name);
+  if (index === undefined) throw new SearchError(UNKNOWN_INDEX);
+  return index;
+}
+
+function checked(definition: Definition): Definition {
+  if (JSON.stringify(definition).length <= DEFINITION_BYTES_MAX) return definition;
+  throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
+}
+
+/** Adds an index. Throws SearchError. */
+export function createIndex(context: DataContext, definition: Definition): void {
+  const catalog = catalogOf(context);
+  if (catalog.find(definition.db, definition.name)) throw new SearchError(INDEX_EXISTS);
+  if (catalog.all.length >= INDEXES_MAX) {
+    throw new SearchError(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
+  }
+  catalog.create(checked(definition), !definition.flags.includes("SKIPINITIALSCAN"));
+}
+
+/** FT.CREATE index [option …] SCHEMA field … */
+export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (catalogOf(context).find(context.db, argv[1])) return INDEX_EXISTS;
+  createIndex(context, parseDefinition(context.db, argv[1], new Arguments(argv, 2)));
+  return OK;
+}
+
+/** FT.ALTER index [SKIPINITIALSCAN] SCHEMA ADD field … */
+export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
+  const index = indexOf(context, argv[1]);
+  const args = new Arguments(argv, 2);
+  const scans = !args.accept("SKIPINITIALSCAN");
+  if (!args.accept("SCHEMA") || !args.accept("ADD")) {
+    throw new SearchError("FT.ALTER must be followed by SCHEMA ADD");
+  }
+  catalogOf(context).alter(index, checked(withFields(index.definition, args)), scans);
+  return OK;
+}
+
+/** FT.DROPINDEX index [DD] */
+export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply {
+  const index = indexOf(context, argv[1]);
+  const args = new Arguments(argv, 2);
+  const deletesKeys = args.accept("DD");
+  if (!args.isEnd) throw args.unknown();
+  if (deletesKeys && context.isReplica && !context.isFromSource) {
+    throw new SearchError(new ErrorReply("READONLY You can't write against a read only replica."));
+  }
+  catalogOf(context).drop(index);
+  if (deletesKeys) deleteKeys(context, index);
+  return OK;
+}
+
+/** Deletes by prefix and type, since the nodes may have indexed different keys so far. */
+function deleteKeys(context: DataContext, index: SearchIndex): void {
+  const { ops, db } = context;
+  const type = index.definition.on === "HASH" ? "hash" : JSON_TYPE;
+  const keys: Bytes[] = [];
+  for (const key of ops.keys(db)) {
+    ops.work?.spend(4);
+    if (!index.covers(key) || context.findWithoutUse(key)?.type !== type) continue;
+    context.take(key.length);
+    keys.push(key);
+  }
+  for (const key of keys) {
+    ops.del(db, key);
+    context.notify("generic", "del", key);
+  }
+}
+
+/** FT.ALIASADD alias index */
+export function ftAliasadd(context: DataContext, argv: readonly Bytes[]): Reply {
+  indexOf(context, argv[2]);
+  return catalogOf(context).find(context.db, argv[1]) ? ALIAS_EXISTS : ftAliasupdate(context, argv);
+}
+
+/** FT.ALIASUPDATE alias index */
+export function ftAliasupdate(context: DataContext, [, alias, name]: readonly Bytes[]): Reply {
+  const catalog = catalogOf(context);
+  const { definition } = indexOf(context, name);
+  if (catalog.find(context.db, alias)?.definition.name === alias) return INDEX_EXISTS;
+  if (definition.aliases.includes(alias)) return OK;
+  if (definition.aliases.length >= ALIASES_MAX) {
+    throw new SearchError(`An index has at most ${ALIASES_MAX} aliases`);
+  }
+  const altered = checked({ ...definition, aliases: [...definition.aliases, alias] });
+  ftAliasdel(context, ["", alias]);
+  catalog.alter(indexOf(context, definition.name), altered, false);
+  return OK;
+}
+
+/** FT.ALIASDEL alias */
+export function ftAliasdel(context: DataContext, [, alias]: readonly Bytes[]): Reply {
+  const index = catalogOf(context).find(context.db, alias);
+  if (index === undefined || index.definition.name === alias) return NO_ALIAS;
+  const aliases = index.definition.aliases.filter((each) => each !== alias);
+  catalogOf(context).alter(index, { ...index.definition, aliases }, false);
+  return OK;
+}

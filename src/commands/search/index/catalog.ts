@@ -1,0 +1,138 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { DamagedStateError } from "../../../storage/errors.ts";
+import type { KeyObserver } from "../../../storage/keys/index_store.ts";
+import { SqliteError } from "../../../storage/sqlite/types.ts";
+import type { Definition } from "./schema.ts";
+import { type IndexedOperations, type Progress, SearchIndex } from "./search_index.ts";
+
+/**
+ * The search indexes of all databases. Their definitions change only by commands of the log. Their
+ * contents follow the keys at the end of each log entry.
+ */
+export class SearchCatalog implements KeyObserver {
+  /** Called when an unexpected error has stopped an index on this node. */
+  onDefect: (name: Bytes, error: unknown) => void = () => {};
+  #ops: IndexedOperations | undefined;
+  #indexes: readonly SearchIndex[] = [];
+  /** The keys that the running entry has changed. */
+  readonly #changed = new Map<SearchIndex, Set<Bytes>>();
+
+  /** Connects the storage. Without it there are no indexes. */
+  attach(ops: IndexedOperations): void {
+    this.#ops = ops;
+    ops.indexes.observer = this;
+    this.reopened();
+  }
+
+  get all(): readonly SearchIndex[] {
+    return this.#indexes;
+  }
+
+  /** The indexes of a database. */
+  of(db: number): SearchIndex[] {
+    return this.all.filter(({ definition }) => definition.db === db);
+  }
+
+  /** Finds an index by its name or an alias. */
+  find(db: number, name: Bytes): SearchIndex | undefined {
+    return this.all.find(({ definition: each }) =>
+      each.db === db && (each.name === name || each.aliases.includes(name))
+    );
+  }
+
+  /** Adds an index whose name is not in use. With `scans`, it will index the existing keys. */
+  create(definition: Definition, scans: boolean): void {
+    const { all } = this;
+    const tree = this.#ops!.indexes.create(treeName(definition));
+    const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
+    this.#indexes = [...all, SearchIndex.define(this.#ops!, tree, definition, progress)];
+  }
+
+  /** Gives an index other aliases or more fields. With `scans`, it will read all keys again. */
+  alter(index: SearchIndex, definition: Definition, scans: boolean): void {
+    const progress: Progress = { ...index.progress, ...scans && { cursor: 0, scannedKeys: 0 } };
+    const altered = SearchIndex.define(this.#ops!, index.tree, definition, progress);
+    const changed = this.#changed.get(index);
+    if (changed !== undefined) this.#changed.set(altered, changed);
+    this.#close(index);
+    this.#indexes = this.all.map((each) => each === index ? altered : each);
+  }
+
+  drop(index: SearchIndex): void {
+    this.#ops!.indexes.drop(treeName(index.definition));
+    this.#close(index);
+    this.#indexes = this.all.filter((each) => each !== index);
+  }
+
+  #close(index: SearchIndex): void {
+    index.isClosed = true;
+    this.#changed.delete(index);
+  }
+
+  /** Indexes some existing keys, between two log entries. */
+  scanSome(isOver: () => boolean): void {
+    const index = this.all.find(({ isScanning }) => isScanning);
+    if (index === undefined) return;
+    this.#change(index, () => {
+      do index.scanSome(); while (index.isScanning && !isOver());
+    });
+    this.#ops!.indexes.changedBetweenEntries();
+  }
+
+  /** Changes the contents of an index. A defect must not stop the node at each replay of the log. */
+  #change(index: SearchIndex, run: () => void): void {
+    if (index.progress.defect !== undefined) return;
+    try {
+      run();
+    } catch (error) {
+      if (error instanceof SqliteError || error instanceof DamagedStateError) throw error;
+      index.progress.defect = error instanceof Error ? error.name : "Error";
+      this.onDefect(index.definition.name, error);
+    }
+    index.saveProgress();
+  }
+
+  // --- KeyObserver ---------------------------------------------------------------------------
+
+  changed(db: number, key: Bytes): void {
+    const indexes = this.#indexes;
+    for (let at = 0; at < indexes.length; at++) {
+      const index = indexes[at];
+      if (index.definition.db !== db || !index.covers(key)) continue;
+      const keys = this.#changed.get(index);
+      if (keys === undefined) this.#changed.set(index, new Set([key]));
+      else keys.add(key);
+    }
+  }
+
+  endEntry(): void {
+    if (this.#changed.size === 0) return;
+    for (const [index, keys] of this.#changed) {
+      this.#change(index, () => keys.forEach((key) => index.update(key)));
+    }
+    this.#changed.clear();
+  }
+
+  /** As in Redis, FLUSHDB drops the indexes too. */
+  flushed(db: number): void {
+    for (const index of this.of(db)) this.drop(index);
+  }
+
+  /** An index stays with the number of its database, and is built again. */
+  swapped(dbA: number, dbB: number): void {
+    for (const index of [...this.of(dbA), ...this.of(dbB)]) {
+      this.drop(index);
+      this.create(index.definition, true);
+    }
+  }
+
+  reopened(): void {
+    const ops = this.#ops!;
+    for (const index of this.#indexes) this.#close(index);
+    this.#indexes = ops.indexes.trees().map((tree) => new SearchIndex(ops, tree));
+  }
+}
+
+function treeName({ db, name }: Definition): Bytes {
+  return `${db} ${name}`;
+}

@@ -1,0 +1,143 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { type JsonValue, numberOf } from "../../../storage/json/value.ts";
+import { floatsOf, normOf } from "../../../storage/vectors/encoding.ts";
+import { LATITUDE_MAX, LONGITUDE_MAX, scoreOf } from "../../geo/geohash.ts";
+import { parseDouble } from "../../numbers/double.ts";
+import type { Definition, Field, TagField, VectorField } from "./schema.ts";
+import type { Source } from "./source.ts";
+import { foldCase, wordsOf } from "./text.ts";
+
+/**
+ * The indexed values of a field. TAG: the tags. NUMERIC: the numbers. GEO: the geohashes. TEXT:
+ * the words of each text. VECTOR: the number of vectors. Null if the field is missing.
+ */
+export type FieldValues = readonly Bytes[] | readonly number[] | readonly Bytes[][] | null;
+
+/** What an index stores of a key. Queries are decided by this alone. */
+export interface Document {
+  readonly key: Bytes;
+  /** The factor for its scores. */
+  readonly score: number;
+  /** The number of words in all texts. */
+  readonly length: number;
+  /** By the number of the field. Fields that were added later may be absent. */
+  readonly values: readonly FieldValues[];
+}
+
+/** A document with its vectors, which are stored apart. */
+export interface Extracted {
+  readonly document: Document;
+  readonly vectors: ReadonlyMap<VectorField, readonly Float32Array[]>;
+}
+
+/** Thrown for a value that does not fit its field. The key is then not indexed. */
+export class IndexingError extends Error {}
+
+/** The limit for the indexed values of a key other than vectors, in bytes and in values. */
+const INDEXED_BYTES_MAX = 1024 * 1024;
+const VALUES_MAX = 65_535;
+
+/** Reads the fields of a key. Throws IndexingError or PathError. */
+export function extract(
+  definition: Definition,
+  stopWords: ReadonlySet<Bytes>,
+  key: Bytes,
+  source: Source,
+): Extracted {
+  const isJson = definition.on === "JSON";
+  const vectors = new Map<VectorField, Float32Array[]>();
+  let [length, bytes] = [0, 0];
+  const values = definition.fields.map((field): FieldValues => {
+    const found = source.valuesAt(field.identifier).filter((value) => value !== null);
+    if (found.length === 0) return null;
+    if (field.type === "VECTOR") {
+      if (found.length > VALUES_MAX) throw new IndexingError(`${field.name} has too many vectors`);
+      vectors.set(field, found.map((value) => vectorOf(field, value, isJson)));
+      return [found.length];
+    }
+    const items = found.flatMap((value) => Array.isArray(value) ? value : [value])
+      .filter((value) => value !== null);
+    for (const item of items) bytes += typeof item === "string" ? item.length + 1 : 8;
+    if (bytes > INDEXED_BYTES_MAX) {
+      throw new IndexingError(`the indexed fields have more than ${INDEXED_BYTES_MAX} bytes`);
+    }
+    if (field.type === "NUMERIC") return items.map((item) => numberIn(field, item, isJson));
+    if (field.type === "GEO") return items.map((item) => geohashOf(field, stringIn(field, item)));
+    if (field.type === "TAG") return [...new Set(items.flatMap((item) => tagsOf(field, item)))];
+    return items.map((item) => {
+      const words = item === "" && field.flags.includes("INDEXEMPTY")
+        ? [""]
+        : wordsOf(stringIn(field, item), stopWords);
+      length += words.length;
+      return words;
+    });
+  });
+  return { document: { key, score: documentScore(definition, source), length, values }, vectors };
+}
+
+/** A number as an index stores it: JSON has no infinity, and 0 has one form. */
+export function finite(number: number): number {
+  return Math.max(-Number.MAX_VALUE, Math.min(Number.MAX_VALUE, number)) + 0;
+}
+
+/** A tag as its field stores it. */
+export function normalTag({ flags }: TagField, tag: Bytes): Bytes {
+  return flags.includes("CASESENSITIVE") ? tag : foldCase(tag);
+}
+
+function documentScore({ score, scoreField }: Definition, source: Source): number {
+  const [value = null] = scoreField === undefined ? [] : source.valuesAt(scoreField);
+  const own = typeof value === "string" ? parseDouble(value) : numberOf(value);
+  return finite(Number(own ?? score));
+}
+
+function stringIn(field: Field, value: JsonValue): Bytes {
+  if (typeof value === "string") return value;
+  throw new IndexingError(`Invalid JSON type: ${field.name} must be a string`);
+}
+
+function numberIn(field: Field, value: JsonValue, isJson: boolean): number {
+  const number = isJson ? numberOf(value) : parseDouble(value as Bytes);
+  if (number === undefined) throw new IndexingError(`Invalid numeric value for ${field.name}`);
+  return finite(Number(number));
+}
+
+function tagsOf(field: TagField, value: JsonValue): Bytes[] {
+  const text = typeof value === "boolean" ? String(value) : stringIn(field, value);
+  const tags = field.separator === ""
+    ? [text]
+    : text.split(field.separator).map((tag) => tag.replace(/^[\t-\r ]+/, "")).map(withoutEndSpaces);
+  const keepsEmpty = field.flags.includes("INDEXEMPTY");
+  return tags.filter((tag) => keepsEmpty || tag !== "").map((tag) => normalTag(field, tag));
+}
+
+/** `trimEnd` would also remove bytes of UTF-8. */
+function withoutEndSpaces(text: Bytes): Bytes {
+  let end = text.length;
+  while (end > 0 && "\t\n\v\f\r ".includes(text[end - 1])) end--;
+  return text.slice(0, end);
+}
+
+function geohashOf(field: Field, text: Bytes): number {
+  const parts = text.split(/[, ]+/).filter((part) => part !== "");
+  const [longitude = NaN, latitude = NaN] = parts.map(parseDouble);
+  const isValid = Math.abs(longitude) <= LONGITUDE_MAX && Math.abs(latitude) <= LATITUDE_MAX;
+  if (isValid && parts.length === 2) return scoreOf({ longitude, latitude });
+  throw new IndexingError(`Invalid geo string for ${field.name}: expected "longitude,latitude"`);
+}
+
+function vectorOf(
+  { name, dimensions }: VectorField,
+  value: JsonValue,
+  isJson: boolean,
+): Float32Array {
+  let vector: Float32Array | undefined;
+  if (!isJson && (value as Bytes).length === 4 * dimensions) vector = floatsOf(value as Bytes);
+  if (Array.isArray(value) && value.length === dimensions) {
+    vector = Float32Array.from(value, (item) => Number(numberOf(item) ?? NaN));
+  }
+  if (vector !== undefined && Number.isFinite(normOf(vector))) return vector;
+  throw new IndexingError(
+    `Invalid vector for ${name}: expected ${dimensions} finite FLOAT32 values`,
+  );
+}

@@ -1,0 +1,135 @@
+import { type Bytes, sliceBytes, uninitializedBuffer } from "../../../base/bytes.ts";
+import { readWord, word } from "../../../base/word.ts";
+import type { EntryRange } from "../../../storage/pages/paged_value.ts";
+import type { Document } from "./document.ts";
+import type { Field } from "./schema.ts";
+import type { Stemmer } from "./text.ts";
+
+/*
+ * The sections of an index's tree. The id of a document is that of its key.
+ *
+ *   section    key               name                 tag  value
+ *   HEAD       DEFINITION        -                    -    JSON
+ *              PROGRESS          -                    -    JSON
+ *   IDS        hash of the key   key                  id   -
+ *   DOCUMENTS  0                 id                   id   JSON
+ *   POSTINGS   list              term, 0, id          id   -
+ *   VECTORS    number of field   id, ordinal          id   see storage/vectors
+ *   CODES      number of field   id, ordinal          id   see storage/vectors
+ */
+export const HEAD = 0;
+export const IDS = 1;
+export const DOCUMENTS = 2;
+export const POSTINGS = 3;
+export const VECTORS = 4;
+export const CODES = 5;
+
+export const DEFINITION = 0;
+export const PROGRESS = 1;
+
+const ID_BYTES = 8;
+/** Sorts after each name: ids begin with 0, and terms have no two bytes 0xff in a row. */
+const END = "\xff\xff";
+
+/** An id in bytes that sort as the numbers do. */
+export function idName(id: number): Bytes {
+  return word(Math.floor(id / 2 ** 32)) + word(id % 2 ** 32);
+}
+
+/** All documents. */
+export const ALL_DOCUMENTS: EntryRange = { section: DOCUMENTS, key: 0, from: "", to: END };
+
+/** The vectors or codes of a field, or those of one document. */
+export function vectorRange(section: number, { number: key }: Field, id?: number): EntryRange {
+  return id === undefined
+    ? { section, key, from: "", to: END }
+    : { section, key, from: idName(id), to: idName(id + 1) };
+}
+
+/** The list with the terms of a field. */
+export function termList({ number }: Field): number {
+  return 2 * number;
+}
+
+/** The list with the stems of a text field's words. It has only those that differ from the word. */
+export function stemList({ number }: Field): number {
+  return 2 * number + 1;
+}
+
+/** Escapes the bytes 0 and 0xff, and keeps the order and the prefixes of terms. */
+function escape(term: Bytes): Bytes {
+  // deno-lint-ignore no-control-regex -- these bytes are escaped.
+  return term.replace(/[\0\x01\xff]/g, (byte) => ESCAPES[byte]);
+}
+const ESCAPES: Readonly<Record<Bytes, Bytes>> = {
+  "\0": "\x01\x01",
+  "\x01": "\x01\x02",
+  "\xff": "\xff\x01",
+};
+
+/** The name of a posting without its id. */
+export function postingStart(term: Bytes): Bytes {
+  return escape(term) + "\0";
+}
+
+/** The term in the name of a posting. */
+export function termOfPosting(name: Bytes): Bytes {
+  return name.slice(0, -ID_BYTES - 1).replace(
+    // deno-lint-ignore no-control-regex -- see `escape`.
+    /[\x01\xff][^]/g,
+    (pair) => pair === "\x01\x01" ? "\0" : pair[0],
+  );
+}
+
+/** The postings of the terms from `first` to `last`. */
+export function postings(list: number, first: Bytes, last = first): EntryRange {
+  return { section: POSTINGS, key: list, from: escape(first), to: escape(last) + "\x01" };
+}
+
+/** The postings of all terms with a prefix. */
+export function postingsWithPrefix(list: number, prefix: Bytes): EntryRange {
+  return { section: POSTINGS, key: list, from: escape(prefix), to: escape(prefix) + END };
+}
+
+const NUMBER = uninitializedBuffer(8);
+
+/** The term of a number. Terms sort as their numbers do. */
+export function numberTerm(number: number): Bytes {
+  NUMBER.writeDoubleBE(number);
+  if (number >= 0) NUMBER[0] ^= 0x80;
+  else for (let at = 0; at < NUMBER.length; at++) NUMBER[at] ^= 0xff;
+  return sliceBytes(NUMBER, 0, NUMBER.length);
+}
+
+/** The lists and terms under which a document is found, each as the list's word and the term. */
+export function termsOf(
+  fields: readonly Field[],
+  stem: Stemmer,
+  document: Document | undefined,
+): Set<Bytes> {
+  const terms = new Set<Bytes>();
+  for (const field of fields) {
+    const values = document?.values[field.number];
+    if (!values || field.type === "VECTOR" || field.flags.includes("NOINDEX")) continue;
+    const list = word(termList(field));
+    if (field.type !== "TEXT") {
+      for (const value of values as (Bytes | number)[]) {
+        terms.add(list + (typeof value === "number" ? numberTerm(value) : value));
+      }
+      continue;
+    }
+    const isStemmed = !field.flags.includes("NOSTEM");
+    for (const text of values as Bytes[][]) {
+      for (const each of text) {
+        terms.add(list + each);
+        if (isStemmed && stem(each) !== each) terms.add(word(stemList(field)) + stem(each));
+      }
+    }
+  }
+  return terms;
+}
+
+/** The list and the name of the posting for an item of `termsOf`. */
+export function postingOf(item: Bytes, idBytes: Bytes): readonly [list: number, name: Bytes] {
+  return [readWord(item, 0), postingStart(item.slice(4)) + idBytes];
+}

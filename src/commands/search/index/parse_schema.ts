@@ -1,0 +1,157 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
+import { isUtf8 } from "../../json/documents.ts";
+import { parsePath } from "../../json/paths/parse.ts";
+import { PathError } from "../../json/paths/path.ts";
+import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";
+import type { Definition, Field, VectorField } from "./schema.ts";
+import { foldCase, parseLanguage } from "./text.ts";
+
+const FIELDS_MAX = 1024;
+const PREFIXES_MAX = 1024;
+const STOP_WORDS_MAX = 1024;
+
+/** All but SKIPINITIALSCAN only tune the memory of RediSearch. */
+const INDEX_FLAGS = [
+  "MAXTEXTFIELDS",
+  "NOOFFSETS",
+  "NOHL",
+  "NOFIELDS",
+  "NOFREQS",
+  "SKIPINITIALSCAN",
+];
+const UNSUPPORTED_OPTIONS = ["FILTER", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "INDEXALL"];
+const COMMON_FLAGS = ["SORTABLE", "UNF", "NOINDEX", "INDEXMISSING"];
+const FIELD_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
+  ["TEXT", [...COMMON_FLAGS, "NOSTEM", "WITHSUFFIXTRIE", "INDEXEMPTY"]],
+  ["TAG", [...COMMON_FLAGS, "CASESENSITIVE", "WITHSUFFIXTRIE", "INDEXEMPTY"]],
+  ["NUMERIC", COMMON_FLAGS],
+  ["GEO", COMMON_FLAGS],
+  ["VECTOR", ["INDEXMISSING"]],
+]);
+/** Parameters of RediSearch's own vector indexes. They are checked, and have no effect. */
+const VECTOR_TUNING = [
+  "INITIAL_CAP",
+  "BLOCK_SIZE",
+  "M",
+  "EF_CONSTRUCTION",
+  "EF_RUNTIME",
+  "EPSILON",
+];
+
+/** Parses the arguments of FT.CREATE after the name of the index. Throws SearchError. */
+export function parseDefinition(db: number, name: Bytes, args: Arguments): Definition {
+  let on: Definition["on"] = "HASH";
+  let [prefixes, language, score]: [Bytes[], string, number] = [[], "english", 1];
+  let scoreField: Bytes | undefined;
+  let stopWords: Bytes[] | undefined;
+  const flags: string[] = [];
+  while (!args.accept("SCHEMA")) {
+    if (args.isEnd) throw new SearchError("No schema found");
+    if (args.accept("ON")) on = oneOf("ON", args, ["HASH", "JSON"]);
+    else if (args.accept("PREFIX")) prefixes = limited("PREFIX", args, PREFIXES_MAX);
+    else if (args.accept("LANGUAGE")) language = parseLanguage(args.text("LANGUAGE"));
+    else if (args.accept("SCORE")) score = args.number("SCORE", 0, 1);
+    else if (args.accept("SCORE_FIELD")) scoreField = args.text("SCORE_FIELD");
+    else if (args.accept("STOPWORDS")) {
+      stopWords = limited("STOPWORDS", args, STOP_WORDS_MAX).map(foldCase);
+    } else if (INDEX_FLAGS.includes(args.peek())) flags.push(args.keyword(""));
+    else {throw UNSUPPORTED_OPTIONS.includes(args.peek())
+        ? unsupported(args.peek())
+        : args.unknown();}
+  }
+  if (prefixes.length === 0) prefixes = [""];
+  if (on === "JSON" && scoreField !== undefined) checkPath(scoreField);
+  const options = { on, prefixes, language, score, scoreField, stopWords, flags };
+  return withFields({ db, name, aliases: [], ...options, fields: [] }, args);
+}
+
+/** Returns the definition with the fields that the remaining arguments describe. */
+export function withFields(definition: Definition, args: Arguments): Definition {
+  if (args.isEnd) throw new SearchError("Fields arguments are missing");
+  const fields = [...definition.fields];
+  while (!args.isEnd) {
+    if (fields.length === FIELDS_MAX) {
+      throw new SearchError(`Schema is limited to ${FIELDS_MAX} fields`);
+    }
+    const field = parseField(args, fields.length, definition.on);
+    if (fields.some(({ name }) => name === field.name)) {
+      throw new SearchError(`Duplicate field in schema - ${field.name}`);
+    }
+    fields.push(field);
+  }
+  return { ...definition, fields };
+}
+
+function parseField(args: Arguments, number: number, on: Definition["on"]): Field {
+  const identifier = args.text("SCHEMA");
+  if (on === "JSON") checkPath(identifier);
+  const name = args.accept("AS") ? args.text("AS") : identifier;
+  if (args.isEnd) throw new SearchError(`Field ${shown(name)} does not have a type`);
+  const type = args.keyword("SCHEMA");
+  if (type === "GEOSHAPE") throw unsupported(type);
+  const allowed = FIELD_FLAGS.get(type);
+  if (allowed === undefined) throw new SearchError(`Invalid field type for field ${shown(name)}`);
+  const vector = type === "VECTOR" ? parseVector(args) : undefined;
+  let [weight, separator] = [1, on === "HASH" ? "," : ""];
+  const flags: string[] = [];
+  for (;;) {
+    if (allowed.includes(args.peek())) flags.push(args.keyword(""));
+    else if (type === "TEXT" && args.accept("WEIGHT")) weight = args.number("WEIGHT", 0, 1e9);
+    else if (type === "TEXT" && args.accept("PHONETIC")) throw unsupported("PHONETIC");
+    else if (type === "TAG" && args.accept("SEPARATOR")) {
+      separator = args.text("SEPARATOR");
+      if (separator.length !== 1) throw new SearchError("Tag separator must be a single character");
+    } else break;
+  }
+  const base = { identifier, name, number, flags };
+  if (vector !== undefined) return { ...base, type: "VECTOR", ...vector };
+  if (type === "TEXT") return { ...base, type, weight };
+  if (type === "TAG") return { ...base, type, separator };
+  return type === "GEO" ? { ...base, type } : { ...base, type: "NUMERIC" };
+}
+
+function parseVector(outer: Arguments): Pick<VectorField, "algorithm" | "dimensions" | "metric"> {
+  const algorithm = oneOf("VECTOR", outer, ["FLAT", "HNSW"]);
+  const args = new Arguments(outer.list("VECTOR"));
+  let [type, dimensions, metric]: [string?, number?, VectorField["metric"]?] = [];
+  while (!args.isEnd) {
+    if (args.accept("TYPE")) type = oneOf("TYPE", args, ["FLOAT32"]);
+    else if (args.accept("DIM")) dimensions = args.integer("DIM", 1, DIMENSIONS_MAX);
+    else if (args.accept("DISTANCE_METRIC")) {
+      metric = oneOf("DISTANCE_METRIC", args, ["L2", "IP", "COSINE"] as const);
+    } else if (VECTOR_TUNING.includes(args.peek())) args.number(args.keyword(""), 0);
+    else throw args.unknown();
+  }
+  if (type === undefined || dimensions === undefined || metric === undefined) {
+    throw new SearchError(
+      "Missing mandatory parameter: VECTOR needs TYPE, DIM and DISTANCE_METRIC",
+    );
+  }
+  return { algorithm, dimensions, metric };
+}
+
+function oneOf<T extends string>(option: string, args: Arguments, choices: readonly T[]): T {
+  const word = args.keyword(option);
+  const found = choices.find((choice) => choice === word);
+  if (found !== undefined) return found;
+  throw new SearchError(
+    `Bad arguments for ${option}: ${shown(word)} is not supported; use ${choices.join(" or ")}`,
+  );
+}
+
+function limited(option: string, args: Arguments, max: number): Bytes[] {
+  const words = args.list(option);
+  if (words.length > max) throw new SearchError(`${option} takes at most ${max} arguments`);
+  return words;
+}
+
+function checkPath(path: Bytes): void {
+  try {
+    if (!isUtf8(path)) throw new PathError("it is not UTF-8");
+    parsePath(path);
+  } catch (error) {
+    if (!(error instanceof PathError)) throw error;
+    throw new SearchError(`Invalid JSONPath ${shown(path)}: ${error.message}`);
+  }
+}

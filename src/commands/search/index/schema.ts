@@ -1,0 +1,57 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Metric } from "../../../storage/vectors/probe.ts";
+
+interface FieldBase {
+  /** A field of the hash, or a JSONPath. */
+  readonly identifier: Bytes;
+  /** The name in queries. */
+  readonly name: Bytes;
+  /** The position in the schema. */
+  readonly number: number;
+  /** The given options without a value, in upper case: SORTABLE, NOINDEX and so on. */
+  readonly flags: readonly string[];
+}
+
+export interface TextField extends FieldBase {
+  readonly type: "TEXT";
+  readonly weight: number;
+}
+
+export interface TagField extends FieldBase {
+  readonly type: "TAG";
+  /** "" if a value is a single tag. */
+  readonly separator: Bytes;
+}
+
+export interface VectorField extends FieldBase {
+  readonly type: "VECTOR";
+  /** HNSW selects approximate search. */
+  readonly algorithm: "FLAT" | "HNSW";
+  readonly dimensions: number;
+  readonly metric: Metric;
+}
+
+export type Field =
+  | TextField
+  | TagField
+  | VectorField
+  | FieldBase & { readonly type: "NUMERIC" }
+  | FieldBase & { readonly type: "GEO" };
+
+/** An index as FT.CREATE defines it. It is replicated state, and is stored as JSON. */
+export interface Definition {
+  readonly db: number;
+  readonly name: Bytes;
+  readonly aliases: readonly Bytes[];
+  readonly on: "HASH" | "JSON";
+  readonly prefixes: readonly Bytes[];
+  readonly language: string;
+  /** The factor for the scores of a document, unless its `scoreField` has one. */
+  readonly score: number;
+  readonly scoreField?: Bytes;
+  /** Absent for the default ones. */
+  readonly stopWords?: readonly Bytes[];
+  /** The given options without a value, in upper case. */
+  readonly flags: readonly string[];
+  readonly fields: readonly Field[];
+}

@@ -1,0 +1,231 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { word } from "../../../base/word.ts";
+import { keyOfName } from "../../../storage/collections/named_collection.ts";
+import { assertStored } from "../../../storage/errors.ts";
+import type { IndexStore, IndexTree } from "../../../storage/keys/index_store.ts";
+import type { EntryRange } from "../../../storage/pages/paged_value.ts";
+import type { RedisOperations } from "../../../storage/redis_operations.ts";
+import {
+  CODED_DIMENSIONS_MIN,
+  encodeCode,
+  encodeVector,
+} from "../../../storage/vectors/encoding.ts";
+import { PathError } from "../../json/paths/path.ts";
+import { SearchError, shown } from "../arguments.ts";
+import { type Document, extract, type Extracted, IndexingError } from "./document.ts";
+import {
+  CODES,
+  DEFINITION,
+  DOCUMENTS,
+  HEAD,
+  idName,
+  IDS,
+  postingOf,
+  POSTINGS,
+  PROGRESS,
+  termsOf,
+  VECTORS,
+} from "./layout.ts";
+import type { Definition, Field, VectorField } from "./schema.ts";
+import { type Source, sourceOf } from "./source.ts";
+import { type Stemmer, stemmerOf, STOP_WORDS } from "./text.ts";
+
+/** The storage of a node that has indexes. */
+export type IndexedOperations = RedisOperations & { readonly indexes: IndexStore };
+
+/** The totals of an index on this node. They are stored with its entries. */
+export interface Progress {
+  documents: number;
+  /** The number of words in all documents. */
+  words: number;
+  /** The SCAN cursor of the existing keys that are not indexed yet; null when all are. */
+  cursor: number | null;
+  scannedKeys: number;
+  /** The numbers of the fields in which a document has had several values. */
+  multiValued: number[];
+  failures: number;
+  lastFailure?: readonly [key: Bytes, reason: Bytes];
+  /** An unexpected error that has stopped the index. */
+  defect?: Bytes;
+}
+
+/** The number of keys that a step of the initial scan examines. */
+const SCANNED_KEYS = 16;
+
+/** One index: its definition, and the documents of this node. */
+export class SearchIndex {
+  readonly definition: Definition;
+  readonly tree: IndexTree;
+  readonly progress: Progress;
+  readonly stopWords: ReadonlySet<Bytes>;
+  readonly stem: Stemmer;
+  /** Each is called with the id of a document whose key has changed, for running queries. */
+  readonly watchers = new Set<(id: number) => void>();
+  /** Whether it was dropped, or replaced by another object. It must not be used then. */
+  isClosed = false;
+  readonly ops: IndexedOperations;
+
+  /** Opens the index in a tree. */
+  constructor(ops: IndexedOperations, tree: IndexTree) {
+    const [definition, progress] = [DEFINITION, PROGRESS].map((key) => tree.valueAt(HEAD, key, ""));
+    assertStored(definition !== undefined && progress !== undefined, "an index has a definition");
+    this.ops = ops;
+    this.tree = tree;
+    this.definition = JSON.parse(definition);
+    this.progress = JSON.parse(progress);
+    this.stopWords = new Set(this.definition.stopWords ?? STOP_WORDS);
+    this.stem = stemmerOf(this.definition.language);
+  }
+
+  /** Writes a definition into a tree, and opens it. Without `progress` the tree must be empty. */
+  static define(
+    ops: IndexedOperations,
+    tree: IndexTree,
+    definition: Definition,
+    progress: Partial<Progress>,
+  ): SearchIndex {
+    const empty = {
+      documents: 0,
+      words: 0,
+      cursor: 0,
+      scannedKeys: 0,
+      multiValued: [],
+      failures: 0,
+    };
+    tree.put(HEAD, DEFINITION, "", 0, JSON.stringify(definition));
+    tree.put(HEAD, PROGRESS, "", 0, JSON.stringify({ ...empty, ...progress }));
+    return new SearchIndex(ops, tree);
+  }
+
+  /** Whether existing keys are still to be indexed. */
+  get isScanning(): boolean {
+    return this.progress.cursor !== null && this.progress.defect === undefined;
+  }
+
+  /** Whether a key has one of the prefixes. */
+  covers(key: Bytes): boolean {
+    for (const prefix of this.definition.prefixes) if (key.startsWith(prefix)) return true;
+    return false;
+  }
+
+  /** The field with this name in queries; undefined if there is none. */
+  findField(name: Bytes): Field | undefined {
+    return this.definition.fields.find((field) => field.name === name);
+  }
+
+  /** Like `findField`, but throws SearchError. */
+  field(name: Bytes): Field {
+    const field = this.findField(name);
+    if (field !== undefined) return field;
+    throw new SearchError(`Unknown field ${shown(name)}: FT.INFO lists the fields of the index`);
+  }
+
+  document(id: number): Document | undefined {
+    const text = this.tree.valueAt(DOCUMENTS, 0, idName(id));
+    return text === undefined ? undefined : JSON.parse(text);
+  }
+
+  /** The present value of a key; undefined unless it has the type of the index. */
+  source(key: Bytes): Source | undefined {
+    return sourceOf(this.ops, this.definition, key);
+  }
+
+  /** The number of entries in a range, in logarithmic time. */
+  count({ section, key, from, to }: EntryRange): number {
+    return Math.max(0, this.tree.rankOf(section, key, to) - this.tree.rankOf(section, key, from));
+  }
+
+  /** Indexes some of the keys that existed before the index. Call `saveProgress` afterwards. */
+  scanSome(): void {
+    const { progress } = this;
+    const { keys, cursor } = this.ops.scan(this.definition.db, progress.cursor!, SCANNED_KEYS);
+    for (const key of keys) if (this.covers(key)) this.update(key);
+    progress.scannedKeys += keys.length;
+    progress.cursor = cursor === 0 ? null : cursor;
+  }
+
+  saveProgress(): void {
+    this.tree.put(HEAD, PROGRESS, "", 0, JSON.stringify(this.progress));
+  }
+
+  /** Makes the entries of a key agree with its value. Call `saveProgress` afterwards. */
+  update(key: Bytes): void {
+    const { tree } = this;
+    const extracted = this.#extract(key);
+    const hash = keyOfName(key);
+    const oldId = tree.seek(IDS, hash, key) ? tree.cursor.leaf.tag(tree.cursor.index) : 0;
+    const id = extracted === undefined ? 0 : this.ops.indexes.idOf(this.definition.db, key);
+    if (id !== oldId) {
+      if (id === 0) tree.delete(IDS, hash, key);
+      else tree.put(IDS, hash, key, id, "");
+      if (oldId !== 0) this.#replace(oldId, this.document(oldId), undefined);
+    }
+    if (id !== 0) this.#replace(id, id === oldId ? this.document(id) : undefined, extracted);
+  }
+
+  #extract(key: Bytes): Extracted | undefined {
+    const source = this.source(key);
+    try {
+      return source && extract(this.definition, this.stopWords, key, source);
+    } catch (error) {
+      if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
+      this.progress.failures++;
+      this.progress.lastFailure = [key.slice(0, 256), error.message.slice(0, 256)];
+      return undefined;
+    }
+  }
+
+  /** Writes the differences between two versions of a document. */
+  #replace(id: number, old: Document | undefined, extracted: Extracted | undefined): void {
+    const { tree, progress, definition: { fields } } = this;
+    const document = extracted?.document;
+    const name = idName(id);
+    if (document === undefined) tree.delete(DOCUMENTS, 0, name);
+    else this.#put(DOCUMENTS, 0, name, id, JSON.stringify(document));
+    const added = termsOf(fields, this.stem, document);
+    for (const item of termsOf(fields, this.stem, old)) {
+      if (!added.delete(item)) tree.delete(POSTINGS, ...postingOf(item, name));
+    }
+    for (const item of added) tree.put(POSTINGS, ...postingOf(item, name), id, "");
+    for (const field of fields) {
+      const { number } = field;
+      if (field.type === "VECTOR") {
+        const oldCount = Number(old?.values[number]?.[0] ?? 0);
+        this.#replaceVectors(field, id, oldCount, extracted?.vectors.get(field) ?? []);
+      }
+      const hasSeveral = (document?.values[number]?.length ?? 0) > 1;
+      if (hasSeveral && !progress.multiValued.includes(number)) progress.multiValued.push(number);
+    }
+    progress.documents += Number(document !== undefined) - Number(old !== undefined);
+    progress.words += (document?.length ?? 0) - (old?.length ?? 0);
+    for (const watcher of this.watchers) watcher(id);
+  }
+
+  #replaceVectors(
+    field: VectorField,
+    id: number,
+    oldCount: number,
+    vectors: readonly Float32Array[],
+  ): void {
+    for (let at = 0; at < Math.max(oldCount, vectors.length); at++) {
+      const name = idName(id) + word(at);
+      if (at >= vectors.length) {
+        for (const section of [VECTORS, CODES]) this.tree.delete(section, field.number, name);
+      } else if (this.#put(VECTORS, field.number, name, id, encodeVector(vectors[at]))) {
+        if (hasCodes(field)) this.tree.put(CODES, field.number, name, id, encodeCode(vectors[at]));
+      }
+    }
+  }
+
+  /** Sets an entry unless it has the value, so that its page stays clean. Returns whether it did. */
+  #put(section: number, key: number, name: Bytes, id: number, value: Bytes): boolean {
+    if (this.tree.valueAt(section, key, name) === value) return false;
+    this.tree.put(section, key, name, id, value);
+    return true;
+  }
+}
+
+/** Whether a field has codes for approximate search. */
+export function hasCodes({ algorithm, dimensions }: VectorField): boolean {
+  return algorithm === "HNSW" && dimensions >= CODED_DIMENSIONS_MIN;
+}

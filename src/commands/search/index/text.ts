@@ -1,0 +1,76 @@
+import snowball from "snowball-stemmers";
+import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { SearchError, shown } from "../arguments.ts";
+
+/** The default stop words of RediSearch. */
+export const STOP_WORDS: readonly Bytes[] = (
+  "a is the an and are as at be but by for if in into it no not of on or such that their then " +
+  "there these they this to was will with"
+).split(" ");
+
+/** A run of letters, digits, underscores, other than ASCII characters, and escaped characters. */
+const WORD = /(?:[\w\x80-\xff]|\\[^])+/g;
+/** Shorter words are not stemmed, as in RediSearch, nor are longer ones. */
+const STEMMED_LENGTH_MIN = 4;
+const STEMMED_LENGTH_MAX = 64;
+const KNOWN_STEMS_MAX = 20_000;
+
+/** Converts UTF-8 to lower case. In other bytes, only ASCII letters change. */
+export function foldCase(text: Bytes): Bytes {
+  if (isAscii(text)) return text.toLowerCase();
+  const decoded = utf8Decode(text);
+  return utf8Encode(decoded) === text
+    ? utf8Encode(decoded.toLowerCase())
+    : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+}
+
+/** Removes the backslashes that escape characters. */
+export function unescape(text: Bytes): Bytes {
+  return text.includes("\\") ? text.replace(/\\([^])/g, "$1") : text;
+}
+
+/** The words of a text in lower case, without stop words. */
+export function wordsOf(text: Bytes, stopWords: ReadonlySet<Bytes>): Bytes[] {
+  const words: Bytes[] = [];
+  for (const [found] of text.matchAll(WORD)) {
+    const word = foldCase(unescape(found));
+    if (!stopWords.has(word)) words.push(word);
+  }
+  return words;
+}
+
+/** Returns the name of a language that has a stemmer. Throws SearchError. */
+export function parseLanguage(text: Bytes): string {
+  const language = text.toLowerCase();
+  if (snowball.algorithms().includes(language)) return language;
+  throw new SearchError(`Invalid language ${shown(text)}: use ${snowball.algorithms().join(", ")}`);
+}
+
+/** Returns the stem of a word in lower case. */
+export type Stemmer = (word: Bytes) => Bytes;
+
+const stemmers = new Map<string, Stemmer>();
+
+/** The Snowball stemmer of a language. */
+export function stemmerOf(language: string): Stemmer {
+  let stemmer = stemmers.get(language);
+  if (stemmer === undefined) stemmers.set(language, stemmer = newStemmer(language));
+  return stemmer;
+}
+
+function newStemmer(language: string): Stemmer {
+  const algorithm = snowball.newStemmer(language);
+  const known = new Map<Bytes, Bytes>();
+  return (word) => {
+    if (word.length < STEMMED_LENGTH_MIN || word.length > STEMMED_LENGTH_MAX) return word;
+    let stem = known.get(word);
+    if (stem !== undefined) return stem;
+    const decoded = utf8Decode(word);
+    // A part of a longer string would keep all of it in memory.
+    const copy = utf8Encode(decoded);
+    if (copy !== word) return word;
+    if (known.size === KNOWN_STEMS_MAX) known.clear();
+    known.set(copy, stem = utf8Encode(algorithm.stem(decoded)));
+    return stem;
+  };
+}

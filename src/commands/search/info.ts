@@ -1,0 +1,97 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ByProtocolReply, DoubleReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
+import type { LocalContext } from "../local_context.ts";
+import { POSTINGS, VECTORS } from "./index/layout.ts";
+import type { Field } from "./index/schema.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { UNKNOWN_INDEX } from "./lookup.ts";
+import { statusMap } from "./search.ts";
+import type { Task } from "./task.ts";
+
+type Entries = (readonly [string, Reply])[];
+
+/** Runs a short read of the definitions, which does not wait for an index to be complete. */
+export function readCatalog({ client, node }: LocalContext, read: () => Reply): Promise<Reply> {
+  // deno-lint-ignore require-yield -- it takes one slice.
+  function* run(): Task<Reply> {
+    return read();
+  }
+  return node.search.run(client, { covers: () => false, run });
+}
+
+/** FT._LIST */
+export function ftList(local: LocalContext): Promise<Reply> {
+  const { client: { db }, node: { search } } = local;
+  return readCatalog(
+    local,
+    () => new SetReply(search.catalog.of(db).map(({ definition }) => definition.name)),
+  );
+}
+
+/** FT.INFO index */
+export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const { client: { db }, node: { search } } = local;
+  return readCatalog(local, () => {
+    const index = search.catalog.find(db, argv[1]);
+    return index === undefined ? UNKNOWN_INDEX : infoOf(index);
+  });
+}
+
+function infoOf(index: SearchIndex): Reply {
+  const { definition, progress, tree, isScanning } = index;
+  const { scoreField, stopWords } = definition;
+  const share = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
+  const [failedKey = "N/A", failure = "N/A"] = progress.lastFailure ?? [];
+  const optional = (name: string, value: Reply | undefined): Entries =>
+    value === undefined ? [] : [[name, value]];
+  return statusMap([
+    ["index_name", definition.name],
+    ["index_options", definition.flags],
+    [
+      "index_definition",
+      statusMap([
+        ["key_type", definition.on],
+        ["prefixes", definition.prefixes],
+        ["default_language", definition.language],
+        ["default_score", new DoubleReply(String(definition.score))],
+        ...optional("score_field", scoreField),
+      ]),
+    ],
+    ["attributes", definition.fields.map(fieldReply)],
+    ["aliases", definition.aliases],
+    ["num_docs", progress.documents],
+    ["num_records", tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS)],
+    ["hash_indexing_failures", progress.failures],
+    ["indexing", Number(isScanning)],
+    ["percent_indexed", new DoubleReply(String(isScanning ? Math.min(0.99, share) : 1))],
+    ...optional("stopwords_list", stopWords),
+    [
+      "Index Errors",
+      statusMap([
+        ["indexing failures", progress.failures],
+        ["last indexing error", failure],
+        ["last indexing error key", failedKey],
+        ["background indexing status", progress.defect === undefined ? "OK" : "stopped"],
+      ]),
+    ],
+  ]);
+}
+
+function fieldReply(field: Field): Reply {
+  const entries: Entries = [
+    ["identifier", field.identifier],
+    ["attribute", field.name],
+    ["type", field.type],
+  ];
+  if (field.type === "TEXT") entries.push(["WEIGHT", new DoubleReply(String(field.weight))]);
+  if (field.type === "TAG") entries.push(["SEPARATOR", field.separator]);
+  if (field.type === "VECTOR") {
+    entries.push(["algorithm", field.algorithm], ["data_type", "FLOAT32"]);
+    entries.push(["dim", field.dimensions], ["distance_metric", field.metric]);
+  }
+  const flags = field.flags.map((flag) => new Status(flag));
+  return new ByProtocolReply(
+    [...entries.flat(), ...flags],
+    statusMap([...entries, ["flags", flags]]),
+  );
+}

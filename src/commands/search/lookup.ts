@@ -1,0 +1,46 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { errQuoting, quoted } from "../help.ts";
+import type { LocalContext } from "../local_context.ts";
+import { SearchError } from "./arguments.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import type { Task, TaskContext } from "./task.ts";
+
+/** Libraries compare these texts. */
+export const UNKNOWN_INDEX = new ErrorReply("Unknown index name");
+
+export function noSuchIndex(name: Bytes): ErrorReply {
+  return new ErrorReply(
+    errQuoting(`${quoted(name, 128)}: no such index`).text.slice("ERR ".length),
+  );
+}
+
+/** A read of an index's contents. */
+export type IndexRead = (context: TaskContext, index: SearchIndex) => Task<Reply>;
+
+/** Runs a read of an index, once this node has indexed the keys that existed before it. */
+export function readIndex(
+  { client, node: { search } }: LocalContext,
+  name: Bytes,
+  read: IndexRead,
+  timeoutMs?: number,
+): Promise<Reply> {
+  const { db } = client;
+  return search.run(client, {
+    timeoutMs,
+    covers: (key) => search.catalog.find(db, name)?.covers(key) === true,
+    *run(context) {
+      for (;; yield "idle") {
+        const index = search.catalog.find(db, name);
+        if (index === undefined) return noSuchIndex(name);
+        if (index.progress.defect !== undefined) {
+          throw new SearchError(
+            "An internal error has stopped the index on this node (see its server log): drop it " +
+              "and create it again",
+          );
+        }
+        if (!index.isScanning) return yield* read(context, index);
+      }
+    },
+  });
+}

@@ -1,0 +1,61 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { type Arguments, SearchError, shown } from "./arguments.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { parseLanguage, stemmerOf } from "./index/text.ts";
+import type { QueryOptions } from "./query/parse_query.ts";
+
+/** The options that FT.SEARCH and FT.AGGREGATE have in common. */
+export class CommonOptions {
+  /** From 3 on, a JSONPath returns all its matches as a JSON array. */
+  dialect = 2;
+  timeoutMs: number | undefined;
+  readonly #params = new Map<Bytes, Bytes>();
+  #isVerbatim = false;
+  #keepsStopWords = false;
+  #language: string | undefined;
+  #slop: number | undefined;
+  #inOrder = false;
+
+  /** Takes the next option if it is one of these. */
+  accept(args: Arguments): boolean {
+    if (args.accept("VERBATIM")) this.#isVerbatim = true;
+    else if (args.accept("NOSTOPWORDS")) this.#keepsStopWords = true;
+    else if (args.accept("INORDER")) this.#inOrder = true;
+    else if (args.accept("SLOP")) {
+      const slop = args.integer("SLOP", -1);
+      this.#slop = slop < 0 ? undefined : slop;
+    } else if (args.accept("LANGUAGE")) this.#language = parseLanguage(args.text("LANGUAGE"));
+    else if (args.accept("DIALECT")) this.dialect = args.integer("DIALECT", 1, 4);
+    else if (args.accept("TIMEOUT")) this.timeoutMs = args.integer("TIMEOUT") || undefined;
+    else if (args.accept("PARAMS")) this.#addParams(args.list("PARAMS"));
+    else if (args.accept("SCORER")) checkScorer(args.keyword("SCORER"));
+    else return args.accept("WITHCOUNT") || args.accept("WITHOUTCOUNT");
+    return true;
+  }
+
+  #addParams(words: readonly Bytes[]): void {
+    if (words.length % 2 !== 0) throw new SearchError("PARAMS takes pairs of a name and a value");
+    for (let at = 0; at < words.length; at += 2) {
+      if (this.#params.has(words[at])) {
+        throw new SearchError(`Duplicate parameter ${shown(words[at])}`);
+      }
+      this.#params.set(words[at], words[at + 1]);
+    }
+  }
+
+  forQuery(index: SearchIndex): QueryOptions {
+    const stem = this.#language === undefined ? index.stem : stemmerOf(this.#language);
+    return {
+      params: this.#params,
+      stem: this.#isVerbatim ? undefined : stem,
+      stopWords: this.#keepsStopWords ? new Set() : index.stopWords,
+      slop: this.#slop,
+      inOrder: this.#inOrder,
+    };
+  }
+}
+
+function checkScorer(name: string): void {
+  if (name === "BM25" || name === "BM25STD") return;
+  throw new SearchError(`SCORER ${shown(name)} is not supported: use BM25STD`);
+}

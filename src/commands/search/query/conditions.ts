@@ -1,0 +1,63 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { LATITUDE_MAX, LONGITUDE_MAX } from "../../geo/geohash.ts";
+import { parseDouble } from "../../numbers/double.ts";
+import { Arguments, SearchError, shown } from "../arguments.ts";
+import { finite } from "../index/document.ts";
+import type { Field } from "../index/schema.ts";
+import type { Query } from "./query.ts";
+
+const UNIT_METERS = new Map([["M", 1], ["KM", 1000], ["MI", 1609.34], ["FT", 0.3048]]);
+
+/** The numbers between two bounds, or equal to one. A bracket before a bound excludes it. */
+export function rangeQuery(field: Field, bounds: readonly Bytes[]): Query {
+  requireType(field, "NUMERIC");
+  if (bounds.length !== 1 && bounds.length !== 2) {
+    throw new SearchError(`Syntax error: the range of ${shown(field.name)} needs two bounds`);
+  }
+  const [min, max = min] = bounds;
+  return { kind: "range", field, min: boundOf(min, 1), max: boundOf(max, -1) };
+}
+
+/** `@field == value`, and likewise `!=`, `<`, `<=`, `>` and `>=`. */
+export function comparison(field: Field, operator: string, value: Bytes): Query {
+  if (operator === "!=") return { kind: "not", part: rangeQuery(field, [value]) };
+  if (operator === "==") return rangeQuery(field, [value]);
+  const bound = operator.endsWith("=") ? value : `(${value}`;
+  return rangeQuery(field, operator[0] === "<" ? ["-inf", bound] : [bound, "inf"]);
+}
+
+/** The positions in a circle: longitude, latitude, radius and unit. */
+export function geoQuery(field: Field, words: readonly Bytes[]): Query {
+  requireType(field, "GEO");
+  const args = new Arguments(words);
+  const longitude = args.number("the longitude", -LONGITUDE_MAX, LONGITUDE_MAX);
+  const latitude = args.number("the latitude", -LATITUDE_MAX, LATITUDE_MAX);
+  const radius = args.number("the radius", 0, 1e12);
+  const unitMeters = UNIT_METERS.get(args.keyword("the unit"));
+  if (unitMeters === undefined) {
+    throw new SearchError("Invalid GeoFilter unit: use m, km, mi or ft");
+  }
+  if (!args.isEnd) throw args.unknown();
+  const shape = { longitude, latitude, unitMeters, radius, width: 0, height: 0 };
+  return { kind: "geo", field, shape };
+}
+
+function requireType({ name, type }: Field, wanted: Field["type"]): void {
+  if (type !== wanted) throw new SearchError(`${shown(name)} is not a ${wanted} field`);
+}
+
+const DOUBLE = new Float64Array(1);
+const BITS = new BigInt64Array(DOUBLE.buffer);
+
+/** An included bound. `inward` is 1 for a lower bound, and -1 for an upper one. */
+function boundOf(text: Bytes, inward: 1 | -1): number {
+  const isExcluded = text.startsWith("(");
+  const parsed = parseDouble(isExcluded ? text.slice(1) : text);
+  if (parsed === undefined) throw new SearchError(`Syntax error: ${shown(text)} is not a number`);
+  const number = finite(parsed);
+  if (!isExcluded) return number;
+  if (number === 0) return inward * Number.MIN_VALUE;
+  DOUBLE[0] = number;
+  BITS[0] += number * inward > 0 ? 1n : -1n;
+  return DOUBLE[0] + 0;
+}

@@ -1,0 +1,112 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { distanceInside } from "../../geo/distance.ts";
+import { positionOf } from "../../geo/geohash.ts";
+import type { Document } from "../index/document.ts";
+import { vectorRange, VECTORS } from "../index/layout.ts";
+import type { TextField } from "../index/schema.ts";
+import type { SearchIndex } from "../index/search_index.ts";
+import { selects } from "./patterns.ts";
+import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
+
+/** A document of an index, which is read only if a question needs it. Valid until a change. */
+export class Candidate {
+  readonly index: SearchIndex;
+  readonly id: number;
+  #document: Document | undefined;
+
+  constructor(index: SearchIndex, id: number) {
+    this.index = index;
+    this.id = id;
+  }
+
+  /** Whether the document exists. All other members require that. */
+  get exists(): boolean {
+    return (this.#document ??= this.index.document(this.id)) !== undefined;
+  }
+
+  get document(): Document {
+    return this.#document ??= this.index.document(this.id)!;
+  }
+
+  /** The distance of its nearest vector; Infinity if it has none. */
+  distance({ field, probe }: VectorTerm): number {
+    let least = Infinity;
+    const visit = probe.distances((_, distance) => least = Math.min(least, distance));
+    this.index.tree.visitLeaves(vectorRange(VECTORS, field, this.id), Infinity, visit);
+    return least;
+  }
+
+  /** The words of each text in a field. */
+  texts(field: TextField): readonly (readonly Bytes[])[] {
+    return this.document.values[field.number] as Bytes[][] | null ?? [];
+  }
+
+  /** Whether a word of a field is one that the query asks for. */
+  isWord(query: WordQuery, field: TextField, word: Bytes): boolean {
+    const isStemmed = query.pattern.kind === "stemmed" && !field.flags.includes("NOSTEM");
+    return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
+  }
+
+  matches(query: Query): boolean {
+    switch (query.kind) {
+      case "all":
+      case "optional":
+        return true;
+      case "and":
+        return query.parts.every((part) => this.matches(part));
+      case "or":
+        return query.parts.some((part) => this.matches(part));
+      case "not":
+        return !this.matches(query.part);
+      case "weighted":
+        return this.matches(query.part);
+      case "word":
+        return query.fields.some((field) =>
+          this.texts(field).some((words) => words.some((word) => this.isWord(query, field, word)))
+        );
+      case "phrase":
+        return query.parts[0].some(({ fields }) =>
+          fields.some((field) =>
+            this.texts(field).some((words) => this.#hasPhrase(query, field, words))
+          )
+        );
+      case "keys":
+        return query.keys.has(this.document.key);
+      case "near":
+        return this.distance(query) <= query.radius;
+    }
+    const values = this.document.values[query.field.number] ?? null;
+    if (query.kind === "missing" || values === null) {
+      return query.kind === "missing" && values === null;
+    }
+    if (query.kind === "tag") return (values as Bytes[]).some((tag) => selects(query.pattern, tag));
+    return (values as number[]).some((value) =>
+      query.kind === "range"
+        ? value >= query.min && value <= query.max
+        : distanceInside(query.shape, positionOf(value)) !== undefined
+    );
+  }
+
+  #hasPhrase(
+    { parts, slop, inOrder }: PhraseQuery,
+    field: TextField,
+    words: readonly Bytes[],
+  ): boolean {
+    const fits = (part: readonly WordQuery[], word: Bytes) =>
+      part.some((query) => query.fields.includes(field) && this.isWord(query, field, word));
+    // For each part: in order, the latest start of the parts up to it; otherwise its last position.
+    const latest = parts.map(() => -1);
+    for (let at = 0; at < words.length; at++) {
+      let isEnd = false;
+      for (let part = parts.length - 1; part >= 0; part--) {
+        if (!fits(parts[part], words[at])) continue;
+        latest[part] = inOrder && part > 0 ? latest[part - 1] : at;
+        isEnd ||= !inOrder || part === parts.length - 1;
+      }
+      if (!isEnd) continue;
+      const start = inOrder ? latest[parts.length - 1] : latest.reduce((a, b) => Math.min(a, b));
+      if (start >= 0 && at - start + 1 - parts.length <= slop) return true;
+    }
+    return false;
+  }
+}

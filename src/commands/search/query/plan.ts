@@ -1,0 +1,109 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { EntryRange } from "../../../storage/pages/paged_value.ts";
+import { spansOf } from "../../geo/geohash.ts";
+import {
+  ALL_DOCUMENTS,
+  numberTerm,
+  postings,
+  postingsWithPrefix,
+  stemList,
+  termList,
+} from "../index/layout.ts";
+import type { Field } from "../index/schema.ts";
+import type { SearchIndex } from "../index/search_index.ts";
+import type { Query, TermPattern, VectorTerm } from "./query.ts";
+
+/** Entries whose tags are the ids of candidates. */
+export type IdSource =
+  /** With `test`, only the postings of the terms that pass it. */
+  | { readonly range: EntryRange; readonly test?: (term: Bytes) => boolean }
+  /** The vectors within a distance. */
+  | { readonly near: VectorTerm & { readonly radius: number } };
+
+/** Where to find all matches of a query. */
+export interface Plan {
+  readonly sources: readonly IdSource[];
+  /** The most entries that the sources have. */
+  readonly size: number;
+  /** Whether all candidates match, so that their documents need not be read. */
+  readonly isExact: boolean;
+  /** Whether there is one range, with one entry for each match. */
+  readonly isCounted: boolean;
+}
+
+/**
+ * Chooses the candidates for a query. Of an "and" it takes the part with the fewest entries, which
+ * the counts in the tree give in logarithmic time. The other parts are checked for each document.
+ */
+export function planOf(index: SearchIndex, query: Query): Plan {
+  const of = (sources: readonly IdSource[], isExact: boolean, isUnique = false): Plan => {
+    let size = 0;
+    for (const source of sources) {
+      size += "near" in source ? index.progress.documents : index.count(source.range);
+    }
+    return { sources, size, isExact, isCounted: isUnique && isExact && sources.length === 1 };
+  };
+  const isSingle = ({ number }: Field) => !index.progress.multiValued.includes(number);
+  switch (query.kind) {
+    case "all":
+    case "optional":
+      return of([{ range: ALL_DOCUMENTS }], true, true);
+    case "not":
+    case "missing":
+    case "keys":
+      return of([{ range: ALL_DOCUMENTS }], false);
+    case "weighted":
+      return planOf(index, query.part);
+    case "and":
+    case "phrase": {
+      const parts = query.kind === "phrase"
+        ? query.parts.map((words): Query => ({ kind: "or", parts: words }))
+        : query.parts;
+      const plans = parts.map((part) => planOf(index, part));
+      const { sources, size } = plans.reduce((best, plan) => plan.size < best.size ? plan : best);
+      return { sources, size, isExact: false, isCounted: false };
+    }
+    case "or": {
+      const plans = query.parts.map((part) => planOf(index, part));
+      return {
+        sources: plans.flatMap(({ sources }) => sources),
+        size: plans.reduce((sum, { size }) => sum + size, 0),
+        isExact: plans.every(({ isExact }) => isExact),
+        isCounted: false,
+      };
+    }
+    case "word":
+      return of(query.fields.flatMap((field) => termSources(field, query.pattern)), true);
+    case "tag":
+      return of(termSources(query.field, query.pattern), true, query.pattern.kind === "exact");
+    case "range": {
+      const ranges = query.min > query.max ? [] : [numbers(query.field, query.min, query.max)];
+      return of(ranges, true, isSingle(query.field));
+    }
+    case "geo":
+      return of(spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to)), false);
+    case "near":
+      return of([{ near: query }], true);
+  }
+}
+
+function numbers(field: Field, min: number, max: number): IdSource {
+  return { range: postings(termList(field), numberTerm(min), numberTerm(max)) };
+}
+
+/** The postings of the terms that a pattern selects in a field. */
+export function termSources(
+  field: Field,
+  pattern: TermPattern,
+): (IdSource & { range: EntryRange })[] {
+  const list = termList(field);
+  if (pattern.kind === "expanded") {
+    return [{ range: postingsWithPrefix(list, pattern.prefix), test: pattern.test }];
+  }
+  const ranges = [postings(list, pattern.term)];
+  if (pattern.kind === "stemmed" && !field.flags.includes("NOSTEM")) {
+    ranges.push(postings(stemList(field), pattern.stem));
+    if (pattern.stem !== pattern.term) ranges.push(postings(list, pattern.stem));
+  }
+  return ranges.map((range) => ({ range }));
+}

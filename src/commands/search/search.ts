@@ -1,0 +1,238 @@
+import type { Bytes } from "../../base/bytes.ts";
+import {
+  ByProtocolReply,
+  DoubleReply,
+  MapReply,
+  type Reply,
+  SetReply,
+  Status,
+} from "../../resp/reply.ts";
+import type { LocalContext } from "../local_context.ts";
+import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
+import { postingsWithPrefix, termList } from "./index/layout.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { readIndex } from "./lookup.ts";
+import { CommonOptions } from "./options.ts";
+import { distancesOf, distanceText, propertyText, sortKeyOf, valuesOf } from "./properties.ts";
+import { geoQuery, rangeQuery } from "./query/conditions.ts";
+import { search, type SearchRequest, type SortKey } from "./query/execute.ts";
+import type { Candidate } from "./query/match.ts";
+import { parseQuery, RESULTS_MAX } from "./query/parse_query.ts";
+import { joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
+import { termsIn } from "./query/scan.ts";
+import { Outdated, type Task, type TaskContext } from "./task.ts";
+
+const UNSUPPORTED = [
+  "HIGHLIGHT",
+  "SUMMARIZE",
+  "EXPLAINSCORE",
+  "WITHPAYLOADS",
+  "PAYLOAD",
+  "EXPANDER",
+];
+
+/** The options of FT.SEARCH. */
+class SearchOptions extends CommonOptions {
+  offset = 0;
+  count = 10;
+  hasContent = true;
+  withScores = false;
+  withSortKeys = false;
+  sortBy: { readonly name: Bytes; readonly isDescending: boolean } | undefined;
+  /** The properties of RETURN, each with its name in the reply. */
+  returned: (readonly [property: Bytes, as: Bytes])[] | undefined;
+  inFields: readonly Bytes[] | undefined;
+  /** The conditions of FILTER, GEOFILTER and INKEYS. */
+  readonly filters: ((index: SearchIndex) => Query)[] = [];
+
+  constructor(args: Arguments) {
+    super();
+    while (!args.isEnd) if (!this.accept(args)) this.#take(args);
+  }
+
+  #take(args: Arguments): void {
+    const words = (option: string, count: number) =>
+      Array.from({ length: count }, () => args.text(option));
+    if (args.accept("NOCONTENT")) this.hasContent = false;
+    else if (args.accept("WITHSCORES")) this.withScores = true;
+    else if (args.accept("WITHSORTKEYS")) this.withSortKeys = true;
+    else if (args.accept("INFIELDS")) this.inFields = args.list("INFIELDS");
+    else if (args.accept("LIMIT")) {
+      [this.offset, this.count] = [args.integer("LIMIT"), args.integer("LIMIT")];
+    } else if (args.accept("SORTBY")) {
+      const name = args.text("SORTBY").replace(/^@/, "");
+      this.sortBy = { name, isDescending: !args.accept("ASC") && args.accept("DESC") };
+    } else if (args.accept("RETURN")) {
+      this.returned = [];
+      for (const list = new Arguments(args.list("RETURN")); !list.isEnd;) {
+        const property = list.text("RETURN").replace(/^@/, "");
+        this.returned.push([property, list.accept("AS") ? list.text("AS") : property]);
+      }
+      if (this.returned.length === 0) this.hasContent = false;
+    } else if (args.accept("INKEYS")) {
+      const keys = new Set(args.list("INKEYS"));
+      this.filters.push(() => ({ kind: "keys", keys }));
+    } else if (args.accept("FILTER")) {
+      const [name, ...bounds] = words("FILTER", 3);
+      this.filters.push((index) => rangeQuery(index.field(name), bounds));
+    } else if (args.accept("GEOFILTER")) {
+      const [name, ...circle] = words("GEOFILTER", 5);
+      this.filters.push((index) => geoQuery(index.field(name), circle));
+    } else throw UNSUPPORTED.includes(args.peek()) ? unsupported(args.peek()) : args.unknown();
+  }
+}
+
+/** A match in the reply. */
+interface Row {
+  readonly key: Bytes;
+  readonly score: number;
+  readonly sortKey: SortKey;
+  readonly content: readonly (readonly [Bytes, Bytes])[];
+}
+
+/** FT.SEARCH index query [option …] */
+export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const options = new SearchOptions(new Arguments(argv, 3));
+  return readIndex(local, argv[1], function* (context, index) {
+    const selection = selectionOf(index, argv[2], options);
+    const { total, rows } = yield* search(
+      context,
+      index,
+      requestOf(context, index, selection, options),
+    );
+    return replyOf(total, rows, options);
+  }, options.timeoutMs);
+}
+
+function selectionOf(index: SearchIndex, text: Bytes, options: SearchOptions): Selection {
+  const fields = options.inFields?.map((name) => {
+    const field = index.field(name);
+    if (field.type !== "TEXT") {
+      throw new SearchError(`INFIELDS: ${shown(name)} is not a TEXT field`);
+    }
+    return field;
+  });
+  const { query, nearest } = parseQuery(index, text, { ...options.forQuery(index), fields });
+  const filters = options.filters.map((filter) => filter(index));
+  return { query: joined("and", [query, ...filters]), nearest };
+}
+
+function requestOf(
+  context: TaskContext,
+  index: SearchIndex,
+  selection: Selection,
+  options: SearchOptions,
+): SearchRequest<Row> {
+  const { offset, sortBy } = options;
+  const count = Math.min(
+    options.count,
+    Math.max(0, index.progress.documents + RESULTS_MAX - offset),
+  );
+  if (
+    offset + count > RESULTS_MAX && index.progress.documents > RESULTS_MAX && !selection.nearest
+  ) {
+    throw new SearchError(
+      `LIMIT exceeds maximum of ${RESULTS_MAX}: narrow the query, or use FT.AGGREGATE WITHCURSOR`,
+    );
+  }
+  const distances = distancesOf(selection);
+  const sortedDistance = sortBy && distances.get(sortBy.name);
+  if (sortBy !== undefined && sortedDistance === undefined && !index.findField(sortBy.name)) {
+    throw new SearchError(`Property ${shown(sortBy.name)} not loaded nor in schema`);
+  }
+  const sort = sortBy && {
+    isDescending: sortBy.isDescending,
+    keyOf: (candidate: Candidate) =>
+      sortedDistance ? candidate.distance(sortedDistance) : sortKeyOf(candidate, sortBy.name),
+  };
+  const load = (candidate: Candidate, score: number): Row => {
+    const { key } = candidate.document;
+    const content = options.hasContent ? contentOf(context, candidate, distances, options) : [];
+    context.hold(key.length);
+    const sortKey = options.withSortKeys ? sort?.keyOf(candidate) ?? null : null;
+    return { key, score, sortKey, content };
+  };
+  return { ...selection, offset, count, sort, load };
+}
+
+function contentOf(
+  context: TaskContext,
+  candidate: Candidate,
+  distances: ReadonlyMap<Bytes, VectorTerm>,
+  { returned, sortBy, dialect }: SearchOptions,
+): Row["content"] {
+  const { index } = candidate;
+  const source = index.source(candidate.document.key)!;
+  const content = new Map<Bytes, Bytes>();
+  const add = (name: Bytes, text: Bytes | undefined) => {
+    if (text === undefined || content.has(name)) return;
+    context.hold(name.length + text.length);
+    content.set(name, text);
+  };
+  const textOf = (property: Bytes) => {
+    const term = distances.get(property);
+    if (term === undefined) return propertyText(index, valuesOf(index, source, property), dialect);
+    const distance = candidate.distance(term);
+    return distance === Infinity ? undefined : distanceText(distance);
+  };
+  if (returned !== undefined) {
+    for (const [property, name] of returned) add(name, textOf(property));
+    return [...content];
+  }
+  // As in RediSearch, the distances and the property of SORTBY come first.
+  for (const name of [...distances.keys(), ...sortBy ? [sortBy.name] : []]) add(name, textOf(name));
+  for (const [name, value] of source.entries()) add(name, propertyText(index, [value], dialect));
+  return [...content];
+}
+
+function replyOf(total: number, rows: readonly Row[], options: SearchOptions): Reply {
+  const flat: Reply[] = [total];
+  const results = rows.map(({ key, score, sortKey, content }) => {
+    const parts: [string, Reply][] = [["id", key]];
+    if (options.withScores) parts.push(["score", new DoubleReply(String(score))]);
+    if (options.withSortKeys) {
+      const prefix = typeof sortKey === "number" ? "#" : "$";
+      parts.push(["sortkey", sortKey === null ? null : prefix + sortKey]);
+    }
+    if (options.hasContent) parts.push(["extra_attributes", new MapReply(content)]);
+    for (const [, part] of parts) flat.push(part);
+    return statusMap([...parts, ["values", []]]);
+  });
+  return new ByProtocolReply(flat, resultsMap(total, results));
+}
+
+/** The RESP3 form of the results of FT.SEARCH and FT.AGGREGATE. */
+export function resultsMap(total: number, results: readonly Reply[]): Reply {
+  return statusMap([
+    ["attributes", []],
+    ["format", new Status("STRING")],
+    ["results", results],
+    ["total_results", total],
+    ["warning", []],
+  ]);
+}
+
+/** A map whose keys are simple strings. */
+export function statusMap(entries: readonly (readonly [string, Reply])[]): MapReply {
+  return new MapReply(entries.map(([name, value]) => [new Status(name), value]));
+}
+
+/** FT.TAGVALS index field */
+export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  return readIndex(local, argv[1], function* (context, index): Task<Reply> {
+    const field = index.field(argv[2]);
+    if (field.type !== "TAG") throw new SearchError(`${shown(field.name)} is not a TAG field`);
+    const tags: Bytes[] = [];
+    for (const term of termsIn(index.tree, postingsWithPrefix(termList(field), ""))) {
+      const query: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
+      const request = { query, offset: 0, count: 0, load: () => null };
+      if (context.seesAll || (yield* search(context, index, request)).total > 0) {
+        context.hold(term.length);
+        tags.push(term);
+      }
+      if (context.isOver(4)) yield;
+      if (index.isClosed) throw new Outdated();
+    }
+    return new SetReply(tags);
+  });
+}

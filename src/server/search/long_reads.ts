@@ -1,0 +1,205 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
+import { mayReadAllKeys, mayReadKey } from "../../commands/acl/check.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { SearchError } from "../../commands/search/arguments.ts";
+import type { SearchCatalog } from "../../commands/search/index/catalog.ts";
+import {
+  type LongRead,
+  Outdated,
+  type Task,
+  type TaskContext,
+} from "../../commands/search/task.ts";
+import type { SearchView } from "../../commands/search/view.ts";
+import { REPLY_STRING_BYTES } from "../../constants.ts";
+import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
+import { InnerSession, type Submit } from "../clients/inner_session.ts";
+import type { Session } from "../clients/session.ts";
+
+/** How long all long reads together may block the loop at a time. */
+const SLICE_MS = 4;
+/** The steps between two readings of the clock. */
+const STEPS_PER_CHECK = 128;
+/** The pause of a read that waits for background work. */
+const IDLE_MS = 2;
+/** The number of due keys among which a read looks for its own. */
+const DUE_KEYS_MAX = 64;
+
+export interface LongReadsOptions {
+  readonly ops: RedisOperations;
+  readonly catalog: SearchCatalog;
+  readonly clock: Clock;
+  readonly submit: Submit;
+  /** Calls back in the next turn of the loop. */
+  readonly schedule: (run: () => void) => void;
+  readonly requestTimeoutMs: number;
+  /** The memory that all long reads together may hold, in bytes. */
+  readonly memoryBytes: () => number;
+  /** Returns the reply for an unexpected error, or throws it if it must stop the node. */
+  readonly threw: (error: unknown) => ErrorReply;
+  readonly fatal: (error: unknown) => void;
+}
+
+/** A read that has begun. */
+interface Running {
+  readonly session: Session;
+  readonly read: LongRead;
+  readonly timeoutMs: number;
+  readonly deadlineMs: number;
+  readonly resolve: (reply: Reply) => void;
+  task: Task<Reply> | undefined;
+  heldBytes: number;
+}
+
+/**
+ * Runs searches. Each waits for a read point like any read, and then runs in slices between the
+ * turns of the loop. The running ones share one slice in each turn.
+ */
+export class LongReads implements SearchView {
+  readonly catalog: SearchCatalog;
+  readonly #options: LongReadsOptions;
+  readonly #queue: Running[] = [];
+  #isScheduled = false;
+  #heldBytes = 0;
+  #sliceEndMs = 0;
+  #steps = 0;
+
+  constructor(options: LongReadsOptions) {
+    this.#options = options;
+    this.catalog = options.catalog;
+  }
+
+  /** Resolves to the reply of a read. */
+  async run(session: Session, read: LongRead): Promise<Reply> {
+    const { clock, submit, requestTimeoutMs } = this.#options;
+    const startMs = clock.monotonicMs();
+    const inner = new InnerSession(submit, session.db, startMs);
+    inner.consistency = session.consistency;
+    const [reached] = await inner.run([[readPoint(read), ["dbsize"]]]);
+    if (reached instanceof ErrorReply) return reached;
+    const timeoutMs = read.timeoutMs ?? requestTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    return await new Promise((resolve) => {
+      this.#add({ session, read, timeoutMs, deadlineMs, resolve, task: undefined, heldBytes: 0 });
+    });
+  }
+
+  /** A new read goes first, as most end in their first slice. */
+  #add(running: Running): void {
+    if (running.task === undefined) this.#queue.unshift(running);
+    else this.#queue.push(running);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#options.schedule(() => {
+      this.#isScheduled = false;
+      try {
+        readTogether(this.#options.ops, () => this.#runSlice());
+      } catch (error) {
+        this.#options.fatal(error);
+      }
+    });
+  }
+
+  #runSlice(): void {
+    const { clock } = this.#options;
+    const turn = this.#queue.splice(0);
+    const endMs = clock.monotonicMs() + SLICE_MS;
+    for (const [at, running] of turn.entries()) {
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= endMs) {
+        this.#queue.unshift(...turn.slice(at + 1));
+        return this.#add(running);
+      }
+      this.#sliceEndMs = nowMs + (endMs - nowMs) / (turn.length - at);
+      const reply = this.#advance(running, nowMs);
+      if (reply === undefined) continue;
+      this.#end(running);
+      running.resolve(reply);
+    }
+  }
+
+  /** Returns the reply, or undefined if the read continues later. */
+  #advance(running: Running, nowMs: number): Reply | undefined {
+    if (running.session.closed) return null;
+    if (running.task !== undefined && nowMs > running.deadlineMs) {
+      return timedOut(running.timeoutMs);
+    }
+    try {
+      const step = (running.task ??= running.read.run(this.#contextOf(running))).next();
+      if (step.done) return step.value;
+      if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
+      else this.#add(running);
+    } catch (error) {
+      if (error instanceof SearchError) return error.reply;
+      if (!(error instanceof Outdated)) return this.#options.threw(error);
+      this.#end(running);
+      running.task = running.read.run(this.#contextOf(running));
+      this.#add(running);
+    }
+    return undefined;
+  }
+
+  #end(running: Running): void {
+    running.task?.return(null);
+    this.#heldBytes -= running.heldBytes;
+    running.heldBytes = 0;
+  }
+
+  #contextOf(running: Running): TaskContext {
+    const { ops, clock, memoryBytes } = this.#options;
+    const { db, restriction: user } = running.session;
+    // The log deletes a limited number of expired keys with each entry.
+    const hasExpired = ops.nextExpiryMs() <= ops.applied.logTimeMs;
+    return {
+      ops,
+      db,
+      seesAll: !hasExpired && (user === undefined || mayReadAllKeys(user, db)),
+      isVisible(key: Bytes): boolean {
+        if (user !== undefined && !mayReadKey(user, db, key)) return false;
+        const { wall, logTimeMs } = ops.applied;
+        return !hasExpired || dueMs(wall, ops.findWithoutUse(db, key)?.expireAtMs ?? 0) > logTimeMs;
+      },
+      isOver: (steps = 1) => {
+        if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
+        this.#steps = 0;
+        return clock.monotonicMs() >= this.#sliceEndMs;
+      },
+      hold: (bytes) => {
+        bytes += Math.sign(bytes) * REPLY_STRING_BYTES;
+        running.heldBytes += bytes;
+        if ((this.#heldBytes += bytes) <= memoryBytes()) return;
+        throw new SearchError(
+          running.heldBytes > memoryBytes() ? tooMuchMemory(memoryBytes()) : BUSY,
+        );
+      },
+    };
+  }
+}
+
+const BUSY = new ErrorReply(
+  "TRYAGAIN the searches that run together have used up 'command-memory-limit'",
+);
+
+function timedOut(timeoutMs: number): ErrorReply {
+  return new ErrorReply(
+    `ERR Timeout limit was reached (${timeoutMs} ms): narrow the query, raise TIMEOUT, or wait ` +
+      "until FT.INFO shows that the index is complete",
+  );
+}
+
+/** A read without effect. If a key of `read` is due, it goes through the log, which deletes that. */
+function readPoint(read: LongRead): DataCommand {
+  const run = (context: DataContext) => {
+    const { ops, nowMs } = context;
+    if (ops.nextExpiryMs() > nowMs) return OK;
+    const due = ops.expired(nowMs, DUE_KEYS_MAX);
+    context.dueSeen = due.length === DUE_KEYS_MAX ||
+      due.some(({ db, key }) => db === context.db && read.covers(key));
+    return OK;
+  };
+  return { name: "dbsize", arity: 1, path: "read", isStep: true, run };
+}

@@ -1,0 +1,82 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { INDEX_DATABASE } from "../../constants.ts";
+import { PagedValue } from "../pages/paged_value.ts";
+import type { Keyspace } from "./keyspace.ts";
+
+/** Is informed of all that can change the contents of an index. */
+export interface KeyObserver {
+  /** A key is about to change, or has changed. */
+  changed(db: number, key: Bytes): void;
+  flushed(db: number): void;
+  /** Two databases have exchanged their keys. */
+  swapped(dbA: number, dbB: number): void;
+  /** The commands of a log entry have run. Changes of indexes are flushed with that entry. */
+  endEntry(): void;
+  /** Another state.db was opened: all trees are invalid. */
+  reopened(): void;
+}
+
+/**
+ * The tree of a search index. Its entries are derived from the keys, and each node builds them at
+ * its own pace. So changing them gives no key a version, and counts for no limit.
+ */
+export class IndexTree extends PagedValue {
+  /** No client sees this value, so the type only has to be one that may have no elements. */
+  readonly type = "stream";
+  protected readonly firstEncoding = "raw";
+}
+
+/** The parts of an open state.db that indexes use. */
+interface IndexedState {
+  readonly keyspaces: readonly Keyspace[];
+  isChanged: boolean;
+}
+
+/** The trees of all search indexes: the values of a database that clients cannot select. */
+export class IndexStore {
+  observer: KeyObserver | undefined;
+  readonly #state: () => IndexedState;
+
+  constructor(state: () => IndexedState) {
+    this.#state = state;
+  }
+
+  get #keyspace(): Keyspace {
+    return this.#state().keyspaces[INDEX_DATABASE];
+  }
+
+  /** All trees, oldest first. */
+  trees(): IndexTree[] {
+    const trees: IndexTree[] = [];
+    const keyspace = this.#keyspace;
+    let cursor = 0;
+    do {
+      const page = keyspace.pages.up(cursor, 1024);
+      for (const name of page.keys) trees.push(new IndexTree(keyspace, name));
+      cursor = page.cursor;
+    } while (cursor !== 0);
+    return trees;
+  }
+
+  /** Creates an empty tree. Only a command of the log may, as it takes a version. */
+  create(name: Bytes): IndexTree {
+    const tree = new IndexTree(this.#keyspace, name);
+    tree.changed(0, 0);
+    return tree;
+  }
+
+  /** Deletes a tree. Its pages are deleted in the background. */
+  drop(name: Bytes): void {
+    this.#keyspace.remove(name);
+  }
+
+  /** The position of a key in SCAN, which is the same on all nodes. 0 if it does not exist. */
+  idOf(db: number, key: Bytes): number {
+    return this.#state().keyspaces[db].recordOf(key)?.id ?? 0;
+  }
+
+  /** Call this after a change of a tree between two log entries, so that it is flushed. */
+  changedBetweenEntries(): void {
+    this.#state().isChanged = true;
+  }
+}

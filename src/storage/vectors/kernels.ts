@@ -1,0 +1,47 @@
+import { asBuffer, type Buffer } from "../../base/bytes.ts";
+import { compileModule } from "../../base/wasm_module.ts";
+import packed from "./wasm/kernels_wasm.json" with { type: "json" };
+
+/** The most components of a vector. */
+export const DIMENSIONS_MAX = 32_768;
+
+const WASM_PAGE_BYTES = 65_536;
+/** The size of each operand area: for the longest vector, or a page of short ones. */
+const AREA_BYTES = 4 * DIMENSIONS_MAX + WASM_PAGE_BYTES;
+
+/** Takes two offsets in `memory`, and the number of floats or (`hamming`) of bytes. */
+type Kernel = (a: number, b: number, count: number) => number;
+
+/** The functions of wasm/kernels.c, and their memory. Its content is valid until the next use. */
+export interface Kernels {
+  readonly dot: Kernel;
+  readonly squaredDistance: Kernel;
+  readonly hamming: Kernel;
+  readonly memory: Buffer;
+  readonly view: DataView;
+  /** The offsets of the areas for the query, and for stored vectors. */
+  readonly queryAt: number;
+  readonly storedAt: number;
+}
+
+let loaded: Kernels | undefined;
+
+/** Returns the kernels. The first call compiles them. */
+export function kernels(): Kernels {
+  return loaded ??= load();
+}
+
+function load(): Kernels {
+  const { exports } = new WebAssembly.Instance(compileModule(packed));
+  const memory = exports.memory as WebAssembly.Memory;
+  const queryAt = memory.grow(Math.ceil(2 * AREA_BYTES / WASM_PAGE_BYTES)) * WASM_PAGE_BYTES;
+  return {
+    dot: exports.dot as Kernel,
+    squaredDistance: exports.squaredDistance as Kernel,
+    hamming: exports.hamming as Kernel,
+    memory: asBuffer(new Uint8Array(memory.buffer)),
+    view: new DataView(memory.buffer),
+    queryAt,
+    storedAt: queryAt + AREA_BYTES,
+  };
+}
