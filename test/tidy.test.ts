@@ -107,7 +107,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "valibot": ["listeners", "transport", "node", "cli"],
   "@logtape/logtape": ["server"],
   "prom-client": ["node"],
-  "snowball-stemmers": ["commands"],
+  "snowball-stemmers": ["base"],
   "aws4fetch": ["node"],
   "better-sqlite3": ["storage"],
   "bun:jsc": ["simulator"],

@@ -1,13 +1,18 @@
 import type { ModuleTypeName } from "../storage/types.ts";
 import { bloomType } from "./bloom/type.ts";
+import type { Descriptions } from "./command_docs/describe.ts";
 import { jsonType } from "./json/type.ts";
 import type { ModuleType } from "./module_type.ts";
+import { searchDescriptions } from "./search/commands.ts";
 
 /** The built-in types that Redis has in modules. */
 export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType];
 
-/** The version of the state machine that introduced search indexes. */
-export const SEARCH_SINCE = 6;
+/** The descriptions of the commands that Redis has in modules. */
+export const MODULE_DESCRIPTIONS: Descriptions = {
+  ...Object.fromEntries(MODULE_TYPES.flatMap((type) => Object.entries(type.descriptions))),
+  ...searchDescriptions,
+};
 
 /** The entries of MODULE LIST. */
 export const MODULES: readonly ModuleType["module"][] = [

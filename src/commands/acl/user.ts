@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
-import { MODULE_TYPES, SEARCH_SINCE } from "../module_types.ts";
+import { MODULE_TYPES } from "../module_types.ts";
+import { SEARCH_SINCE } from "../search/commands.ts";
 import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
 /** The kind of command that a name in a rule means; undefined for an unknown name. */

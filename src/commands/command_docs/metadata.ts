@@ -1,8 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Command } from "../command.ts";
 import { describe, type Descriptions } from "./describe.ts";
-import { MODULE_TYPES } from "../module_types.ts";
-import { searchDescriptions } from "../search/commands.ts";
+import { MODULE_DESCRIPTIONS } from "../module_types.ts";
 import type { CommandMetadata, Metadata, ReplyData, Statuses } from "./types.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import { changedCommands, newerCommands } from "./newer.ts";
@@ -12,8 +11,7 @@ let loading: Promise<Metadata> | undefined;
 
 const DESCRIPTIONS: Descriptions = {
   ...newerCommands,
-  ...Object.fromEntries(MODULE_TYPES.flatMap((type) => Object.entries(type.descriptions))),
-  ...searchDescriptions,
+  ...MODULE_DESCRIPTIONS,
   ...ownCommands,
 };
 

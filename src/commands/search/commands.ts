@@ -4,12 +4,15 @@ import type { Command, DataCommand, LocalCommand } from "../command.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 import { type DataRun, type DataTraits, writeCommand } from "../define.ts";
 import { localCommand, type LocalRun } from "../define_local.ts";
-import { SEARCH_SINCE } from "../module_types.ts";
 import { since } from "../since.ts";
+import { ftAggregate, ftCursor } from "./aggregate/commands.ts";
 import { orRefusal } from "./arguments.ts";
 import { ftAliasadd, ftAliasdel, ftAliasupdate, ftAlter, ftCreate, ftDropindex } from "./define.ts";
 import { ftInfo, ftList } from "./info.ts";
 import { ftSearch, ftTagvals } from "./search.ts";
+
+/** The version of the state machine that introduced indexes. */
+export const SEARCH_SINCE = 6;
 
 /** Defines a command that changes definitions. A cluster that follows a Redis may have indexes. */
 export function indexWrite(
@@ -50,6 +53,11 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
   [indexRead("ft._list", 1, ftList), "Returns the names of all indexes."],
   [indexRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
   [indexRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
+  [
+    indexRead("ft.aggregate", -3, ftAggregate),
+    "Groups, computes and sorts the matches of a query.",
+  ],
+  [indexRead("ft.cursor", -4, ftCursor), "Reads or closes a cursor of FT.AGGREGATE."],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
   ...[
     indexWrite("ft._createifnx", -2, ignoring("already exists", ftCreate), { denyOom: true }),
@@ -68,7 +76,7 @@ export const searchDescriptions: Descriptions = Object.fromEntries(
     summary,
     since: "1.0.0",
     group: "module",
-    complexity: name === "ft.search" ? "O(N) for N candidates." : "O(1)",
+    complexity: /search|aggregate|tagvals|cursor|drop/.test(name) ? "O(N)" : "O(1)",
     flags: path === "write"
       ? ["module", "noscript"]
       : ["readonly", "module", "noscript", "no_multi"],

@@ -1,7 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { stemmerOf } from "../../base/stemmer.ts";
 import { type Arguments, SearchError, shown } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
-import { parseLanguage, stemmerOf } from "./index/text.ts";
+import { parseLanguage } from "./index/text.ts";
 import type { QueryOptions } from "./query/parse_query.ts";
 
 /** The options that FT.SEARCH and FT.AGGREGATE have in common. */

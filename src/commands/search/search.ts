@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { REPLY_STRING_BYTES } from "../../constants.ts";
 import {
   ByProtocolReply,
   DoubleReply,
@@ -21,6 +22,9 @@ import { parseQuery, RESULTS_MAX } from "./query/parse_query.ts";
 import { joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
 import { Outdated, type Task, type TaskContext } from "./task.ts";
+
+/** The approximate memory of a match in a reply, without its strings. */
+const ROW_BYTES = 400;
 
 const UNSUPPORTED = [
   "HIGHLIGHT",
@@ -123,11 +127,7 @@ function requestOf(
   selection: Selection,
   options: SearchOptions,
 ): SearchRequest<Row> {
-  const { offset, sortBy } = options;
-  const count = Math.min(
-    options.count,
-    Math.max(0, index.progress.documents + RESULTS_MAX - offset),
-  );
+  const { offset, count, sortBy } = options;
   if (
     offset + count > RESULTS_MAX && index.progress.documents > RESULTS_MAX && !selection.nearest
   ) {
@@ -148,7 +148,7 @@ function requestOf(
   const load = (candidate: Candidate, score: number): Row => {
     const { key } = candidate.document;
     const content = options.hasContent ? contentOf(context, candidate, distances, options) : [];
-    context.hold(key.length);
+    context.hold(key.length + ROW_BYTES);
     const sortKey = options.withSortKeys ? sort?.keyOf(candidate) ?? null : null;
     return { key, score, sortKey, content };
   };
@@ -166,7 +166,7 @@ function contentOf(
   const content = new Map<Bytes, Bytes>();
   const add = (name: Bytes, text: Bytes | undefined) => {
     if (text === undefined || content.has(name)) return;
-    context.hold(name.length + text.length);
+    context.hold(name.length + text.length + 2 * REPLY_STRING_BYTES);
     content.set(name, text);
   };
   const textOf = (property: Bytes) => {
@@ -227,7 +227,7 @@ export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Promise<
       const query: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
       const request = { query, offset: 0, count: 0, load: () => null };
       if (context.seesAll || (yield* search(context, index, request)).total > 0) {
-        context.hold(term.length);
+        context.hold(term.length + REPLY_STRING_BYTES);
         tags.push(term);
       }
       if (context.isOver(4)) yield;

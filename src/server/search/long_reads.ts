@@ -4,6 +4,7 @@ import { mayReadAllKeys, mayReadKey } from "../../commands/acl/check.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { Cursors } from "../../commands/search/aggregate/cursors.ts";
 import { SearchError } from "../../commands/search/arguments.ts";
 import type { SearchCatalog } from "../../commands/search/index/catalog.ts";
 import {
@@ -13,7 +14,6 @@ import {
   type TaskContext,
 } from "../../commands/search/task.ts";
 import type { SearchView } from "../../commands/search/view.ts";
-import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
@@ -61,8 +61,9 @@ interface Running {
  */
 export class LongReads implements SearchView {
   readonly catalog: SearchCatalog;
+  readonly cursors: SearchView["cursors"] = new Cursors();
   readonly #options: LongReadsOptions;
-  readonly #queue: Running[] = [];
+  #queue: Running[] = [];
   #isScheduled = false;
   #heldBytes = 0;
   #sliceEndMs = 0;
@@ -92,6 +93,10 @@ export class LongReads implements SearchView {
   #add(running: Running): void {
     if (running.task === undefined) this.#queue.unshift(running);
     else this.#queue.push(running);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#options.schedule(() => {
@@ -111,8 +116,8 @@ export class LongReads implements SearchView {
     for (const [at, running] of turn.entries()) {
       const nowMs = clock.monotonicMs();
       if (nowMs >= endMs) {
-        this.#queue.unshift(...turn.slice(at + 1));
-        return this.#add(running);
+        this.#queue = turn.slice(at).concat(this.#queue);
+        return this.#schedule();
       }
       this.#sliceEndMs = nowMs + (endMs - nowMs) / (turn.length - at);
       const reply = this.#advance(running, nowMs);
@@ -169,7 +174,6 @@ export class LongReads implements SearchView {
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
-        bytes += Math.sign(bytes) * REPLY_STRING_BYTES;
         running.heldBytes += bytes;
         if ((this.#heldBytes += bytes) <= memoryBytes()) return;
         throw new SearchError(

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { Prng } from "../../../src/base/prng.ts";
 import { cleanupAll, type Server, sleep, startBalsa } from "../harness.ts";
 import { type Decoded, RespClient, textOf } from "../resp_client.ts";
-import { blob } from "./random_queries.ts";
+import { blob, pick } from "./random_queries.ts";
 
 let server: Server;
 let client: RespClient;
@@ -145,4 +146,85 @@ test.each([
   await run("FT.CREATE idx SCHEMA a TAG t TEXT");
   expect(await run(line)).toInclude(text);
   expect(await run("FT._LIST")).toEqual(["idx"]);
+});
+
+test("FT.AGGREGATE groups, computes, filters and sorts", async () => {
+  await run("FT.CREATE idx SCHEMA city TAG n NUMERIC");
+  await client.pipeline(
+    Array.from(
+      { length: 3000 },
+      (_, n) => ["HSET", `k${n}`, "city", "abc"[n % 3], "n", `${n}`, "x", "1,2"],
+    ),
+  );
+  expect(
+    await run(
+      "FT.AGGREGATE idx @n:[0,8] GROUPBY 1 @city REDUCE COUNT 0 AS count REDUCE AVG 1 @n AS mean " +
+        "REDUCE QUANTILE 2 @n 1 AS top REDUCE FIRST_VALUE 4 @n BY @n ASC AS first " +
+        "APPLY upper(@city) AS name FILTER @mean*2>6&&@count==3 SORTBY 2 @top DESC",
+    ),
+  ).toEqual([
+    2,
+    ["city", "c", "count", "3", "mean", "5", "top", "8", "first", "2", "name", "C"],
+    ["city", "b", "count", "3", "mean", "4", "top", "7", "first", "1", "name", "B"],
+  ]);
+  expect(
+    await run(
+      "FT.AGGREGATE idx * LOAD 1 @x APPLY split(@x) AS part GROUPBY 1 @part REDUCE SUM 1 @n",
+    ),
+  )
+    .toEqual(
+      ["2", "1", "2"].map((part, at) =>
+        at === 0 ? 2 : ["part", part, "__generated_aliassumn", "4498500"]
+      ),
+    );
+  expect(await run("FT.AGGREGATE idx * LOAD 1 @__key SORTBY 4 @city DESC @n ASC LIMIT 1 1"))
+    .toEqual([3000, ["__key", "k5", "city", "c", "n", "5"]]);
+  expect(await run("FT.AGGREGATE idx * SORTBY 1 @x")).toInclude("not loaded nor in schema");
+  expect(await run("FT.AGGREGATE idx * APPLY @city+1 AS sum")).toInclude("to a number");
+});
+
+test("a cursor returns each row once, and ends with its index", async () => {
+  await run("FT.CREATE idx SCHEMA n NUMERIC");
+  await client.pipeline(Array.from({ length: 2500 }, (_, n) => ["HSET", `k${n}`, "n", `${-n}`]));
+  type Part = [[number, ...string[][]], number];
+  const open = () =>
+    run("FT.AGGREGATE idx * SORTBY 1 @n MAX 9999 WITHCURSOR COUNT 700") as Promise<Part>;
+  const numbers: number[] = [];
+  for (
+    let [[, ...rows], id] = await open();;
+    [[, ...rows], id] = await run(`FT.CURSOR READ idx ${id}`) as Part
+  ) {
+    numbers.push(...rows.map(([, n]) => Number(n) + 2499));
+    if (id === 0) break;
+  }
+  expect(numbers).toEqual(Array.from({ length: 2500 }, (_, n) => n));
+  const [[, deleted], [, dropped]] = [await open(), await open()];
+  expect(await run(`FT.CURSOR DEL idx ${deleted}`)).toBe("OK");
+  expect(await run(`FT.CURSOR READ idx ${deleted}`)).toInclude("Cursor not found");
+  await run("FT.DROPINDEX idx");
+  expect(await run(`FT.CURSOR READ idx ${dropped}`)).toInclude("dropped while the cursor was open");
+});
+
+test("random queries and expressions get a result or a clear error", async () => {
+  await run(
+    "FT.CREATE idx SCHEMA t TEXT g TAG n NUMERIC p GEO v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC IP",
+  );
+  await run("HSET k t", "red fox", "g", "a", "n", "1", "p", "1,2", "v", blob([1]));
+  const parts = (
+    "@t: @g:{ @n:[ @p:[ @v:[ @n @t @g ( ) { } [ ] | - ~ * % \" ' \\ , ; => =>{ =>[KNN $q $weight: $slop: " +
+    "VECTOR_RANGE @v red fox 1 2 km inf (1 w' ismissing( AS == && + ^ ! \xff \0 \r\n split( format( timefmt("
+  ).split(" ");
+  const prng = new Prng(1);
+  const text = () =>
+    Array.from({ length: 1 + prng.below(7) }, () => pick(prng, parts) + pick(prng, ["", " "])).join(
+      "",
+    );
+  const replies = await client.pipeline(
+    Array.from({ length: 1500 }, () => [
+      ["FT.SEARCH", "idx", text(), "PARAMS", "2", "q", blob([2])],
+      ["FT.AGGREGATE", "idx", "*", "APPLY", text(), "AS", "x"],
+    ]).flat(),
+  );
+  expect(replies.filter(Array.isArray).length).toBeGreaterThan(50);
+  expect(await run("INFO stats")).toInclude("total_command_defects:0");
 });

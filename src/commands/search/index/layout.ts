@@ -1,9 +1,9 @@
 import { type Bytes, sliceBytes, uninitializedBuffer } from "../../../base/bytes.ts";
+import type { Stemmer } from "../../../base/stemmer.ts";
 import { readWord, word } from "../../../base/word.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import type { Document } from "./document.ts";
 import type { Field } from "./schema.ts";
-import type { Stemmer } from "./text.ts";
 
 /*
  * The sections of an index's tree. The id of a document is that of its key.

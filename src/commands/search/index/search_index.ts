@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { type Stemmer, stemmerOf } from "../../../base/stemmer.ts";
 import { word } from "../../../base/word.ts";
 import { keyOfName } from "../../../storage/collections/named_collection.ts";
 import { assertStored } from "../../../storage/errors.ts";
@@ -28,7 +29,7 @@ import {
 } from "./layout.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { type Source, sourceOf } from "./source.ts";
-import { type Stemmer, stemmerOf, STOP_WORDS } from "./text.ts";
+import { STOP_WORDS } from "./text.ts";
 
 /** The storage of a node that has indexes. */
 export type IndexedOperations = RedisOperations & { readonly indexes: IndexStore };

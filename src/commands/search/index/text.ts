@@ -1,5 +1,5 @@
-import snowball from "snowball-stemmers";
 import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { LANGUAGES } from "../../../base/stemmer.ts";
 import { SearchError, shown } from "../arguments.ts";
 
 /** The default stop words of RediSearch. */
@@ -10,10 +10,6 @@ export const STOP_WORDS: readonly Bytes[] = (
 
 /** A run of letters, digits, underscores, other than ASCII characters, and escaped characters. */
 const WORD = /(?:[\w\x80-\xff]|\\[^])+/g;
-/** Shorter words are not stemmed, as in RediSearch, nor are longer ones. */
-const STEMMED_LENGTH_MIN = 4;
-const STEMMED_LENGTH_MAX = 64;
-const KNOWN_STEMS_MAX = 20_000;
 
 /** Converts UTF-8 to lower case. In other bytes, only ASCII letters change. */
 export function foldCase(text: Bytes): Bytes {
@@ -42,35 +38,6 @@ export function wordsOf(text: Bytes, stopWords: ReadonlySet<Bytes>): Bytes[] {
 /** Returns the name of a language that has a stemmer. Throws SearchError. */
 export function parseLanguage(text: Bytes): string {
   const language = text.toLowerCase();
-  if (snowball.algorithms().includes(language)) return language;
-  throw new SearchError(`Invalid language ${shown(text)}: use ${snowball.algorithms().join(", ")}`);
-}
-
-/** Returns the stem of a word in lower case. */
-export type Stemmer = (word: Bytes) => Bytes;
-
-const stemmers = new Map<string, Stemmer>();
-
-/** The Snowball stemmer of a language. */
-export function stemmerOf(language: string): Stemmer {
-  let stemmer = stemmers.get(language);
-  if (stemmer === undefined) stemmers.set(language, stemmer = newStemmer(language));
-  return stemmer;
-}
-
-function newStemmer(language: string): Stemmer {
-  const algorithm = snowball.newStemmer(language);
-  const known = new Map<Bytes, Bytes>();
-  return (word) => {
-    if (word.length < STEMMED_LENGTH_MIN || word.length > STEMMED_LENGTH_MAX) return word;
-    let stem = known.get(word);
-    if (stem !== undefined) return stem;
-    const decoded = utf8Decode(word);
-    // A part of a longer string would keep all of it in memory.
-    const copy = utf8Encode(decoded);
-    if (copy !== word) return word;
-    if (known.size === KNOWN_STEMS_MAX) known.clear();
-    known.set(copy, stem = utf8Encode(algorithm.stem(decoded)));
-    return stem;
-  };
+  if (LANGUAGES.includes(language)) return language;
+  throw new SearchError(`Invalid language ${shown(text)}: use ${LANGUAGES.join(", ")}`);
 }

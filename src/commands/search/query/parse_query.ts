@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { type Stemmer } from "../../../base/stemmer.ts";
 import { floatsOf, normOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
 import { parseDouble } from "../../numbers/double.ts";
@@ -6,7 +7,7 @@ import { SearchError, shown, unsupported } from "../arguments.ts";
 import { normalTag } from "../index/document.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import { foldCase, type Stemmer, unescape, wordsOf } from "../index/text.ts";
+import { foldCase, unescape, wordsOf } from "../index/text.ts";
 import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
 import { affixPattern, fuzzyPattern, wildcardPattern } from "./patterns.ts";
 import {
@@ -98,7 +99,7 @@ class QueryParser {
     const reader = this.#reader;
     const parts: (Query | undefined)[] = [];
     do parts.push(this.#unary(fields, depth)); while (
-      !reader.isEnd && !reader.sees("|", ")", "=>")
+      !reader.isEnd && !reader.sees(["|", ")", "=>"])
     );
     return joinedParts("and", parts);
   }

@@ -1,6 +1,6 @@
 import { type Bytes, isAscii, utf8Decode } from "../../../base/bytes.ts";
+import type { Stemmer } from "../../../base/stemmer.ts";
 import { globMatches } from "../../glob.ts";
-import type { Stemmer } from "../index/text.ts";
 import type { TermPattern } from "./query.ts";
 
 /** Whether a pattern selects a term. Without `stem`, words are not stemmed. */

@@ -21,7 +21,7 @@ export class QueryReader {
   }
 
   /** Whether one of the symbols comes next. */
-  sees(...symbols: readonly Bytes[]): boolean {
+  sees(symbols: readonly Bytes[]): boolean {
     this.#skip(SPACES);
     return symbols.some((symbol) => this.#text.startsWith(symbol, this.#at));
   }

@@ -1,0 +1,39 @@
+import snowball from "snowball-stemmers";
+import { type Bytes, utf8Decode, utf8Encode } from "./bytes.ts";
+
+/** Shorter words are not stemmed, as in RediSearch, nor are longer ones. */
+const STEMMED_LENGTH_MIN = 4;
+const STEMMED_LENGTH_MAX = 64;
+const KNOWN_STEMS_MAX = 20_000;
+
+/** The languages that have a stemmer, in lower case. */
+export const LANGUAGES: readonly string[] = snowball.algorithms();
+
+/** Returns the stem of a word in lower case. */
+export type Stemmer = (word: Bytes) => Bytes;
+
+const stemmers = new Map<string, Stemmer>();
+
+/** The Snowball stemmer of a language. */
+export function stemmerOf(language: string): Stemmer {
+  let stemmer = stemmers.get(language);
+  if (stemmer === undefined) stemmers.set(language, stemmer = newStemmer(language));
+  return stemmer;
+}
+
+function newStemmer(language: string): Stemmer {
+  const algorithm = snowball.newStemmer(language);
+  const known = new Map<Bytes, Bytes>();
+  return (word) => {
+    if (word.length < STEMMED_LENGTH_MIN || word.length > STEMMED_LENGTH_MAX) return word;
+    let stem = known.get(word);
+    if (stem !== undefined) return stem;
+    const decoded = utf8Decode(word);
+    // A part of a longer string would keep all of it in memory.
+    const copy = utf8Encode(decoded);
+    if (copy !== word) return word;
+    if (known.size === KNOWN_STEMS_MAX) known.clear();
+    known.set(copy, stem = utf8Encode(algorithm.stem(decoded)));
+    return stem;
+  };
+}

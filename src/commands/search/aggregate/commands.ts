@@ -1,0 +1,90 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { ByProtocolReply, MapReply, OK, type Reply } from "../../../resp/reply.ts";
+import type { LocalContext } from "../../local_context.ts";
+import { Arguments, SearchError, shown } from "../arguments.ts";
+import { readIndex } from "../lookup.ts";
+import { resultsMap, statusMap } from "../search.ts";
+import { Outdated, type Task, type TaskContext } from "../task.ts";
+import { Aggregation } from "./aggregation.ts";
+import { Pipeline } from "./pipeline.ts";
+import { type Row, toReply } from "./values.ts";
+
+/** FT.AGGREGATE index query [option or step …] */
+export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const pipeline = new Pipeline(new Arguments(argv, 3));
+  return readIndex(local, argv[1], function* (context, index) {
+    const aggregation = new Aggregation(context, index, argv[2], pipeline);
+    if (pipeline.cursor === undefined) {
+      return replyOf(aggregation, yield* aggregation.read(context, Infinity));
+    }
+    // Ids from the clock are not those of another node, or of an earlier run.
+    const id = 1 + local.node.nowUs() % 2 ** 46;
+    return yield* readPart(local, context, aggregation, id, pipeline.cursor.count);
+  }, pipeline.timeoutMs);
+}
+
+/** FT.CURSOR READ index id [COUNT count], and FT.CURSOR DEL index id */
+export function ftCursor(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  const { client, node } = local;
+  const action = argv[1].toUpperCase();
+  if (action !== "READ" && action !== "DEL") {
+    throw new SearchError(`Unknown subcommand ${shown(argv[1])}: use READ or DEL`);
+  }
+  const args = new Arguments(argv, 3);
+  const id = args.integer("the cursor");
+  const count = action === "READ" && args.accept("COUNT") ? args.integer("COUNT", 1) : undefined;
+  if (!args.isEnd) throw args.unknown();
+  const { aggregation } = node.search.cursors.take(id, ownerOf(local), node.monotonicMs());
+  if (action === "DEL") return OK;
+  return node.search.run(client, {
+    covers: () => false,
+    timeoutMs: aggregation.pipeline.timeoutMs,
+    *run(context) {
+      try {
+        context.hold(aggregation.heldBytes);
+        return yield* readPart(
+          local,
+          context,
+          aggregation,
+          id,
+          count ?? aggregation.pipeline.cursor!.count,
+        );
+      } catch (error) {
+        if (!(error instanceof Outdated)) throw error;
+        throw new SearchError("The index was changed or dropped while the cursor was open");
+      }
+    },
+  });
+}
+
+function* readPart(
+  local: LocalContext,
+  context: TaskContext,
+  aggregation: Aggregation,
+  id: number,
+  count: number,
+): Task<Reply> {
+  const { node } = local;
+  context.hold(node.search.cursors.heldBytes(node.monotonicMs()));
+  const reply = replyOf(aggregation, yield* aggregation.read(context, count));
+  if (aggregation.isDone) return [reply, 0];
+  const expiresAtMs = node.monotonicMs() + aggregation.pipeline.cursor!.idleMs;
+  const { heldBytes } = aggregation;
+  return [
+    reply,
+    node.search.cursors.put(id, { owner: ownerOf(local), aggregation, heldBytes, expiresAtMs }),
+  ];
+}
+
+function ownerOf({ client }: LocalContext): Bytes {
+  return `${client.db} ${client.user}`;
+}
+
+function replyOf({ total }: Aggregation, rows: readonly Row[]): Reply {
+  const maps = rows.map((row) =>
+    new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)]))
+  );
+  const results = maps.map((map) => statusMap([["extra_attributes", map], ["values", []]]));
+  total ??= rows.length;
+  return new ByProtocolReply([total, ...maps], resultsMap(total, results));
+}

@@ -1,0 +1,53 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { SearchError } from "../arguments.ts";
+
+const CURSORS_MAX = 128;
+
+/** An aggregation that its client reads in parts. */
+export interface Cursor<T> {
+  /** The database and the user that may read it. */
+  readonly owner: Bytes;
+  readonly aggregation: T;
+  readonly heldBytes: number;
+  /** On the monotonic clock. */
+  readonly expiresAtMs: number;
+}
+
+/** The open cursors of this node. */
+export class Cursors<T> {
+  readonly #cursors = new Map<number, Cursor<T>>();
+
+  /** The memory of all cursors in bytes. It closes those that have been idle for too long. */
+  heldBytes(nowMs: number): number {
+    let bytes = 0;
+    for (const [id, { expiresAtMs, heldBytes }] of this.#cursors) {
+      if (expiresAtMs <= nowMs) this.#cursors.delete(id);
+      else bytes += heldBytes;
+    }
+    return bytes;
+  }
+
+  /** Keeps a cursor under this id, or the next free one. Returns that. Throws SearchError. */
+  put(id: number, cursor: Cursor<T>): number {
+    if (this.#cursors.size >= CURSORS_MAX) {
+      throw new SearchError(
+        `A node has at most ${CURSORS_MAX} cursors: read them to their end, or use FT.CURSOR DEL`,
+      );
+    }
+    while (this.#cursors.has(id)) id++;
+    this.#cursors.set(id, cursor);
+    return id;
+  }
+
+  /** Removes a cursor and returns it. Throws SearchError. */
+  take(id: number, owner: Bytes, nowMs: number): Cursor<T> {
+    const cursor = this.#cursors.get(id);
+    if (cursor?.owner !== owner || cursor.expiresAtMs <= nowMs) {
+      throw new SearchError(
+        `Cursor not found, id: ${id}. A cursor exists only on the node that opened it`,
+      );
+    }
+    this.#cursors.delete(id);
+    return cursor;
+  }
+}

@@ -1,0 +1,128 @@
+import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { type UtcTime, utcTime } from "../../../base/utc_time.ts";
+import { distanceMeters } from "../../geo/distance.ts";
+import { SearchError, shown } from "../arguments.ts";
+import { foldCase } from "../index/text.ts";
+import { isTrue, toNumber, toText, type Value } from "./values.ts";
+
+/** The least and the most arguments, and the function itself. */
+type Builtin = readonly [min: number, max: number, run: (args: readonly Value[]) => Value];
+
+/** The longest text that `format` makes. */
+const TEXT_BYTES_MAX = 1024 * 1024;
+const DAY_S = 86_400;
+
+function ofNumber(run: (number: number) => number): Builtin {
+  return [1, 1, ([value]) => run(toNumber(value))];
+}
+
+/** Null unless the first argument is a text. */
+function ofText(min: number, max: number, run: (text: Bytes, args: Value[]) => Value): Builtin {
+  return [min, max, ([text, ...args]) => typeof text === "string" ? run(text, args) : null];
+}
+
+/** A function of a Unix time in seconds. */
+function ofTime(run: (time: UtcTime, seconds: number) => number): Builtin {
+  return [1, 1, ([value]) => {
+    const time = utcTime(toNumber(value));
+    return time === undefined ? null : run(time, toNumber(value));
+  }];
+}
+
+/** The functions of expressions, by name. */
+export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Builtin>({
+  exists: [1, 1, ([value]) => Number(value !== null)],
+  case: [3, 3, ([condition, ifTrue, ifFalse]) => isTrue(condition) ? ifTrue : ifFalse],
+  to_number: ofNumber((number) => number),
+  to_str: [1, 1, ([value]) => toText(value)],
+  abs: ofNumber(Math.abs),
+  ceil: ofNumber(Math.ceil),
+  floor: ofNumber(Math.floor),
+  sqrt: ofNumber(Math.sqrt),
+  exp: ofNumber(Math.exp),
+  log: ofNumber(Math.log),
+  log2: ofNumber(Math.log2),
+  lower: ofText(1, 1, foldCase),
+  upper: ofText(1, 1, (text) => utf8Encode(utf8Decode(text).toUpperCase())),
+  strlen: ofText(1, 1, (text) => text.length),
+  startswith: ofText(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
+  contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
+  substr: ofText(3, 3, (text, [offset, count]) => {
+    const rest = text.slice(toNumber(offset));
+    return rest.slice(
+      0,
+      toNumber(count) < 0 ? Math.max(0, rest.length + toNumber(count)) : toNumber(count),
+    );
+  }),
+  split: ofText(
+    1,
+    3,
+    (text, [separators = ",", stripped = " "]) => split(text, toText(separators), toText(stripped)),
+  ),
+  format: ofText(1, 64, format),
+  minute: ofTime((_, seconds) => seconds - seconds % 60),
+  hour: ofTime((_, seconds) => seconds - seconds % 3600),
+  day: ofTime((_, seconds) => seconds - seconds % DAY_S),
+  month: ofTime(({ day }, seconds) => seconds - seconds % DAY_S - (day - 1) * DAY_S),
+  year: ofTime(({ year }) => year),
+  monthofyear: ofTime(({ month }) => month - 1),
+  dayofmonth: ofTime(({ day }) => day),
+  dayofweek: ofTime(({ dayOfWeek }) => dayOfWeek),
+  dayofyear: ofTime(({ dayOfYear }) => dayOfYear),
+  timefmt: [1, 2, ([time, form = "%FT%TZ"]) => formatTime(toNumber(time), toText(form))],
+  geodistance: [2, 4, (args) => {
+    const [a, b, c, d] = args.flatMap((value) => toText(value).split(",")).map(toNumber);
+    const meters = distanceMeters({ longitude: a, latitude: b }, { longitude: c, latitude: d });
+    return Math.round(meters * 100) / 100;
+  }],
+}));
+
+function occurrences(text: Bytes, part: Bytes): number {
+  if (part === "") return text.length + 1;
+  let count = 0;
+  for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1)) count++;
+  return count;
+}
+
+function split(text: Bytes, separators: Bytes, stripped: Bytes): Value {
+  const parts: Bytes[] = [];
+  for (let [start, at] = [0, 0]; at <= text.length; at++) {
+    if (at < text.length && !separators.includes(text[at])) continue;
+    let end = at;
+    while (start < end && stripped.includes(text[start])) start++;
+    while (end > start && stripped.includes(text[end - 1])) end--;
+    if (end > start) parts.push(text.slice(start, end));
+    start = at + 1;
+  }
+  return parts;
+}
+
+function format(form: Bytes, args: Value[]): Bytes {
+  const texts = args.map(toText);
+  if (texts.reduce((sum, { length }) => sum + length, form.length) > TEXT_BYTES_MAX) {
+    throw new SearchError(`format makes at most ${TEXT_BYTES_MAX} bytes`);
+  }
+  return form.replace(/%([^]?)/g, (_, letter) => {
+    const text = letter === "%" ? "%" : letter === "s" ? texts.shift() : undefined;
+    if (text === undefined) {
+      throw new SearchError("format takes %% and %s, with an argument for each %s");
+    }
+    return text;
+  });
+}
+
+function formatTime(seconds: number, form: Bytes): Value {
+  const time = utcTime(seconds);
+  if (time === undefined) return null;
+  const [, Y, m, d, H, M, S] = /^(.+)-(..)-(..)T(..):(..):(..)/.exec(time.iso)!;
+  const parts = new Map(Object.entries({
+    ...{ Y, m, d, H, M, S, y: Y.slice(-2), F: `${Y}-${m}-${d}`, T: `${H}:${M}:${S}`, "%": "%" },
+    j: `${time.dayOfYear + 1}`.padStart(3, "0"),
+    s: `${Math.floor(seconds)}`,
+  }));
+  return form.replace(/%([^]?)/g, (found, letter) => {
+    const text = parts.get(letter);
+    if (text === undefined) throw new SearchError(`${shown(found)} is not supported in timefmt`);
+    return text;
+  });
+}

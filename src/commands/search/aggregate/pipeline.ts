@@ -1,0 +1,145 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { Arguments, SearchError, shown } from "../arguments.ts";
+import { CommonOptions } from "../options.ts";
+import { parseExpression } from "./expression.ts";
+import { parseReducer } from "./reducers.ts";
+import { applyStep, filterStep, groupStep, limitStep, sortStep, type Step } from "./steps.ts";
+
+const STEPS_MAX = 64;
+const PROPERTIES_MAX = 256;
+/** Without MAX or LIMIT, SORTBY keeps this many rows, as in RediSearch. */
+const SORTED_DEFAULT = 10;
+const CURSOR_ROWS_DEFAULT = 1000;
+const CURSOR_IDLE_MS_MAX = 300_000;
+
+/** The parsed options of FT.AGGREGATE. The constructor throws SearchError. */
+export class Pipeline extends CommonOptions {
+  readonly steps: Step[] = [];
+  /** What each row begins with: properties of its key, by their names in the row. */
+  readonly loaded = new Map<Bytes, Bytes>();
+  /** Those among them that only a later step names. The schema or the query must have them. */
+  readonly implicit: Bytes[] = [];
+  loadsAll = false;
+  addsScores = false;
+  cursor: { count: number; idleMs: number } | undefined;
+  /** The properties that the steps so far have made. */
+  #made = new Set<Bytes>();
+  #isGrouped = false;
+
+  constructor(args: Arguments) {
+    super();
+    while (!args.isEnd) {
+      if (!this.accept(args)) this.#take(args);
+      if (this.steps.length > STEPS_MAX) {
+        throw new SearchError(`An aggregation has at most ${STEPS_MAX} steps`);
+      }
+    }
+  }
+
+  #take(args: Arguments): void {
+    const { steps } = this;
+    const expression = (option: string) =>
+      parseExpression(args.text(option), (name) => this.#use(name));
+    if (args.accept("LOAD")) this.#load(args);
+    else if (args.accept("ADDSCORES")) this.addsScores = true;
+    else if (args.accept("FILTER")) steps.push(filterStep(expression("FILTER")));
+    else if (args.accept("LIMIT")) {
+      steps.push(limitStep(args.integer("LIMIT"), args.integer("LIMIT")));
+    } else if (args.accept("GROUPBY")) this.#group(args);
+    else if (args.accept("SORTBY")) this.#sort(args);
+    else if (args.accept("APPLY")) {
+      const computed = expression("APPLY");
+      if (!args.accept("AS")) {
+        throw new SearchError("APPLY needs AS and a name after its expression");
+      }
+      const name = args.text("AS");
+      this.#made.add(name);
+      steps.push(applyStep(name, computed));
+    } else if (args.accept("WITHCURSOR")) {
+      const cursor = this.cursor = { count: CURSOR_ROWS_DEFAULT, idleMs: CURSOR_IDLE_MS_MAX };
+      for (;;) {
+        if (args.accept("COUNT")) cursor.count = args.integer("COUNT", 1);
+        else if (!args.accept("MAXIDLE")) break;
+        else cursor.idleMs = Math.min(args.integer("MAXIDLE", 1), CURSOR_IDLE_MS_MAX);
+      }
+    } else throw args.unknown();
+  }
+
+  #list(args: Arguments, option: string): Arguments {
+    const words = args.list(option);
+    if (words.length > 3 * PROPERTIES_MAX) {
+      throw new SearchError(`${option} has too many arguments`);
+    }
+    return new Arguments(words);
+  }
+
+  #load(outer: Arguments): void {
+    if (this.#isGrouped) throw new SearchError("LOAD must come before GROUPBY");
+    if (outer.accept("*")) return void (this.loadsAll = true);
+    for (const args = this.#list(outer, "LOAD"); !args.isEnd;) {
+      const property = args.text("LOAD").replace(/^@/, "");
+      this.loaded.set(args.accept("AS") ? args.text("AS") : property, property);
+    }
+  }
+
+  /** Notes that a step reads a property. Returns its name. */
+  #use(name: Bytes): Bytes {
+    if (this.#made.has(name)) return name;
+    if (this.#isGrouped) {
+      throw new SearchError(`Property ${shown(name)} not loaded nor in pipeline`);
+    }
+    if (!this.loaded.has(name)) {
+      this.loaded.set(name, name);
+      this.implicit.push(name);
+    }
+    return name;
+  }
+
+  #property(args: Arguments, option: string): Bytes {
+    return this.#use(args.text(option).replace(/^@/, ""));
+  }
+
+  #group(outer: Arguments): void {
+    const properties: Bytes[] = [];
+    for (const args = this.#list(outer, "GROUPBY"); !args.isEnd;) {
+      properties.push(this.#property(args, "GROUPBY"));
+    }
+    const reducers: Parameters<typeof groupStep>[1][number][] = [];
+    while (outer.accept("REDUCE")) {
+      if (reducers.length === PROPERTIES_MAX) {
+        throw new SearchError("GROUPBY has too many reducers");
+      }
+      const name = outer.keyword("REDUCE");
+      const words = outer.list(name);
+      const args = new Arguments(words);
+      const make = parseReducer(name, args, () => this.#property(args, name));
+      if (!args.isEnd) throw args.unknown();
+      const generated = `__generated_alias${name}${words.join().replaceAll("@", "")}`.toLowerCase();
+      reducers.push([outer.accept("AS") ? outer.text("AS") : generated, make]);
+    }
+    this.steps.push(groupStep(properties, reducers));
+    this.#made = new Set([...properties, ...reducers.map(([name]) => name)]);
+    this.#isGrouped = true;
+  }
+
+  #sort(outer: Arguments): void {
+    const keys: [Bytes, number][] = [];
+    let max: number | undefined;
+    for (const args = this.#list(outer, "SORTBY"); !args.isEnd;) {
+      // Some clients count MAX among these arguments.
+      if (args.accept("MAX")) max = args.integer("MAX");
+      else {keys.push([
+          this.#property(args, "SORTBY"),
+          !args.accept("ASC") && args.accept("DESC") ? -1 : 1,
+        ]);}
+    }
+    if (outer.accept("MAX")) max = outer.integer("MAX");
+    const limit = outer.accept("LIMIT")
+      ? [outer.integer("LIMIT"), outer.integer("LIMIT")]
+      : undefined;
+    this.steps.push(
+      sortStep(keys, limit === undefined ? max || SORTED_DEFAULT : limit[0] + limit[1]),
+    );
+    if (limit !== undefined) this.steps.push(limitStep(limit[0], limit[1]));
+  }
+}

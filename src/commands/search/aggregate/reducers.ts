@@ -1,0 +1,143 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { Prng } from "../../../base/prng.ts";
+import { type Arguments, SearchError, unsupported } from "../arguments.ts";
+import { bytesOf, compareValues, type Row, toNumber, toText, type Value } from "./values.ts";
+
+/** The state of a reducer for one group. */
+export interface Accumulator {
+  /** Returns the bytes of memory that it has taken for the row. */
+  add(row: Row): number;
+  result(): Value;
+}
+
+const SAMPLE_MAX = 1000;
+
+/** Parses the arguments of a reducer. `property` takes the name of a property from them. */
+export function parseReducer(
+  name: string,
+  args: Arguments,
+  property: () => Bytes,
+): () => Accumulator {
+  if (name === "COUNT") return () => folding(undefined, 0, (count) => count + 1);
+  const of = args.isEnd ? "" : property();
+  if (of === "") throw new SearchError(`Missing arguments for the reducer ${name}`);
+  switch (name) {
+    case "SUM":
+      return () => folding(of, 0, (sum, number) => sum + number);
+    case "MIN":
+      return () => folding(of, Infinity, Math.min);
+    case "MAX":
+      return () => folding(of, -Infinity, Math.max);
+    case "AVG":
+    case "STDDEV":
+      return () => moments(of, name === "AVG");
+    case "COUNT_DISTINCT":
+    case "COUNT_DISTINCTISH":
+    case "TOLIST":
+      return () => distinct(of, name === "TOLIST");
+    case "QUANTILE": {
+      const share = args.number(name, 0, 1);
+      if (!args.isEnd) args.integer(name, 1);
+      return () => quantile(of, share);
+    }
+    case "FIRST_VALUE": {
+      const by = args.accept("BY") ? property() : undefined;
+      const direction = !args.accept("ASC") && args.accept("DESC") ? -1 : 1;
+      return () => firstValue(of, by, direction);
+    }
+    case "RANDOM_SAMPLE": {
+      const size = args.integer(name, 0, SAMPLE_MAX);
+      return () => sample(of, size);
+    }
+  }
+  throw unsupported(`The reducer ${name}`);
+}
+
+/** Calls `take` with the number in a property, if it has one. */
+function withNumber(row: Row, of: Bytes, take: (number: number) => void): number {
+  const number = toNumber(row.get(of) ?? null);
+  if (!Number.isNaN(number)) take(number);
+  return 0;
+}
+
+function folding(
+  of: Bytes | undefined,
+  state: number,
+  fold: (state: number, number: number) => number,
+): Accumulator {
+  const take = (number: number) => void (state = fold(state, number));
+  return {
+    add: (row) => of === undefined ? take(0) ?? 0 : withNumber(row, of, take),
+    result: () => state,
+  };
+}
+
+/** The mean or the sample standard deviation, by Welford's method. */
+function moments(of: Bytes, isMean: boolean): Accumulator {
+  let [count, mean, squares] = [0, 0, 0];
+  return {
+    add: (row) =>
+      withNumber(row, of, (number) => {
+        const difference = number - mean;
+        mean += difference / ++count;
+        squares += difference * (number - mean);
+      }),
+    result: () => isMean ? mean : count > 1 ? Math.sqrt(squares / (count - 1)) : 0,
+  };
+}
+
+function distinct(of: Bytes, isList: boolean): Accumulator {
+  const texts = new Set<Bytes>();
+  return {
+    add(row) {
+      const value = row.get(of) ?? [];
+      const { size } = texts;
+      for (const item of typeof value === "object" ? value : [value]) texts.add(toText(item));
+      return texts.size > size ? 32 + bytesOf(value) : 0;
+    },
+    result: () => isList ? [...texts] : texts.size,
+  };
+}
+
+function quantile(of: Bytes, share: number): Accumulator {
+  const numbers: number[] = [];
+  return {
+    add: (row) => 16 + withNumber(row, of, (number) => numbers.push(number)),
+    result: () =>
+      Float64Array.from(numbers).sort()[Math.max(0, Math.ceil(share * numbers.length) - 1)] ?? NaN,
+  };
+}
+
+function firstValue(of: Bytes, by: Bytes | undefined, direction: number): Accumulator {
+  let best: { readonly value: Value; readonly key: Value } | undefined;
+  return {
+    add(row) {
+      const key = by === undefined ? null : row.get(by) ?? null;
+      const isBetter = best === undefined ||
+        key !== null && (best.key === null || direction * compareValues(key, best.key) < 0);
+      if (!isBetter) return 0;
+      const before = best === undefined ? 0 : bytesOf(best.value);
+      best = { value: row.get(of) ?? null, key };
+      return bytesOf(best.value) - before;
+    },
+    result: () => best?.value ?? null,
+  };
+}
+
+/** Reservoir sampling. */
+function sample(of: Bytes, size: number): Accumulator {
+  const [values, prng]: [Value[], Prng] = [[], new Prng(size)];
+  let seen = 0;
+  return {
+    add(row) {
+      const value = row.get(of) ?? null;
+      if (value === null) return 0;
+      const at = ++seen <= size ? seen - 1 : prng.below(seen);
+      if (at >= size) return 0;
+      const before = at < values.length ? bytesOf(values[at]) : 0;
+      values[at] = value;
+      return bytesOf(value) - before;
+    },
+    result: () => values,
+  };
+}

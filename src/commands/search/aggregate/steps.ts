@@ -1,0 +1,151 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Expression } from "./expression.ts";
+import type { Accumulator } from "./reducers.ts";
+import {
+  bytesOf,
+  compareValues,
+  isTrue,
+  type Row,
+  rowBytes,
+  toText,
+  type Value,
+} from "./values.ts";
+
+/** Rows on their way through the steps. `undefined` asks the reader to end its slice. */
+export type Rows = Generator<Row | undefined, void>;
+
+/** What the steps of one aggregation share. */
+export interface StepContext {
+  isOver(steps?: number): boolean;
+  /** Counts memory that a step keeps, or (negative) releases. */
+  hold(bytes: number): void;
+  /** The number of rows that the last sorting or grouping step has had. */
+  total: number | undefined;
+}
+
+export type Step = (rows: Rows, context: StepContext) => Rows;
+
+/** The number of rows that are sorted without a pause. */
+const RUN_ROWS = 1024;
+/** The approximate memory of a group, and of each reducer in it. */
+const GROUP_BYTES = 256;
+
+export function applyStep(name: Bytes, expression: Expression): Step {
+  return function* (rows) {
+    for (const row of rows) yield row?.set(name, expression(row));
+  };
+}
+
+export function filterStep(expression: Expression): Step {
+  return function* (rows) {
+    for (const row of rows) if (row === undefined || isTrue(expression(row))) yield row;
+  };
+}
+
+export function limitStep(offset: number, count: number): Step {
+  return function* (rows) {
+    let at = 0;
+    for (const row of rows) {
+      if (row === undefined) yield;
+      else if (count === 0) return;
+      else if (at++ >= offset) yield row;
+      if (count > 0 && at === offset + count) return;
+    }
+  };
+}
+
+/** A row whose property is a list belongs to the group of each item. */
+export function groupStep(
+  properties: readonly Bytes[],
+  reducers: readonly (readonly [name: Bytes, make: () => Accumulator])[],
+): Step {
+  return function* (rows, context) {
+    const groups = new Map<Bytes, { values: readonly Value[]; accumulators: Accumulator[] }>();
+    for (const row of rows) {
+      if (row === undefined) {
+        yield;
+        continue;
+      }
+      for (const values of combinations(properties.map((name) => row.get(name) ?? null))) {
+        const key = JSON.stringify(values.map((value) => value === null ? null : toText(value)));
+        let group = groups.get(key);
+        if (group === undefined) {
+          context.hold(GROUP_BYTES * (1 + reducers.length) + key.length + bytesOf(values));
+          groups.set(key, group = { values, accumulators: reducers.map(([, make]) => make()) });
+        }
+        for (const accumulator of group.accumulators) context.hold(accumulator.add(row));
+        if (context.isOver(4)) yield;
+      }
+    }
+    context.total = groups.size;
+    for (const { values, accumulators } of groups.values()) {
+      const row: Row = new Map(properties.map((name, at) => [name, values[at]]));
+      for (const [at, [name]] of reducers.entries()) row.set(name, accumulators[at].result());
+      yield row;
+      if (context.isOver(4)) yield;
+    }
+  };
+}
+
+function* combinations(values: readonly Value[], at = 0): Generator<readonly Value[]> {
+  const value = values[at];
+  if (value === undefined) yield values;
+  else if (typeof value !== "object" || value === null) yield* combinations(values, at + 1);
+  else for (const item of value) yield* combinations(values.with(at, item), at + 1);
+}
+
+/** Sorts by properties, each with its direction of 1 or -1, and keeps the first `count` rows. */
+export function sortStep(keys: readonly (readonly [Bytes, number])[], count: number): Step {
+  const compare = (a: Row, b: Row) => {
+    for (const [name, direction] of keys) {
+      const [x = null, y = null] = [a.get(name), b.get(name)];
+      // Missing values come last in both directions.
+      const order = compareValues(x, y) * (x === null || y === null ? -1 : direction);
+      if (order !== 0) return order;
+    }
+    return 0;
+  };
+  return function* (rows, context) {
+    let kept: Row[] = [];
+    let total = 0;
+    function* cut(): Generator<undefined> {
+      kept = yield* sorted(kept, compare, context);
+      for (const row of kept.splice(count)) context.hold(-rowBytes(row));
+    }
+    for (const row of rows) {
+      if (row === undefined) {
+        yield;
+        continue;
+      }
+      total++;
+      context.hold(rowBytes(row));
+      if (kept.push(row) >= 2 * count + RUN_ROWS) yield* cut();
+    }
+    yield* cut();
+    context.total = total;
+    for (const row of kept) {
+      yield row;
+      if (context.isOver(2)) yield;
+    }
+  };
+}
+
+/** A stable merge sort that pauses. */
+function* sorted(
+  rows: Row[],
+  compare: (a: Row, b: Row) => number,
+  context: StepContext,
+): Generator<undefined, Row[]> {
+  if (rows.length <= RUN_ROWS) {
+    if (context.isOver(RUN_ROWS)) yield;
+    return rows.sort(compare);
+  }
+  const left = yield* sorted(rows.slice(0, rows.length >> 1), compare, context);
+  const right = yield* sorted(rows.slice(rows.length >> 1), compare, context);
+  for (let [at, l, r] = [0, 0, 0]; at < rows.length; at++) {
+    const isLeft = r === right.length || (l < left.length && compare(left[l], right[r]) <= 0);
+    rows[at] = isLeft ? left[l++] : right[r++];
+    if (context.isOver()) yield;
+  }
+  return rows;
+}

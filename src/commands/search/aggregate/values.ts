@@ -1,0 +1,57 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { parseDouble } from "../../numbers/double.ts";
+
+/** The value of a property or an expression. Null if it is missing. */
+export type Value = number | Bytes | null | readonly Value[];
+
+/** A row of an aggregation. Its properties are in the order of the reply. */
+export type Row = Map<Bytes, Value>;
+
+/** The number in a value; NaN if there is none. */
+export function toNumber(value: Value): number {
+  if (typeof value === "number") return value;
+  return typeof value === "string" ? parseDouble(value) ?? NaN : NaN;
+}
+
+/** Numbers other than integers have 12 significant digits, as in RediSearch. */
+export function toText(value: Value): Bytes {
+  if (typeof value === "string") return value;
+  if (value === null) return "(null)";
+  if (typeof value !== "number") return value.map(toText).join(",");
+  if (!Number.isFinite(value)) return Number.isNaN(value) ? "nan" : value > 0 ? "inf" : "-inf";
+  return String(Number.isSafeInteger(value) ? value : Number(value.toPrecision(12)));
+}
+
+export function toReply(value: Value): Reply {
+  return value === null ? null : typeof value === "object" ? value.map(toReply) : toText(value);
+}
+
+export function isTrue(value: Value): boolean {
+  return typeof value === "number" ? value !== 0 : value !== null && value.length > 0;
+}
+
+/** Compares as numbers if one value is a number and the other one has one. Null comes first. */
+export function compareValues(a: Value, b: Value): number {
+  if (a === null || b === null) return Number(b === null) - Number(a === null);
+  let [x, y]: (number | Bytes)[] = [toNumber(a), toNumber(b)];
+  const areNumbers = (typeof a === "number" || typeof b === "number") && !Number.isNaN(x + y) ||
+    typeof a === "number" && typeof b === "number";
+  if (!areNumbers) [x, y] = [toText(a), toText(b)];
+  return x < y ? -1 : Number(x > y);
+}
+
+/** The approximate memory of a value in bytes. */
+export function bytesOf(value: Value): number {
+  if (typeof value === "string") return 32 + value.length;
+  return typeof value === "object" && value !== null
+    ? value.reduce((sum: number, item) => sum + bytesOf(item), 32)
+    : 16;
+}
+
+/** The approximate memory of a row in bytes. */
+export function rowBytes(row: Row): number {
+  let bytes = 160;
+  for (const value of row.values()) bytes += 32 + bytesOf(value);
+  return bytes;
+}
