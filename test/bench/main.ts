@@ -34,6 +34,7 @@ import { benchStart } from "./start.ts";
 import { benchStalls } from "./stalls.ts";
 import { benchSlowDisk } from "./slow_disk.ts";
 import { benchScaling } from "./scaling.ts";
+import { benchSearch } from "./search.ts";
 import { benchTls } from "./tls.ts";
 import { benchUncached } from "./uncached.ts";
 
@@ -50,7 +51,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover, --uncached, --scaling, --bulk.
+--failover, --uncached, --scaling, --bulk, --search.
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
@@ -233,6 +234,7 @@ async function main(): Promise<void> {
       files: { type: "boolean", default: false },
       uncached: { type: "boolean", default: false },
       scaling: { type: "boolean", default: false },
+      search: { type: "boolean", default: false },
       bulk: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
       costs: { type: "boolean", default: false },
@@ -300,6 +302,10 @@ async function main(): Promise<void> {
   if (values.uncached) return console.log(`\n${await benchUncached()}`);
   if (values.scaling) {
     console.log(`\n${await benchScaling(values.quick ? 100_000 : 1_000_000)}`);
+    return;
+  }
+  if (values.search) {
+    console.log(`\n${await benchSearch(values.quick ? 100_000 : 1_000_000)}`);
     return;
   }
   if (values.bulk) {

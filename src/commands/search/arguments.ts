@@ -24,6 +24,11 @@ export function orRefusal<T extends Reply | Promise<Reply>>(run: () => T): T | E
   }
 }
 
+/** An error that has no code, as those of RediSearch. */
+export function withoutCode(text: Bytes): ErrorReply {
+  return new ErrorReply(errQuoting(text).text.slice("ERR ".length));
+}
+
 /** A client's word for an error message. */
 export function shown(word: Bytes): Bytes {
   return `'${quoted(word, 128)}'`;

@@ -37,6 +37,11 @@ export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Promise<Rep
   });
 }
 
+/** Fields for internals of RediSearch. Some clients find the others by their positions. */
+function zeros(names: string): Entries {
+  return names.split(" ").map((name) => [name, 0]);
+}
+
 function infoOf(index: SearchIndex): Reply {
   const { definition, progress, tree, isScanning } = index;
   const { scoreField, stopWords } = definition;
@@ -58,13 +63,31 @@ function infoOf(index: SearchIndex): Reply {
       ]),
     ],
     ["attributes", definition.fields.map(fieldReply)],
-    ["aliases", definition.aliases],
     ["num_docs", progress.documents],
+    ...zeros("max_doc_id num_terms"),
     ["num_records", tree.rankOf(VECTORS + 1) - tree.rankOf(POSTINGS)],
+    ...zeros(
+      "inverted_sz_mb vector_index_sz_mb total_inverted_index_blocks offset_vectors_sz_mb " +
+        "doc_table_size_mb sortable_values_size_mb key_table_size_mb records_per_doc_avg " +
+        "bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg",
+    ),
     ["hash_indexing_failures", progress.failures],
     ["indexing", Number(isScanning)],
     ["percent_indexed", new DoubleReply(String(isScanning ? Math.min(0.99, share) : 1))],
+    [
+      "gc_stats",
+      statusMap(zeros(
+        "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms " +
+          "gc_numeric_trees_missed gc_blocks_denied",
+      )),
+    ],
+    ["cursor_stats", statusMap(zeros("global_idle global_total index_capacity index_total"))],
     ...optional("stopwords_list", stopWords),
+    ...zeros(
+      "cleaning number_of_uses total_indexing_time geoshapes_sz_mb tag_overhead_sz_mb " +
+        "text_overhead_sz_mb total_index_memory_sz_mb",
+    ),
+    ["aliases", definition.aliases],
     [
       "Index Errors",
       statusMap([

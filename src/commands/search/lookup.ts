@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { errQuoting, quoted } from "../help.ts";
+import { quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { SearchError } from "./arguments.ts";
+import { SearchError, withoutCode } from "./arguments.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import type { Task, TaskContext } from "./task.ts";
 
@@ -10,9 +10,7 @@ import type { Task, TaskContext } from "./task.ts";
 export const UNKNOWN_INDEX = new ErrorReply("Unknown index name");
 
 export function noSuchIndex(name: Bytes): ErrorReply {
-  return new ErrorReply(
-    errQuoting(`${quoted(name, 128)}: no such index`).text.slice("ERR ".length),
-  );
+  return withoutCode(`${quoted(name, 128)}: no such index`);
 }
 
 /** A read of an index's contents. */

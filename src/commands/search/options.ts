@@ -8,7 +8,7 @@ import type { QueryOptions } from "./query/parse_query.ts";
 /** The options that FT.SEARCH and FT.AGGREGATE have in common. */
 export class CommonOptions {
   /** From 3 on, a JSONPath returns all its matches as a JSON array. */
-  dialect = 2;
+  dialect = 1;
   timeoutMs: number | undefined;
   readonly #params = new Map<Bytes, Bytes>();
   #isVerbatim = false;
@@ -47,6 +47,7 @@ export class CommonOptions {
   forQuery(index: SearchIndex): QueryOptions {
     const stem = this.#language === undefined ? index.stem : stemmerOf(this.#language);
     return {
+      isDialectOne: this.dialect === 1,
       params: this.#params,
       stem: this.#isVerbatim ? undefined : stem,
       stopWords: this.#keepsStopWords ? new Set() : index.stopWords,

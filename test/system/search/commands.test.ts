@@ -38,6 +38,10 @@ test("words are stemmed, scored and matched in phrases", async () => {
   expect(await keys("fox ~cook")).toBe("a b");
   expect(await keys("w'c??k*'")).toBe("a");
   expect(await keys("the")).toBe("");
+  expect(await keys("@body:'fox quick'")).toBe("b a");
+  expect(await keys("@body:fox cook")).toBe("");
+  expect(await keys("@body:fox cook", "DIALECT", "2")).toBe("a");
+  expect(await keys('"the quick"')).toStartWith("Syntax error");
   // One of two documents has the word once, with the weight 5, among 6 words; the mean is 5.
   const [, , score] = await run("FT.SEARCH idx cook WITHSCORES NOCONTENT") as string[];
   expect(Number(score)).toBeCloseTo(Math.log(2) * 5 * 2.2 / (5 + 1.2 * (0.25 + 0.75 * 6 / 5)));
@@ -95,6 +99,9 @@ test("definitions, aliases and databases", async () => {
   expect(await keys("*")).toBe("idx: no such index");
   await run("SELECT 0");
   expect(await run("DBSIZE")).toBe(3);
+  // Some clients read the reply by position.
+  const names = await run("FT.INFO idx") as Decoded[];
+  expect([8, 40, 46].map((at) => names[at])).toEqual(["num_docs", "indexing", "cursor_stats"]);
   expect(await run("FT.DROPINDEX other DD")).toBe("OK");
   expect(await run("EXISTS p:1 p:2 q")).toBe(2);
   expect(await run("FT.INFO idx")).toBe("Unknown index name");

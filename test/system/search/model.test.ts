@@ -46,7 +46,15 @@ async function checkQueries(prng: Prng, client: RespClient, docs: Map<string, Do
       key.startsWith("doc:") && matches(docs.get(key)!)
     );
     const search = async (text: string, ...options: string[]) => {
-      const reply = await client.command("FT.SEARCH", "idx", text, "NOCONTENT", ...options);
+      const reply = await client.command(
+        "FT.SEARCH",
+        "idx",
+        text,
+        "NOCONTENT",
+        "DIALECT",
+        "2",
+        ...options,
+      );
       expect(reply, text).toBeArray();
       const [total, ...found] = reply as [number, ...string[]];
       return { total, found };

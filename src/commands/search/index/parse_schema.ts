@@ -104,6 +104,9 @@ function parseField(args: Arguments, number: number, on: Definition["on"]): Fiel
       if (separator.length !== 1) throw new SearchError("Tag separator must be a single character");
     } else break;
   }
+  // As in RediSearch, only the texts of hashes are sorted in lower case.
+  const isUnnormalized = flags.includes("SORTABLE") && (on === "JSON" || type === "NUMERIC");
+  if (isUnnormalized && !flags.includes("UNF")) flags.push("UNF");
   const base = { identifier, name, number, flags };
   if (vector !== undefined) return { ...base, type: "VECTOR", ...vector };
   if (type === "TEXT") return { ...base, type, weight };

@@ -24,6 +24,11 @@ import { QueryReader } from "./query_reader.ts";
 
 /** What the options of a command say about its query. */
 export interface QueryOptions {
+  /**
+   * Single quotes are only punctuation, a text field applies to all the words after it, and a phrase
+   * must have no stop word.
+   */
+  readonly isDialectOne: boolean;
   readonly params: ReadonlyMap<Bytes, Bytes>;
   /** Undefined with VERBATIM. */
   readonly stem: Stemmer | undefined;
@@ -53,7 +58,7 @@ const TAG_TEXT = /(?:[^\\|{}*"]|\\[^])*(?:[^\\|{}*"\t-\r ]|\\[^])/y;
 const VALUE = /[^\t-\r ,;[\]{}|)]+/y;
 const KEYWORD = /[A-Za-z_]+/y;
 
-/** Parses a query in dialect 2 of RediSearch. Throws SearchError. */
+/** Parses a query of RediSearch. Throws SearchError. */
 export function parseQuery(index: SearchIndex, text: Bytes, options: QueryOptions): Selection {
   if (text.length > QUERY_BYTES_MAX) {
     throw new SearchError(
@@ -73,7 +78,7 @@ class QueryParser {
   constructor(index: SearchIndex, text: Bytes, options: QueryOptions) {
     this.#index = index;
     this.#options = options;
-    this.#reader = new QueryReader(text);
+    this.#reader = new QueryReader(text, options.isDialectOne);
   }
 
   parse(): Selection {
@@ -155,7 +160,11 @@ class QueryParser {
     }
     if (fields.every(isSearchedText)) {
       reader.expect(":");
-      return this.#unary(fields, depth + 1);
+      const parts = [this.#unary(fields, depth + 1)];
+      while (this.#options.isDialectOne && reader.seesWord()) {
+        parts.push(this.#unary(fields, depth + 1));
+      }
+      return joinedParts("and", parts);
     }
     if (fields.length > 1) throw new SearchError("Only TEXT fields can be searched together");
     const operator = field.type === "NUMERIC" ? reader.match(/[=!<>]=|[<>]/y) : undefined;
@@ -230,6 +239,9 @@ class QueryParser {
     if (quoted !== undefined) {
       const words = wordsOf(quoted, stopWords).map((term) => wordOf({ kind: "exact", term }));
       words.forEach(() => this.#countTerm());
+      if (this.#options.isDialectOne && wordsOf(quoted, new Set()).length > words.length) {
+        throw reader.syntaxError("a phrase with a stop word needs DIALECT 2");
+      }
       if (words.length <= 1) return words[0];
       return { kind: "phrase", parts: words.map((word) => [word]), slop: 0, inOrder: true };
     }

@@ -1,34 +1,43 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { quoted } from "../../help.ts";
-import { SearchError } from "../arguments.ts";
+import { SearchError, withoutCode } from "../arguments.ts";
 
 const SPACES = /[\t-\r ]*/y;
+const SPACES_AND_QUOTES = /[\t-\r ']*/y;
 /** Characters that only separate words. */
 const PUNCTUATION = /(?:[.,/!?#&^`+]|'(?=\w))*/y;
 
 /** Reads the text of a query. Unless a method says otherwise, it skips spaces first. */
 export class QueryReader {
   readonly #text: Bytes;
+  readonly #spaces: RegExp;
   #at = 0;
 
-  constructor(text: Bytes) {
+  /** With `skipsQuotes`, single quotes count as spaces. */
+  constructor(text: Bytes, skipsQuotes = false) {
+    this.#spaces = skipsQuotes ? SPACES_AND_QUOTES : SPACES;
     this.#text = text;
   }
 
   get isEnd(): boolean {
-    this.#skip(SPACES);
+    this.#skip(this.#spaces);
     return this.#at === this.#text.length;
   }
 
   /** Whether one of the symbols comes next. */
   sees(symbols: readonly Bytes[]): boolean {
-    this.#skip(SPACES);
+    this.#skip(this.#spaces);
     return symbols.some((symbol) => this.#text.startsWith(symbol, this.#at));
+  }
+
+  /** Whether a word comes next. */
+  seesWord(): boolean {
+    return !this.isEnd && /[\w\x80-\xff\\%]/.test(this.#text[this.#at]);
   }
 
   /** Takes a symbol if it comes next. */
   accept(symbol: Bytes): boolean {
-    this.#skip(SPACES);
+    this.#skip(this.#spaces);
     return this.acceptAdjacent(symbol);
   }
 
@@ -46,7 +55,7 @@ export class QueryReader {
 
   /** Takes what a sticky pattern matches. Returns its first matching group, or else all of it. */
   match(pattern: RegExp): Bytes | undefined {
-    this.#skip(SPACES);
+    this.#skip(this.#spaces);
     const found = this.#skip(pattern);
     return found === null ? undefined : found[1] ?? found[2] ?? found[0];
   }
@@ -66,9 +75,9 @@ export class QueryReader {
   syntaxError(hint?: Bytes): SearchError {
     const rest = quoted(this.#text.slice(this.#at, this.#at + 32));
     const near = rest === "" ? "the end" : rest;
-    return new SearchError(
-      `Syntax error at offset ${this.#at} near ${near}${hint ? `: ${hint}` : ""}`,
-    );
+    const text = `Syntax error at offset ${this.#at} near ${near}${hint ? `: ${hint}` : ""}`;
+    // Libraries look at the beginning of this error.
+    return new SearchError(withoutCode(text));
   }
 
   #skip(pattern: RegExp): RegExpExecArray | null {
