@@ -4,9 +4,10 @@ import type { Descriptions } from "./command_docs/describe.ts";
 import { jsonType } from "./json/type.ts";
 import type { ModuleType } from "./module_type.ts";
 import { searchDescriptions } from "./search/commands.ts";
+import { vectorSetType } from "./vector_sets/type.ts";
 
 /** The built-in types that Redis has in modules. */
-export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType];
+export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType, vectorSetType];
 
 /** The descriptions of the commands that Redis has in modules. */
 export const MODULE_DESCRIPTIONS: Descriptions = {

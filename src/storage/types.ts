@@ -1,11 +1,13 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { BloomOperations } from "./bloom/filter.ts";
 import type { JsonOperations } from "./json/document.ts";
+import type { VectorSetOperations } from "./vectors/vector_set.ts";
 
 /** The operations of each type that Redis has in a module, by its name. */
 export interface ModuleValues {
   readonly "ReJSON-RL": JsonOperations;
   readonly "MBbloom--": BloomOperations;
+  readonly vectorset: VectorSetOperations;
 }
 export type ModuleTypeName = keyof ModuleValues;
 
@@ -19,6 +21,7 @@ export const KEY_TYPES = [
   "stream",
   "ReJSON-RL",
   "MBbloom--",
+  "vectorset",
 ] as const;
 export type KeyType = typeof KEY_TYPES[number];
 

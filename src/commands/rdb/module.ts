@@ -1,6 +1,7 @@
 /** A module's value in an RDB file: the name of its type, and fields that each state their kind. */
 
 import type { Bytes } from "../../base/bytes.ts";
+import type { Uint64 } from "../../base/uint64.ts";
 import { BadDump, type Reader } from "./reader.ts";
 import { writeDouble, writeLength, writeString } from "./writer.ts";
 
@@ -97,7 +98,11 @@ export function readUnsignedField(reader: Reader): number {
   return expectKind(reader, MODULE_UNSIGNED).length();
 }
 
-export function unsignedField(value: number): Bytes {
+export function readWideField(reader: Reader): Uint64 {
+  return expectKind(reader, MODULE_UNSIGNED).wideLength();
+}
+
+export function unsignedField(value: Uint64): Bytes {
   return writeLength(MODULE_UNSIGNED) + writeLength(value);
 }
 

@@ -11,6 +11,7 @@ import type { PagedValue, ValueHost } from "../pages/paged_value.ts";
 import type { KeyRecord } from "../redis_operations.ts";
 import { PagedStream } from "../streams/stream.ts";
 import type { KeyType } from "../types.ts";
+import { PagedVectorSet } from "../vectors/vector_set.ts";
 
 /** The class of each type of value that is a tree. */
 const CLASSES = {
@@ -22,6 +23,7 @@ const CLASSES = {
   stream: PagedStream,
   "ReJSON-RL": PagedJson,
   "MBbloom--": PagedBloom,
+  vectorset: PagedVectorSet,
 } as const satisfies Record<KeyType, new (host: ValueHost, key: Bytes) => PagedValue>;
 
 /** A handle of the value at a key. */

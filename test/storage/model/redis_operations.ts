@@ -43,6 +43,9 @@ const MAKE: Readonly<Record<CollectionType, () => ModelCollection>> = {
   stream: () => new ModelStream(),
   "ReJSON-RL": () => new ModelJson(),
   "MBbloom--": () => new ModelBloom(),
+  vectorset() {
+    throw new Error("Vector sets have no model: their commands read pages");
+  },
 };
 
 class ModelDatabase {

@@ -2,6 +2,7 @@ import { type Bytes, sliceBytes, uninitializedBuffer } from "../../../base/bytes
 import type { Stemmer } from "../../../base/stemmer.ts";
 import { readWord, word } from "../../../base/word.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
+import { idName } from "../../../storage/vectors/vector_set.ts";
 import type { Document } from "./document.ts";
 import type { Field } from "./schema.ts";
 
@@ -30,11 +31,6 @@ export const PROGRESS = 1;
 const ID_BYTES = 8;
 /** Sorts after each name: ids begin with 0, and terms have no two bytes 0xff in a row. */
 const END = "\xff\xff";
-
-/** An id in bytes that sort as the numbers do. */
-export function idName(id: number): Bytes {
-  return word(Math.floor(id / 2 ** 32)) + word(id % 2 ** 32);
-}
 
 /** All documents. */
 export const ALL_DOCUMENTS: EntryRange = { section: DOCUMENTS, key: 0, from: "", to: END };

@@ -11,6 +11,7 @@ import {
   encodeCode,
   encodeVector,
 } from "../../../storage/vectors/encoding.ts";
+import { idName } from "../../../storage/vectors/vector_set.ts";
 import { PathError } from "../../json/paths/path.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { type Document, extract, type Extracted, IndexingError } from "./document.ts";
@@ -19,7 +20,6 @@ import {
   DEFINITION,
   DOCUMENTS,
   HEAD,
-  idName,
   IDS,
   postingOf,
   POSTINGS,

@@ -25,8 +25,8 @@ import { QueryReader } from "./query_reader.ts";
 /** What the options of a command say about its query. */
 export interface QueryOptions {
   /**
-   * Single quotes are only punctuation, a text field applies to all the words after it, and a phrase
-   * must have no stop word.
+   * Single quotes are only punctuation, a text field applies to all the words after it, and a
+   * phrase must have no stop word.
    */
   readonly isDialectOne: boolean;
   readonly params: ReadonlyMap<Bytes, Bytes>;

@@ -1,0 +1,134 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
+import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
+import { quoted } from "../help.ts";
+import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
+import { SearchError } from "../search/arguments.ts";
+import { unescape } from "../search/index/text.ts";
+import { QueryReader } from "../search/query/query_reader.ts";
+
+/** Returns undefined if the attributes lack a field that the expression names. */
+type Term = (attributes: JsonObject) => Value | undefined;
+type Operation = (a: Value, b: Value) => number | boolean;
+
+const OPERANDS_MAX = 256;
+
+const numeric = (run: (a: number, b: number) => number | boolean): Operation => (a, b) =>
+  run(toNumber(a) || 0, toNumber(b) || 0);
+
+function areEqual(a: Value, b: Value): boolean {
+  return typeof a === typeof b || a === null || b === null ? a === b : toNumber(a) === toNumber(b);
+}
+
+/** The binary operators, from the weakest to the strongest. */
+const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
+  [[/\|\||or\b/y, (a, b) => isTrue(a) || isTrue(b)]],
+  [[/&&|and\b/y, (a, b) => isTrue(a) && isTrue(b)]],
+  [
+    [/==/y, areEqual],
+    [/!=/y, (a, b) => !areEqual(a, b)],
+    [/<=/y, numeric((a, b) => a <= b)],
+    [/>=/y, numeric((a, b) => a >= b)],
+    [/</y, numeric((a, b) => a < b)],
+    [/>/y, numeric((a, b) => a > b)],
+    [
+      /in\b/y,
+      (a, b) =>
+        typeof b === "string"
+          ? typeof a === "string" && b.includes(a)
+          : Array.isArray(b) && b.some((item) => areEqual(a, item)),
+    ],
+  ],
+  [[/\+/y, numeric((a, b) => a + b)], [/-/y, numeric((a, b) => a - b)]],
+  [
+    [/\*(?!\*)/y, numeric((a, b) => a * b)],
+    [/\//y, numeric((a, b) => a / b)],
+    [/%/y, numeric((a, b) => a % b)],
+  ],
+  [[/\*\*/y, numeric(Math.pow)]],
+];
+
+/** Parses the FILTER of VSIM into a test of an element's attribute. Throws SearchError. */
+export function parseFilter(text: Bytes): (attribute: Bytes) => boolean {
+  let term: Term;
+  try {
+    term = parseTerm(new QueryReader(text));
+  } catch (error) {
+    if (!(error instanceof SearchError)) throw error;
+    throw new SearchError(`syntax error in FILTER expression near: ${quoted(text, 128)}`);
+  }
+  return (attribute) => {
+    try {
+      const attributes = attribute === "" ? null : parseJson(attribute);
+      return attributes instanceof JsonObject && isTrue(term(attributes) ?? null);
+    } catch (error) {
+      if (error instanceof JsonSyntaxError) return false;
+      throw error;
+    }
+  };
+}
+
+function parseTerm(reader: QueryReader): Term {
+  let operands = 0;
+
+  function binary(level: number): Term {
+    if (level === LEVELS.length) return operand();
+    let left = binary(level + 1);
+    for (;;) {
+      const found = LEVELS[level].find(([symbol]) => reader.match(symbol) !== undefined);
+      if (found === undefined) return left;
+      // Powers associate to the right.
+      const [a, b] = [left, binary(level === LEVELS.length - 1 ? level : level + 1)];
+      left = (attributes) => {
+        const [x, y] = [a(attributes), b(attributes)];
+        return x === undefined || y === undefined ? undefined : Number(found[1](x, y));
+      };
+    }
+  }
+
+  function operand(): Term {
+    if (++operands > OPERANDS_MAX) throw reader.syntaxError();
+    if (reader.accept("(")) {
+      const inner = binary(0);
+      reader.expect(")");
+      return inner;
+    }
+    if (reader.match(/!|not\b/y) !== undefined) {
+      const inner = operand();
+      return (attributes) => {
+        const value = inner(attributes);
+        return value === undefined ? undefined : Number(!isTrue(value));
+      };
+    }
+    const field = reader.match(/\.([A-Za-z_][\w-]*)/y);
+    if (field !== undefined) return (attributes) => valueOf(attributes.get(field));
+    const value = reader.accept("[") ? list() : literal();
+    return () => value;
+  }
+
+  function list(): Value {
+    const items: Value[] = [];
+    if (reader.accept("]")) return items;
+    do items.push(literal()); while (reader.accept(","));
+    reader.expect("]");
+    return items;
+  }
+
+  function literal(): Value {
+    const text = reader.match(/"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y);
+    if (text !== undefined) return unescape(text);
+    const word = reader.require(/-?\d+\.?\d*(?:e[+-]?\d+)?|true\b|false\b|null\b/y);
+    return word === "null" ? null : word === "true" ? 1 : Number(word) || 0;
+  }
+
+  const term = binary(0);
+  if (!reader.isEnd) throw reader.syntaxError();
+  return term;
+}
+
+function valueOf(value: JsonValue | undefined): Value | undefined {
+  if (value === undefined || value instanceof JsonObject) return undefined;
+  if (value === null || typeof value === "string") return value;
+  if (Array.isArray(value)) return value.map((item) => valueOf(item) ?? null);
+  return Number(numberOf(value) ?? value);
+}

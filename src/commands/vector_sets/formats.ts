@@ -1,0 +1,99 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { floatsOf, normOf } from "../../storage/vectors/encoding.ts";
+import { DIMENSIONS_MAX } from "../../storage/vectors/kernels.ts";
+import type { SetVector, VectorSetHeader } from "../../storage/vectors/vector_set.ts";
+import {
+  readStringField,
+  readUnsignedField,
+  readWideField,
+  stringField,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump, type Reader } from "../rdb/reader.ts";
+import { PROJECTION_SIZE_MAX } from "./parse.ts";
+import { fromRaw, projection, QUANTIZATION_NAMES, rawBytes, toRaw } from "./quantize.ts";
+
+/** A vector set apart from its key. */
+export interface VectorSetContents {
+  readonly header: VectorSetHeader;
+  readonly size: number;
+  elements(): Iterable<readonly [name: Bytes, vector: SetVector, attribute: Bytes]>;
+}
+
+/**
+ * Redis's format is version 0, and has the links of its graph. Redis would load a set without them
+ * and then find nothing in it. So Balsa writes that format under a version that Redis refuses, and
+ * without the matrix of a projection.
+ */
+export const RDB_VERSION = 1000;
+
+const HAS_PROJECTION = 1;
+const HAS_ATTRIBUTES = 2;
+
+/** The last number of an element has its norm and its range. */
+const PAIR = new Float32Array(2);
+const PAIR_BITS = new BigUint64Array(PAIR.buffer);
+
+export function* writeRdb({ header, size, elements }: VectorSetContents): Iterable<Bytes> {
+  const { dimensions, quantization, links, inputDimensions } = header;
+  const flags = HAS_ATTRIBUTES | (inputDimensions > 0 ? HAS_PROJECTION : 0);
+  yield [dimensions, size, quantization | links << 8, flags].map(unsignedField).join("");
+  if (inputDimensions > 0) yield unsignedField(inputDimensions);
+  for (const [name, vector, attribute] of elements()) {
+    PAIR.set([vector.norm, vector.range]);
+    yield [name, attribute, toRaw(vector, header)].map(stringField).join("") +
+      unsignedField(1) + unsignedField(PAIR_BITS[0]);
+  }
+}
+
+export function readRdb(reader: Reader, version: number): VectorSetContents {
+  const [dimensions, size, settings, flags] = [0, 1, 2, 3].map(() => readUnsignedField(reader));
+  const inputDimensions = flags & HAS_PROJECTION ? readUnsignedField(reader) : 0;
+  const header = {
+    dimensions,
+    quantization: settings & 0xff,
+    links: settings >> 8 & 0xffff,
+    inputDimensions,
+  };
+  const isValid = (version === 0 || version === RDB_VERSION) && size > 0 && dimensions > 0 &&
+    Math.max(dimensions, inputDimensions) <= DIMENSIONS_MAX &&
+    dimensions * inputDimensions <= PROJECTION_SIZE_MAX &&
+    header.quantization < QUANTIZATION_NAMES.length;
+  if (!isValid) throw new BadDump();
+  if (flags & HAS_PROJECTION && version === 0) checkProjection(readStringField(reader), header);
+  const stored = new Map<
+    Bytes,
+    readonly [raw: Bytes, norm: number, range: number, attribute: Bytes]
+  >();
+  while (stored.size < size) {
+    const name = readStringField(reader);
+    const attribute = flags & HAS_ATTRIBUTES ? readStringField(reader) : "";
+    const raw = readStringField(reader);
+    let count = readUnsignedField(reader);
+    if (count === 0 || raw.length !== rawBytes(header) || stored.has(name)) throw new BadDump();
+    for (; count > 0; count--) PAIR_BITS[0] = BigInt(readWideField(reader));
+    const [norm, range] = PAIR;
+    if (!Number.isFinite(norm + range + normOf(fromRaw(raw, range, header)))) throw new BadDump();
+    stored.set(name, [raw, norm, range, attribute]);
+  }
+  return {
+    header,
+    size,
+    *elements() {
+      for (const [name, [raw, norm, range, attribute]] of stored) {
+        yield [name, { direction: fromRaw(raw, range, header), norm, range }, attribute];
+      }
+    },
+  };
+}
+
+function checkProjection(
+  matrix: Bytes,
+  { dimensions, inputDimensions: columns }: VectorSetHeader,
+): void {
+  const isKnown = matrix.length === 4 * dimensions * columns &&
+    floatsOf(matrix).every((each, at) =>
+      each === projection(Math.floor(at / columns), at % columns, columns)
+    );
+  if (!isKnown) throw new BadDump("a vector set has the random projection of an earlier Redis");
+}

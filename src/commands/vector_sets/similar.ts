@@ -1,0 +1,215 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { REPLY_STRING_BYTES } from "../../constants.ts";
+import { ByProtocolReply, MapReply, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
+import { Probe } from "../../storage/vectors/probe.ts";
+import type { VectorSetOperations } from "../../storage/vectors/vector_set.ts";
+import type { Command } from "../command.ts";
+import { FIRST_KEY } from "../define.ts";
+import type { LocalContext } from "../local_context.ts";
+import { doubleReply, parseDouble } from "../numbers/double.ts";
+import { Arguments, SearchError } from "../search/arguments.ts";
+import { indexRead } from "../search/commands.ts";
+import { RESULTS_MAX } from "../search/query/parse_query.ts";
+import { scanNearest, type Scanner } from "../search/query/scan.ts";
+import { Top } from "../search/query/top.ts";
+import { Outdated, type Task, type TaskContext } from "../search/task.ts";
+import { parseFilter } from "./filter.ts";
+import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
+import { quantize } from "./quantize.ts";
+
+/** With fewer elements, an exact search is fast enough. */
+const APPROXIMATED_MIN = 1000;
+/** The elements beyond the count that are kept, in case some are removed during the search. */
+const SPARE = 8;
+
+interface Request {
+  readonly direction: Float32Array;
+  readonly count: number;
+  /** In the range of the cosine distance, from 0 to 2. */
+  readonly distanceMax: number;
+  readonly isExact: boolean;
+  readonly accepts?: (name: Bytes, attribute: Bytes) => boolean;
+}
+
+interface Neighbor {
+  readonly id: number;
+  readonly distance: number;
+  readonly name: Bytes;
+  readonly attribute: Bytes;
+}
+
+/** Finds the nearest elements. Those that are added or moved meanwhile may be missed. */
+function* nearest(
+  context: TaskContext,
+  key: Bytes,
+  set: VectorSetOperations,
+  { direction, count, distanceMax, isExact, accepts }: Request,
+): Task<Neighbor[]> {
+  const probe = new Probe(direction, "COSINE");
+  const { owner, version } = set.record!;
+  const inOrder = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
+  const top = new Top(count + SPARE, 0, inOrder);
+  const read = (id: number): Neighbor | undefined => {
+    const name = set.nameOf(id);
+    if (name === undefined) return undefined;
+    const attribute = set.attribute(name)!;
+    if (accepts?.(name, attribute) === false) return undefined;
+    let distance = 0;
+    set.visitLeaves(
+      set.vectors(id),
+      1,
+      probe.distances((_, found) => distance = Math.max(0, found)),
+    );
+    return distance <= distanceMax ? { id, distance, name, attribute } : undefined;
+  };
+  const scanner: Scanner = {
+    tree: set,
+    isOver: (steps = 16) => context.isOver(steps),
+    *pause() {
+      yield;
+      if (context.ops.collection(context.db, key, VECTOR_SET)?.isSameAs(set, owner) !== true) {
+        throw new Outdated();
+      }
+    },
+    take(id) {
+      const neighbor = read(id);
+      if (neighbor !== undefined) top.add(neighbor);
+    },
+  };
+  yield* scanNearest(scanner, {
+    probe,
+    vectors: set.vectors(),
+    codes: isExact || set.size < APPROXIMATED_MIN ? undefined : set.codes(),
+    count,
+    distanceMax: () => top.bound?.distance ?? distanceMax,
+  });
+  let found = top.first()!;
+  if (set.record!.version !== version) {
+    found = found.flatMap(({ id }) => read(id) ?? []).sort(inOrder);
+  }
+  found = found.slice(0, count);
+  for (const { name, attribute } of found) {
+    context.hold(name.length + attribute.length + 4 * REPLY_STRING_BYTES);
+  }
+  return found;
+}
+
+/** Runs a long read of the set at `key`. `missing` is the reply without the key. */
+function readSet(
+  { client, node }: LocalContext,
+  key: Bytes,
+  missing: Reply,
+  read: (context: TaskContext, set: VectorSetOperations) => Task<Reply>,
+): Promise<Reply> {
+  return node.search.run(client, {
+    covers: (each) => each === key,
+    *run(context) {
+      const { ops, db } = context;
+      const record = ops.find(db, key);
+      if (record === undefined || !context.isVisible(key)) return missing;
+      if (record.type !== VECTOR_SET) return WRONG_TYPE;
+      return yield* read(context, ops.collection(db, key, VECTOR_SET)!);
+    },
+  });
+}
+
+function scoreOf({ distance }: Neighbor): Reply {
+  return doubleReply(1 - distance / 2);
+}
+
+/** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */
+function vsim(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const args = new Arguments(argv, 2);
+  const origin = args.accept("ELE") ? args.text("ELE") : vectorOf(args);
+  let [count, distanceMax, isExact, withScores, withAttributes] = [
+    10,
+    Infinity,
+    false,
+    false,
+    false,
+  ];
+  let filter: ((attribute: Bytes) => boolean) | undefined;
+  while (!args.isEnd) {
+    const option = args.keyword("");
+    if (option === "WITHSCORES") withScores = true;
+    else if (option === "WITHATTRIBS") withAttributes = true;
+    else if (option === "TRUTH") isExact = true;
+    else if (option === "NOTHREAD") continue;
+    else if (args.isEnd) throw new SearchError("syntax error in VSIM command");
+    else if (option === "COUNT") count = integerOf(args, "invalid COUNT");
+    else if (option === "EF") integerOf(args, "invalid EF", 1, 1_000_000);
+    else if (option === "FILTER-EF") integerOf(args, "invalid FILTER-EF", 0);
+    else if (option === "FILTER") filter = parseFilter(args.text(""));
+    else if (option !== "EPSILON") throw new SearchError("syntax error in VSIM command");
+    else if (!((distanceMax = 2 * (parseDouble(args.text("")) ?? 0)) > 0)) {
+      throw new SearchError("invalid EPSILON");
+    }
+  }
+  return readSet(local, argv[1], [], function* (context, set) {
+    if (Math.min(count, set.size) > RESULTS_MAX) {
+      throw new SearchError(`COUNT may be at most ${RESULTS_MAX}`);
+    }
+    const header = set.header();
+    const id = typeof origin === "string" ? set.idOf(origin) : undefined;
+    if (id === 0) throw new SearchError("element not found in set");
+    // A vector of the reduced length, as VEMB returns it, is not projected again.
+    const given = origin as Float32Array;
+    const { direction } = id !== undefined ? set.vector(id) : quantize(
+      given.length === header.dimensions && given.length !== header.inputDimensions
+        ? given
+        : fitted(given, header),
+      header.quantization,
+    );
+    const accepts = filter && ((_: Bytes, attribute: Bytes) => filter(attribute));
+    const found = yield* nearest(context, argv[1], set, {
+      direction,
+      count,
+      distanceMax,
+      isExact,
+      accepts,
+    });
+    if (!withScores && !withAttributes) return found.map(({ name }) => name);
+    const entries = found.map((each) => {
+      const details = [
+        ...withScores ? [scoreOf(each)] : [],
+        ...withAttributes ? [each.attribute || null] : [],
+      ];
+      return [each.name, details] as const;
+    });
+    return new ByProtocolReply(
+      entries.flatMap(([name, details]) => [name, ...details]),
+      new MapReply(
+        entries.map(([name, details]) => [name, details.length === 1 ? details[0] : details]),
+      ),
+    );
+  });
+}
+
+/** VLINKS key element [WITHSCORES]. Without a graph, the one level has the M nearest elements. */
+function vlinks(
+  local: LocalContext,
+  [, key, name, option, more]: readonly Bytes[],
+): Promise<Reply> {
+  if (more !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
+    throw new SearchError("syntax error");
+  }
+  return readSet(local, key, null, function* (context, set) {
+    const id = set.idOf(name);
+    if (id === 0) return null;
+    const found = yield* nearest(context, key, set, {
+      direction: set.vector(id).direction,
+      count: set.header().links,
+      distanceMax: Infinity,
+      isExact: false,
+      accepts: (other) => other !== name,
+    });
+    if (option === undefined) return [found.map((each) => each.name)];
+    return [new MapReply(found.map((each) => [each.name, scoreOf(each)]))];
+  });
+}
+
+/** The commands that search a vector set. */
+export const vectorSearchCommands: readonly Command[] = [
+  { ...indexRead("vsim", -4, vsim), keys: FIRST_KEY },
+  { ...indexRead("vlinks", -3, vlinks), keys: FIRST_KEY },
+];

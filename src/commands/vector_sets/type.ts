@@ -1,0 +1,67 @@
+import type { Description } from "../command_docs/describe.ts";
+import type { ModuleType } from "../module_type.ts";
+import { SEARCH_SINCE } from "../search/commands.ts";
+import { vectorElementCommands } from "./elements.ts";
+import { RDB_VERSION, readRdb, type VectorSetContents, writeRdb } from "./formats.ts";
+import { VECTOR_SET } from "./parse.ts";
+import { vectorSearchCommands } from "./similar.ts";
+
+const SUMMARIES: Readonly<Record<string, string>> = {
+  vadd: "Adds an element to a vector set, or replaces its vector.",
+  vrem: "Removes an element from a vector set.",
+  vsetattr: "Sets or removes the JSON attribute of an element.",
+  vcard: "Returns the number of elements in a vector set.",
+  vdim: "Returns the dimension of the vectors in a vector set.",
+  vemb: "Returns the vector of an element.",
+  vgetattr: "Returns the JSON attribute of an element.",
+  vinfo: "Returns the size and the settings of a vector set.",
+  vismember: "Tests whether an element is in a vector set.",
+  vrandmember: "Returns random elements of a vector set.",
+  vrange: "Returns the elements of a vector set in a lexicographical range.",
+  vsim: "Returns the elements that are most similar to a vector or an element.",
+  vlinks: "Returns the nearest neighbors of an element.",
+};
+
+const commands = [...vectorElementCommands, ...vectorSearchCommands];
+
+/** Vector sets, as Redis 8 has them. */
+export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
+  name: VECTOR_SET,
+  label: "Vector set",
+  since: SEARCH_SINCE,
+  module: { name: "vectorset", version: 1 },
+  aclCategory: "vectorset",
+  commands,
+  descriptions: Object.fromEntries(commands.map(({ name, path }): [string, Description] => [name, {
+    summary: SUMMARIES[name],
+    since: "8.0.0",
+    group: "module",
+    complexity: path === "local"
+      ? "O(N) where N is the number of elements."
+      : "O(log(N)) for each element.",
+    flags: path === "local" ? ["readonly", "module", "noscript", "no_multi"] : ["module"],
+    categories: ["@vectorset", path === "write" ? "@write" : "@read"],
+  }])),
+  summaryCommand: "VINFO",
+  isCopiedByRedis: false,
+  rdbVersion: RDB_VERSION,
+  dump: (set) => ({
+    header: set.header(),
+    size: set.size,
+    *elements() {
+      for (const name of set.names()) {
+        yield [name, set.vector(set.idOf(name)), set.attribute(name)!];
+      }
+    },
+  }),
+  fill(set, { header, elements }) {
+    set.create(header);
+    for (const [name, vector, attribute] of elements()) {
+      set.set(name, vector);
+      if (attribute !== "") set.setAttribute(name, attribute);
+    }
+  },
+  read: readRdb,
+  write: writeRdb,
+  memoryBytes: (set) => set.dataBytes,
+};
