@@ -69,7 +69,7 @@ class SearchOptions extends CommonOptions {
     } else if (args.accept("RETURN")) {
       this.returned = [];
       for (const list = new Arguments(args.list("RETURN")); !list.isEnd;) {
-        const property = list.text("RETURN").replace(/^@/, "");
+        const property = list.text("RETURN");
         this.returned.push([property, list.accept("AS") ? list.text("AS") : property]);
       }
       if (this.returned.length === 0) this.hasContent = false;

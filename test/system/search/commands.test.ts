@@ -190,6 +190,21 @@ test("FT.AGGREGATE groups, computes, filters and sorts", async () => {
   expect(await run("FT.AGGREGATE idx * APPLY @city+1 AS sum")).toInclude("to a number");
 });
 
+test.each([
+  ['2 + ""', "2"],
+  ["1 / 0", "nan"],
+  ["1 ^ inf", "1"],
+  ['substr("abc", -4, 1)', ""],
+  ['timefmt(0, "")', null],
+])("the expression %s has the value of RediSearch", async (expression, value) => {
+  await run("FT.CREATE idx SCHEMA t TEXT");
+  await run("HSET a t", "x=y<z");
+  expect(await run("FT.AGGREGATE idx x=y<z APPLY", expression, "AS", "v")).toEqual([1, [
+    "v",
+    value,
+  ]]);
+});
+
 test("a cursor returns each row once, and ends with its index", async () => {
   await run("FT.CREATE idx SCHEMA n NUMERIC");
   await client.pipeline(Array.from({ length: 2500 }, (_, n) => ["HSET", `k${n}`, "n", `${-n}`]));

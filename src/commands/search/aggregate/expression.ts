@@ -40,10 +40,10 @@ const LEVELS: readonly Readonly<Record<string, Operation>>[] = [
   { "+": arithmetic((a, b) => a + b), "-": arithmetic((a, b) => a - b) },
   {
     "*": arithmetic((a, b) => a * b),
-    "/": arithmetic((a, b) => a / b),
+    "/": arithmetic((a, b) => b === 0 ? NaN : a / b),
     "%": arithmetic((a, b) => a % b),
   },
-  { "^": arithmetic(Math.pow) },
+  { "^": arithmetic((a, b) => Math.abs(a) === 1 && Math.abs(b) === Infinity ? 1 : a ** b) },
 ];
 
 /** Parses an expression of APPLY or FILTER. `uses` is called with each property in it. */

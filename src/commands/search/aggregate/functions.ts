@@ -48,7 +48,7 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   startswith: ofText(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
   contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
   substr: ofText(3, 3, (text, [offset, count]) => {
-    const rest = text.slice(toNumber(offset));
+    const rest = toNumber(offset) < -text.length ? "" : text.slice(toNumber(offset));
     return rest.slice(
       0,
       toNumber(count) < 0 ? Math.max(0, rest.length + toNumber(count)) : toNumber(count),
@@ -113,7 +113,7 @@ function format(form: Bytes, args: Value[]): Bytes {
 
 function formatTime(seconds: number, form: Bytes): Value {
   const time = utcTime(seconds);
-  if (time === undefined) return null;
+  if (time === undefined || form === "") return null;
   const [, Y, m, d, H, M, S] = /^(.+)-(..)-(..)T(..):(..):(..)/.exec(time.iso)!;
   const parts = new Map(Object.entries({
     ...{ Y, m, d, H, M, S, y: Y.slice(-2), F: `${Y}-${m}-${d}`, T: `${H}:${M}:${S}`, "%": "%" },

@@ -8,10 +8,10 @@ export type Value = number | Bytes | null | readonly Value[];
 /** A row of an aggregation. Its properties are in the order of the reply. */
 export type Row = Map<Bytes, Value>;
 
-/** The number in a value; NaN if there is none. */
+/** The number in a value; NaN if there is none. An empty text is 0. */
 export function toNumber(value: Value): number {
   if (typeof value === "number") return value;
-  return typeof value === "string" ? parseDouble(value) ?? NaN : NaN;
+  return typeof value === "string" ? parseDouble(value || "0") ?? NaN : NaN;
 }
 
 /** Numbers other than integers have 12 significant digits, as in RediSearch. */

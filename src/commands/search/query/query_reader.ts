@@ -5,7 +5,7 @@ import { SearchError, withoutCode } from "../arguments.ts";
 const SPACES = /[\t-\r ]*/y;
 const SPACES_AND_QUOTES = /[\t-\r ']*/y;
 /** Characters that only separate words. */
-const PUNCTUATION = /(?:[.,/!?#&^`+]|'(?=\w))*/y;
+const PUNCTUATION = /(?:[.,/!?#&^`+<>]|=(?!>)|'(?=\w))*/y;
 
 /** Reads the text of a query. Unless a method says otherwise, it skips spaces first. */
 export class QueryReader {
