@@ -16,7 +16,7 @@ export interface Directive {
 /** Directives that are unsafe to ignore, each with a remedy. */
 const REFUSED: ReadonlyMap<string, string> = new Map([
   ["aclfile", "make the users with ACL SETUSER: all nodes keep them"],
-  ["loadmodule", "there are no modules; the commands of RedisJSON are built in"],
+  ["loadmodule", "there are no modules; JSON, search and Bloom filters are built in"],
   ["rename-command", "take commands away with ACL SETUSER, such as: ACL SETUSER default -flushall"],
   ["user", "make users with ACL SETUSER: all nodes keep them"],
 ]);

@@ -1,10 +1,12 @@
 import { assert } from "./base/assert.ts";
 
 /**
- * The version of Redis that clients are told. Scripts in the log read it, so another one needs a
- * new version of the state machine.
+ * The version of Redis that is reported to clients. Scripts in the log read it, so another one
+ * needs a new version of the state machine.
  */
-export const REDIS_VERSION = "7.2.0";
+export const REDIS_VERSION = "8.8.0";
+/** The version that scripts read before version 6 of the state machine. */
+export const REDIS_VERSION_BEFORE = "7.2.0";
 export const BALSA_VERSION = "0.2.0";
 
 export const DATABASE_COUNT = 16;

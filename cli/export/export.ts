@@ -1,6 +1,9 @@
 import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { MODULE_TYPES } from "../../src/commands/module_types.ts";
 import { RdbFileWriter } from "../../src/commands/rdb/file_writer.ts";
+import { readModuleFormat } from "../../src/commands/rdb/module.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
+import { Reader } from "../../src/commands/rdb/reader.ts";
 import { isAmbiguous } from "../../src/commands/rdb/stream_write.ts";
 import {
   countKey,
@@ -96,8 +99,11 @@ async function writeData(
     if (target !== DEFAULT_TARGET) throw refusal;
     return { counts: await writeValues(client, file, progress), target, why: refusal.message };
   }
-  const [id, bytes, , keys, newer, documents, streams86 = 0, streams88 = 0, ambiguous = 0] =
+  const [id, bytes, , keys, newer, json, streams86 = 0, streams88 = 0, ambiguous = 0, ...later] =
     made as [Bytes, ...number[]];
+  const modules = Object.fromEntries(
+    MODULE_TYPES.map(({ name }, at) => [name, [json, ...later][at] ?? 0]),
+  );
   let written = 0;
   for await (const piece of copyPieces(client, id, bytes)) {
     await file.write(toBuffer(piece));
@@ -105,7 +111,7 @@ async function writeData(
     progress.update(written / bytes, `${keyCount(Math.round(keys * written / bytes))} received`);
   }
   return {
-    counts: { keys, newer, documents, streams86, streams88, ambiguous },
+    counts: { keys, newer, modules, streams86, streams88, ambiguous },
     target,
     why: why && `the node cannot reach a leader (${why})`,
     isOfEarlierRelease: made.length === 6,
@@ -180,7 +186,11 @@ async function writeValues(
 
 function countPayload(counts: WrittenCounts, payload: Bytes): void {
   const type = payload.charCodeAt(0);
-  countKey(counts, type);
+  countKey(
+    counts,
+    type,
+    type === RDB_TYPE.module ? readModuleFormat(new Reader(payload, 1)).name : "",
+  );
   const value = type === RDB_TYPE.streamListpacks5 ? readValue(payload) : undefined;
   if (value?.type === "stream" && isAmbiguous(value.contents)) counts.ambiguous++;
 }

@@ -1,10 +1,13 @@
+import { MODULE_TYPES } from "../../src/commands/module_types.ts";
 import type { RdbTarget, WrittenCounts } from "../../src/commands/rdb/value.ts";
 
 /** The servers that load a file, as a sentence. */
 export function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
-  const { newer, documents, streams86, streams88, ambiguous } = counts;
+  const { newer, modules, streams86, streams88, ambiguous } = counts;
   const servers = ["Balsa"];
-  const module = documents > 0 ? " (with the JSON module)" : "";
+  const types = MODULE_TYPES.filter(({ name }) => modules[name] > 0);
+  const labels = types.map(({ label }) => `the ${label} module`).join(" and ");
+  const module = labels && ` (with ${labels})`;
   const isForValkey = target.startsWith("valkey");
   const redis = streams88 > 0 ? "8.8" : streams86 > 0 ? "8.6" : newer > 0 ? "7.4" : "7.0";
   const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
@@ -15,12 +18,16 @@ export function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
     const versions = !isLongForm ? `${first} and newer` : isForValkey ? first : `${first} to 9.0`;
     servers.push(`Valkey ${versions}${module}`);
   }
-  return `The file can be loaded by: ${servers.join(", ")}`;
+  const able = servers.filter((server, at) =>
+    at === 0 ||
+    types.every(({ exported }) => exported.loadedBy.some((name) => server.startsWith(name)))
+  );
+  return `The file can be loaded by: ${able.join(", ")}`;
 }
 
 /** Why other servers do not load a file, a line for each reason. */
 export function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly string[] {
-  const { newer, documents, streams86, streams88, ambiguous } = counts;
+  const { newer, modules, streams86, streams88, ambiguous } = counts;
   const isMarked = target === "redis-8.8";
   const reasons: readonly (readonly [what: string, count: number, text: string])[] = [
     [
@@ -28,11 +35,9 @@ export function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly str
       target.startsWith("valkey") ? 0 : newer,
       "Only Balsa and Redis 7.4 or newer load such a file. For Valkey, add --for valkey-9.1",
     ],
-    [
-      "JSON documents",
-      documents,
-      "Only Balsa, Redis 8 or newer, and servers with RedisJSON load such a file",
-    ],
+    ...MODULE_TYPES.map(({ name, exported }) =>
+      [exported.plural, modules[name] ?? 0, exported.note] as const
+    ),
     ["Streams with ids of XADD IDMP", streams86, "They need Redis 8.6 or newer"],
     [
       "Streams with entries that XNACK released",

@@ -24,6 +24,12 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
   readonly summaryCommand: Bytes;
   /** Whether Redis's COPY takes the type. Otherwise Redis replicas receive the copy's content. */
   readonly isCopiedByRedis: boolean;
+  /** Which other servers load an RDB file with such values, and how `balsa export` says so. */
+  readonly exported: {
+    readonly loadedBy: readonly ("Redis" | "Valkey")[];
+    readonly plural: string;
+    readonly note: string;
+  };
   /** The version of the module's format that `write` uses. */
   readonly rdbVersion: number;
   /** The contents of a stored value. They are valid until it changes. */

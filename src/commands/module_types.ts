@@ -6,7 +6,7 @@ import type { ModuleType } from "./module_type.ts";
 import { searchDescriptions } from "./search/commands.ts";
 import { vectorSetType } from "./vector_sets/type.ts";
 
-/** The built-in types that Redis has in modules. */
+/** The built-in types that Redis has in modules. RAFT.BACKUP RDB counts them in this order. */
 export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType, vectorSetType];
 
 /** The descriptions of the commands that Redis has in modules. */

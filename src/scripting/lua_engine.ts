@@ -1,6 +1,8 @@
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import {
+  REDIS_VERSION,
+  REDIS_VERSION_BEFORE,
   SCRIPT_IMAGES_BYTES_MAX,
   SCRIPT_INSTANCE_BYTES_KEPT,
   SCRIPT_UNITS_MAX_BEFORE,
@@ -36,8 +38,6 @@ export interface LuaSource {
  * result of a run depends only on the script, its inputs and the replies that it receives.
  */
 export class LuaEngine {
-  readonly #version: string;
-  readonly #versionNumber: number;
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
@@ -50,14 +50,9 @@ export class LuaEngine {
   /** The size of the largest memory copy. */
   #largestBytes = 0;
 
-  /**
-   * `version`: the value of redis.REDIS_VERSION, as "7.2.0". `unitsMax`: the limit for compiling.
-   */
-  constructor(version: string, unitsMax = SCRIPT_UNITS_MAX_BEFORE) {
+  /** `unitsMax`: the limit for compiling. */
+  constructor(unitsMax = SCRIPT_UNITS_MAX_BEFORE) {
     this.#unitsMax = unitsMax;
-    this.#version = version;
-    const [major, minor, patch] = version.split(".").map(Number);
-    this.#versionNumber = (major << 16) | (minor << 8) | patch;
   }
 
   /** The memory of Lua and of the compiled scripts. */
@@ -136,10 +131,12 @@ export class LuaEngine {
     if (known !== undefined) return known;
     const instance = new LuaInstance();
     instance.lua.set_budget(this.#unitsMax, 0);
-    instance.write(this.#version + "\0");
+    const version = source.hasOldApi ? REDIS_VERSION_BEFORE : REDIS_VERSION;
+    const [major, minor, patch] = version.split(".").map(Number);
+    instance.write(version + "\0");
     const status = instance.lua.boot(
       Number(source.kind === "library"),
-      this.#versionNumber,
+      (major << 16) | (minor << 8) | patch,
       Number(source.hasOldApi !== true),
     );
     assert(status === 0, "Lua starts");

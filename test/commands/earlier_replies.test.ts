@@ -38,6 +38,7 @@ const CASES: readonly (readonly [commands: string, before: string, now: string])
   ["SET a 1; DELIFEQ a 1", "needs version 6", ":1"],
   ["EVAL \"return server.call('PING')\" 0", "nonexistent global variable 'server'", "+PONG"],
   ['EVAL "return type(os)" 0', "nonexistent global variable 'os'", "table"],
+  ['EVAL "return redis.REDIS_VERSION" 0', "7.2.0", "8.8.0"],
   ['EVAL "error({})" 0', "- script:", "-ERR unknown error script:"],
   ["EVAL \"return redis.call('XREAD','BLOCK',0,'STREAMS','s',0)\" 0", "not allowed", "$-1"],
   [`FUNCTION LOAD ${LIBRARY}`, "nonexistent global variable 'server'", "$1\r\nl"],

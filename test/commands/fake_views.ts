@@ -176,6 +176,9 @@ export class FakeNode implements NodeView {
     names: (space) => this.hub.names(space),
     count: (...name) => this.hub.count(...name),
   };
+  get search(): never {
+    throw new Error("a node without data has no indexes");
+  }
   readonly latencyMonitor = new LatencyMonitor();
   readonly hotKeys = new HotKeys({ wallMs: () => NOW_US / 1000, monotonicMs: () => 0 });
   slowLog = { entries: [] as SlowLogEntry[], reset: () => {} };

@@ -218,7 +218,7 @@ test("TIME, LASTSAVE and LOLWUT", async () => {
   const client = node.connect();
   expect(await node.run(client, ["TIME"])).toEqual(["1700000000", "123456"]);
   expect(await node.run(client, ["LASTSAVE"])).toBe(1_700_000_000);
-  expect(textOf(await node.run(client, ["LOLWUT", "VERSION", "5"]))).toBe("Redis ver. 7.2.0\n");
+  expect(textOf(await node.run(client, ["LOLWUT", "VERSION", "5"]))).toBe("Redis ver. 8.8.0\n");
   expect(BALSA_VERSION).not.toBe(REDIS_VERSION);
 });
 

@@ -3,10 +3,6 @@ const ARRAYS = (
   "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen " +
   "armget armset arnext arop arring arscan arseek arset"
 ).split(" ");
-const VECTOR_SETS = (
-  "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember " +
-  "vrange vrem vsetattr vsim"
-).split(" ");
 
 function each(names: readonly string[], word: string): Readonly<Record<string, string>> {
   return Object.fromEntries(names.map((name) => [name, word]));
@@ -24,7 +20,6 @@ export const NOT_OFFERED: Readonly<Record<string, string>> = {
   "cluster|syncslots": "one shard has all slots",
   "trimslots": "one shard has all slots",
   ...each(ARRAYS, "arrays are a type of Redis 8.8 that is not here"),
-  ...each(VECTOR_SETS, "vector sets are a type of Redis 8.0 that is not here"),
 };
 
 /** What lacks of commands that are offered. */
@@ -44,6 +39,9 @@ export const PARTIAL: Readonly<Record<string, string>> = {
   "migrate": "not within MULTI or scripts; a key that changes meanwhile stays",
   "restore": "IDLETIME and FREQ are checked and not kept",
   "sflush": "reads all keys unless it names all slots",
+  "vadd": "EF has no effect, and quantization saves no space",
+  "vlinks": "there is no graph: the M nearest elements",
+  "vsim": "not within MULTI or scripts; EF and FILTER-EF have no effect",
 };
 
 /** What 8.8 has beyond 7.0 and this server does not, with the group of each. */
@@ -53,5 +51,4 @@ export const NEWER_NOT_OFFERED: Readonly<Record<string, string>> = {
   "cluster|syncslots": "cluster",
   "trimslots": "server",
   ...each(ARRAYS, "array"),
-  ...each(VECTOR_SETS, "vector_set"),
 };

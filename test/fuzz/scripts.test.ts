@@ -65,10 +65,10 @@ function outcomeOf(engine: LuaEngine, [shape, size]: Shape): string {
 test("what a script does depends on none that ran before it", () => {
   const alone = new Map<string, string>();
   holds(fc.array(anyShape, { minLength: 2, maxLength: 8 }), (shapes) => {
-    const engine = new LuaEngine("7.2.0");
+    const engine = new LuaEngine();
     for (const shape of shapes) {
       const name = String(shape);
-      if (!alone.has(name)) alone.set(name, outcomeOf(new LuaEngine("7.2.0"), shape));
+      if (!alone.has(name)) alone.set(name, outcomeOf(new LuaEngine(), shape));
       expect(outcomeOf(engine, shape)).toBe(alone.get(name)!);
     }
   }, RUNS);

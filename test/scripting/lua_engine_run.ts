@@ -92,7 +92,7 @@ const host: ScriptHost = {
   seed: () => 42,
 };
 
-const engine = new LuaEngine("7.2.0", host.unitsMax);
+const engine = new LuaEngine(host.unitsMax);
 const outcomes = SCRIPTS.map((text) => {
   const source: LuaSource = { id: text, kind: "script", text };
   const first = engine.run(source, ["key"], ["argument"], host);

@@ -18,6 +18,11 @@ export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
   descriptions: bloomDescriptions,
   summaryCommand: "BF.INFO",
   isCopiedByRedis: false,
+  exported: {
+    loadedBy: ["Redis"],
+    plural: "Bloom filters",
+    note: "Only Balsa, Redis 8 or newer, and servers with RedisBloom load such a file",
+  },
   rdbVersion: RDB_VERSION,
   dump(stored) {
     const header = stored.header();

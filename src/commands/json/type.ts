@@ -35,6 +35,11 @@ export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
   descriptions: jsonDescriptions,
   summaryCommand: "JSON.GET",
   isCopiedByRedis: true,
+  exported: {
+    loadedBy: ["Redis", "Valkey"],
+    plural: "JSON documents",
+    note: "Only Balsa, Redis 8 or newer, and servers with RedisJSON load such a file",
+  },
   rdbVersion: 3,
   dump({ root }) {
     assert(root !== undefined, "a JSON key has a document");

@@ -112,8 +112,8 @@ export interface WrittenCounts {
   keys: number;
   /** Hashes whose fields expire. */
   newer: number;
-  /** Values of module types. */
-  documents: number;
+  /** Values of module types, by the name of the type. */
+  readonly modules: Record<string, number>;
   /** Streams in the format of Redis 8.6, and of 8.8. */
   streams86: number;
   streams88: number;
@@ -122,14 +122,14 @@ export interface WrittenCounts {
 }
 
 export function noCounts(): WrittenCounts {
-  return { keys: 0, newer: 0, documents: 0, streams86: 0, streams88: 0, ambiguous: 0 };
+  return { keys: 0, newer: 0, modules: {}, streams86: 0, streams88: 0, ambiguous: 0 };
 }
 
-/** Counts a key that was written with this type. */
-export function countKey(counts: WrittenCounts, type: number): void {
+/** Counts a key that was written with this type. `name` is used for a module type. */
+export function countKey(counts: WrittenCounts, type: number, name: string): void {
   counts.keys++;
   if (type === RDB_TYPE.hashWithExpiries || type === VALKEY_HASH) counts.newer++;
-  else if (type === RDB_TYPE.module) counts.documents++;
+  else if (type === RDB_TYPE.module) counts.modules[name] = (counts.modules[name] ?? 0) + 1;
   else if (type === RDB_TYPE.streamListpacks4) counts.streams86++;
   else if (type === RDB_TYPE.streamListpacks5) counts.streams88++;
 }

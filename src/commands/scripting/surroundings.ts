@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { REDIS_VERSION, SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
+import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { Libraries } from "./library.ts";
@@ -73,7 +73,7 @@ export class ScriptSurroundings {
 
   /** Starts on first use. */
   get engine(): LuaEngine {
-    engine ??= new LuaEngine(REDIS_VERSION);
+    engine ??= new LuaEngine();
     return engine;
   }
 

@@ -94,6 +94,10 @@ function onSet(
   };
 }
 
+function numberReply(value: number): Reply {
+  return doubleReply(value, SEARCH_SINCE);
+}
+
 /** VEMB key element [RAW] */
 function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes[]): Reply {
   if (more !== undefined || (option ?? "RAW").toUpperCase() !== "RAW") return err("invalid option");
@@ -101,12 +105,12 @@ function vemb(set: VectorSetOperations, [, , name, option, more]: readonly Bytes
   if (id === 0) return null;
   const [header, vector] = [set.header(), set.vector(id)];
   const { quantization } = header;
-  if (option === undefined) return Array.from(restored(vector, quantization), doubleReply);
+  if (option === undefined) return Array.from(restored(vector, quantization), numberReply);
   const numbers = quantization === Q8 ? [vector.norm, vector.range] : [vector.norm];
   return [
     new Status(QUANTIZATION_NAMES[quantization]),
     toRaw(vector, header),
-    ...numbers.map(doubleReply),
+    ...numbers.map(numberReply),
   ];
 }
 

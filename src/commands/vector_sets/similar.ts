@@ -7,6 +7,7 @@ import type { Command } from "../command.ts";
 import { FIRST_KEY } from "../define.ts";
 import type { LocalContext } from "../local_context.ts";
 import { doubleReply, parseDouble } from "../numbers/double.ts";
+import { SEARCH_SINCE } from "../search/commands.ts";
 import { Arguments, SearchError } from "../search/arguments.ts";
 import { indexRead } from "../search/commands.ts";
 import { RESULTS_MAX } from "../search/query/parse_query.ts";
@@ -114,7 +115,7 @@ function readSet(
 }
 
 function scoreOf({ distance }: Neighbor): Reply {
-  return doubleReply(1 - distance / 2);
+  return doubleReply(1 - distance / 2, SEARCH_SINCE);
 }
 
 /** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */

@@ -44,6 +44,11 @@ export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
   }])),
   summaryCommand: "VINFO",
   isCopiedByRedis: false,
+  exported: {
+    loadedBy: [],
+    plural: "Vector sets",
+    note: "Only Balsa loads such a file, as Redis's format needs a graph",
+  },
   rdbVersion: RDB_VERSION,
   dump: (set) => ({
     header: set.header(),

@@ -141,7 +141,8 @@ class StateWriter {
   }
 
   /** What stands before a value. */
-  #begin({ key, record: { expireAtMs } }: ViewedKey, type: number): void {
+  #begin({ key, record }: ViewedKey, type: number): void {
+    const { expireAtMs } = record;
     const output = this.#output;
     if (expireAtMs !== NO_EXPIRY) {
       output.byte(OPCODE.expiryMs);
@@ -149,7 +150,7 @@ class StateWriter {
     }
     output.byte(type);
     output.string(key);
-    countKey(this.#counts, type);
+    countKey(this.#counts, type, record.type);
   }
 
   #whole(viewed: ViewedKey): void {

@@ -177,6 +177,17 @@ describe("balsa import", () => {
     await cli("JSON.SET", "other", "$", "1");
     const copy = join(directory, "documents.rdb");
     for (const user of [password, ["--user", "reader", "-a", "pw"]]) {
+      await cli("BF.ADD", "filter", "a");
+      const withFilter = await runBalsa(["export", copy, ...port, ...user]);
+      expect(withFilter.stderr).toInclude("Bloom filters: 1. Only Balsa, Redis 8");
+      expect(withFilter.stdout).toInclude("(with the JSON module and the Bloom module)\n");
+      await cli("VADD", "vectors", "VALUES", "1", "1", "a");
+      const withVectors = await runBalsa(["export", copy, ...port, ...user]);
+      expect(withVectors.stderr).toInclude("Vector sets: 1. Only Balsa loads");
+      expect(withVectors.stdout).toInclude("loaded by: Balsa\n");
+      await cli("DEL", "filter", "vectors");
+    }
+    for (const user of [password, ["--user", "reader", "-a", "pw"]]) {
       const exported = await runBalsa(["export", copy, ...port, ...user]);
       expect(exported).toMatchObject({ code: 0 });
       expect(exported.stderr).toInclude("Hashes whose fields expire: 1. Only Balsa and Redis 7.4");

@@ -65,9 +65,9 @@ const send = (socket: Socket, text: string) => socket.write(Buffer.from(text, "l
 const problem = async () => (await infoOf(balsa.port)).master_link_problem ?? "";
 
 test("an unknown command stops the following, and is named", async () => {
-  const commands = [["SELECT", "0"], ["SET", "a", "1"], ["VADD", "b", "2"], ["SET", "c", "3"]];
+  const commands = [["SELECT", "0"], ["SET", "a", "1"], ["CF.ADD", "b", "2"], ["SET", "c", "3"]];
   await source((socket) => send(socket, fullSync(7, EMPTY) + commands.map(encodeCommand).join("")));
-  await until(async () => (await problem()).includes("VADD"), "the problem is named");
+  await until(async () => (await problem()).includes("CF.ADD"), "the problem is named");
   const info = await infoOf(balsa.port);
   expect(info).toMatchObject({ role: "slave", master_link_status: "down" });
   expect(info.master_link_state).toBe("stopped");
