@@ -81,8 +81,8 @@ export function portOrAuto(): ValueKind<number | "auto"> {
 }
 
 /**
- * Peer addresses as "HOST:PORT", or names as "dns:NAME[:PORT]", separated by commas. A file may also
- * have an array.
+ * Peer addresses as "HOST:PORT", or names as "dns:NAME[:PORT]", separated by commas. A file may
+ * also have an array.
  */
 export function joinTargets(): ValueKind<readonly string[]> {
   const message = "must be HOST:PORT or dns:NAME, or several separated by commas, such as " +

@@ -11,21 +11,21 @@ export function followArrows(event: KeyboardEvent): void {
   if (!at.matches(ITEMS) || event.ctrlKey || event.metaKey || event.altKey) return;
   const items = [...list.querySelectorAll<HTMLElement>(ITEMS)]
     .filter((item) => item.checkVisibility());
-  const place = items.indexOf(at);
+  const position = items.indexOf(at);
   const folder = at.matches("summary") ? at.parentElement as HTMLDetailsElement : undefined;
   const target = () => {
     switch (event.key) {
       case "ArrowDown":
-        return items[place + 1];
+        return items[position + 1];
       case "ArrowUp":
-        return items[place - 1];
+        return items[position - 1];
       case "Home":
         return items[0];
       case "End":
         return items.at(-1);
       case "ArrowRight":
         if (folder === undefined) return undefined;
-        if (folder.open) return items[place + 1];
+        if (folder.open) return items[position + 1];
         folder.open = true;
         return at;
       case "ArrowLeft":

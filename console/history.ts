@@ -27,7 +27,7 @@ export type Row = Readonly<Record<FigureName | "time", number>>;
 interface NodeHistory {
   /** Oldest first. */
   readonly rows: readonly Row[];
-  /** Whether the last row tells how the node is now. */
+  /** Whether the last row says how the node is now. */
   readonly isCurrent: boolean;
 }
 

@@ -1,7 +1,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { OfflineError } from "./server.ts";
 
-/** The part of the address behind "#", such as "/data/user:1", and a way to change it. */
+/** The part of the address after "#", such as "/data/user:1", and a way to change it. */
 export function useRoute(): string {
   const [route, setRoute] = useState(location.hash.slice(1) || "/cluster");
   useEffect(() => {
@@ -109,7 +109,7 @@ export function useRead<Value>(
 
 const REFUSED = "This user may not";
 
-/** The text of an error. A refusal is told without the server's code for it. */
+/** The text of an error. A refusal is shown without the server's code for it. */
 export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   const command = /^NOPERM .* run the '([^']+)' command/.exec(text)?.[1];

@@ -1,7 +1,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { isRefusal } from "./hooks.ts";
 
-/** Stands in for what has not been read: it is being read, it has failed, or it is not permitted. */
+/**
+ * Stands in for what has not been read: it is being read, it has failed, or it is not permitted.
+ */
 export function Pending({ error }: { readonly error: string }) {
   if (error === "") return <p class="dim" role="status">Loading …</p>;
   if (!isRefusal(error)) return <p class="error" role="alert">{error}</p>;

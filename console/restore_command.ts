@@ -32,7 +32,7 @@ export interface Moment {
 
 export interface RestoreChoice {
   readonly list: BackupList;
-  /** Undefined if the place has one cluster only. */
+  /** Undefined if the location has one cluster only. */
   readonly cluster: string | undefined;
   /** Absent if the cluster has one chain only. */
   readonly chain?: number;

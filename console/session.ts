@@ -20,7 +20,7 @@ export interface Session extends Pick<SessionInfo, "kind" | "user" | "databases"
   readonly mayWrite: boolean;
 }
 
-/** Who is signed in; undefined until the node has told. */
+/** Who is signed in; undefined until the node has reported it. */
 export const session = new Shared<Session | undefined>(undefined);
 
 /** A command of each kind that changes a key. */

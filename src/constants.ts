@@ -11,7 +11,7 @@ export const BALSA_VERSION = "0.2.0";
 
 export const DATABASE_COUNT = 16;
 /**
- * Database n + DATABASE_COUNT stands beside database n: a full sync is loaded there, out of sight,
+ * Database n + DATABASE_COUNT is paired with database n: a full sync is loaded there, out of sight,
  * and then exchanged with it.
  */
 export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
@@ -59,7 +59,7 @@ export const PIECES_UNDER_WAY_MAX = 4;
  * majority has synced the pieces before. A lone node is fast enough with more.
  */
 export const PIECES_BESIDE_OTHERS_MAX = 1;
-/** Nobody else writes if so many pieces were applied and no other command between them. */
+/** Nobody else writes if this many pieces were applied and no other command between them. */
 export const PIECES_ALONE_MIN = 16;
 /** Large commands of a node that wait for their turn to be sent; beyond it they are refused. */
 export const LARGE_BYTES_MAX = COMMAND_BYTES_MAX;
@@ -85,7 +85,7 @@ export const SNAPSHOT_IDLE_MS = 600_000;
 // --- consensus ---------------------------------------------------------------------------------
 /** How long a command waits for a leader or its commit before it is answered with an error. */
 export const REQUEST_TIMEOUT_MS = 10_000;
-/** The loop's clockwork. */
+/** The period of the loop's tick. */
 export const TICK_MS = 10;
 export const RAFT_DEFAULTS = {
   electionTimeoutMs: 400,
@@ -96,7 +96,7 @@ export const RAFT_DEFAULTS = {
   uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,
   preVote: true,
   checkQuorum: true,
-  quorumPatience: 3,
+  quorumTimeouts: 3,
 } as const;
 
 // --- connections -------------------------------------------------------------------------------
@@ -109,7 +109,7 @@ export const OUTPUT_LIMIT_BYTES = 1024 * 1024 * 1024;
 export const UNAUTHENTICATED_OUTPUT_BYTES = 64 * 1024;
 /** Replies of a turn are handed to the socket in pieces of about this size. */
 export const OUTPUT_CHUNK_BYTES = 256 * 1024;
-/** Memory of a string in a reply beside its characters, on the engine that takes most. */
+/** Memory of a string in a reply in addition to its characters, on the engine that takes most. */
 export const REPLY_STRING_BYTES = 56;
 /** A connection that waits is not read from once this much of its requests is held. */
 export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
@@ -117,7 +117,7 @@ export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 export const PIPELINE_DEPTH_MAX = 4096;
 
 // --- expiry ------------------------------------------------------------------------------------
-/** Expired keys deleted behind one log entry. */
+/** Expired keys deleted after one log entry. */
 export const EXPIRE_KEYS_PER_ENTRY = 256;
 
 // --- replies remembered by idempotency key -----------------------------------------------------
@@ -130,7 +130,7 @@ export const IDEMPOTENCY_KEY_BYTES_MAX = 1024;
 export const IDEMPOTENCY_TTL_MAX_MS = 7 * 24 * 3_600_000;
 /** How long for a request whose header names no time. */
 export const IDEMPOTENCY_TTL_DEFAULT_MS = 300_000;
-/** Those whose time has come are forgotten behind entries, at most so many behind each. */
+/** Those whose time has come are forgotten after entries, at most this many after each. */
 export const FORGET_REPLIES_PER_ENTRY = 256;
 
 // --- commands of the log -----------------------------------------------------------------------
@@ -210,7 +210,7 @@ assert(RAFT_DEFAULTS.heartbeatMs * 3 < RAFT_DEFAULTS.electionTimeoutMs, "a lost 
 assert(RAFT_DEFAULTS.heartbeatMs * 2 < RAFT_DEFAULTS.shortLeaseTimeoutMs, "leases overlap");
 assert(LOG_BYTES_SOFT_MAX * 2 <= LOG_BYTES_HARD_MAX, "slow followers find their entries");
 assert(SNAPSHOT_CHUNK_BYTES * 2 <= SNAPSHOT_WINDOW_BYTES, "one chunk on its way, one written");
-assert(PIECE_BYTES * 2 <= BATCH_BYTES_MAX, "a piece leaves room in its entry");
+assert(PIECE_BYTES * 2 <= BATCH_BYTES_MAX, "a piece leaves space in its entry");
 assert(BATCH_BYTES_MAX * 2 < UNCOMMITTED_BYTES_MAX, "entries fit in the uncommitted window");
 assert(COMMAND_BYTES_MAX < REQUEST_BYTES_MAX, "what may be written may be received");
 assert(REQUEST_BYTES_MAX <= BULK_BYTES_MAX, "a held request is no larger than a bulk may be");

@@ -16,7 +16,7 @@ export function backup(args: readonly string[]): Promise<number> {
     help: backupHelp,
     allDatabases: "a backup has all databases",
     write: copy,
-    tell: ({ index, bytes }, path, seconds) =>
+    report: ({ index, bytes }, path, seconds) =>
       console.log(`data up to index ${index} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),
   }, args);
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { DATABASE_COUNT } from "../../src/constants.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
-import type { BackupPlace } from "../../src/server/config.ts";
+import type { BackupLocation } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
@@ -40,7 +40,11 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
 }
 
 /** Restores each selected cluster, and reads all its other objects. Returns whether all passed. */
-async function checkLocation(from: string, place: BackupPlace, choice: Choice): Promise<boolean> {
+async function checkLocation(
+  from: string,
+  place: BackupLocation,
+  choice: Choice,
+): Promise<boolean> {
   const { listChains } = await import("../../src/node/backups/layout.ts");
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const { selectChains } = await import("../../src/node/restores/selection.ts");

@@ -5,7 +5,7 @@ import type { LogFields, Logger } from "../../src/base/log.ts";
 import type { GivenMoment } from "../../src/node/restores/given_moment.ts";
 import type { Restored } from "../../src/node/restores/restore_file.ts";
 import type { RestoreOptions } from "../../src/node/restores/restore.ts";
-import type { BackupPlace } from "../../src/server/config.ts";
+import type { BackupLocation } from "../../src/server/config.ts";
 import type { Progress } from "../data/progress.ts";
 import { checkedValue } from "../checked_value.ts";
 import { UsageError } from "../usage_error.ts";
@@ -29,7 +29,7 @@ type PlaceSettings = Parameters<typeof backupPlace>[1];
  * Resolves FROM: a file from `balsa backup`, or a backup location, given as a URL or a directory
  * path. Throws UsageError if there is none.
  */
-export function sourceOf(from: string, settings: PlaceSettings): BackupPlace | { file: string } {
+export function sourceOf(from: string, settings: PlaceSettings): BackupLocation | { file: string } {
   if (/^s3:|^file:/.test(from)) {
     checkedValue({ kind: backupUrl(), help: "" }, from, "FROM");
     return backupPlace(from, settings);
@@ -49,7 +49,7 @@ export interface Result {
 
 /** Restores a source into a new directory. */
 export async function restoreSource(
-  source: BackupPlace | { file: string },
+  source: BackupLocation | { file: string },
   path: string,
   { at, cluster, chain, target, "sqlite-driver": driver }: Choice,
   progress: Progress,
@@ -81,7 +81,7 @@ export async function restoreSource(
     target,
     logger: LOGGER,
     look,
-    // Whoever only looks may do so on the machine of a node.
+    // Reading is also allowed on the machine of a node.
     cacheBytes: look && KEYS_CACHE_BYTES,
     copied: (bytes, total) => progress.update(bytes / total, sizeText(bytes)),
     progress: (index, last) => progress.update(index / last, `index ${index}`),

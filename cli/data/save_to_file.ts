@@ -29,12 +29,12 @@ export interface SaveCommand<Summary> {
     settings: SaveSettings,
   ) => Promise<Summary>;
   /** Reports what was saved. */
-  readonly tell: (summary: Summary, path: string, seconds: string) => void;
+  readonly report: (summary: Summary, path: string, seconds: string) => void;
 }
 
 /** Runs such a command. Returns the exit code. The file is created atomically. */
 export async function saveToFile<Summary>(
-  { name, operand, help: helpText, flags = SERVER_FLAGS, allDatabases, write, tell }: SaveCommand<
+  { name, operand, help: helpText, flags = SERVER_FLAGS, allDatabases, write, report }: SaveCommand<
     Summary
   >,
   args: readonly string[],
@@ -61,7 +61,7 @@ export async function saveToFile<Summary>(
     client = await connectTo(address);
     const summary = await writeWhole(path, (file) => write(client!, file, progress, settings));
     progress.clear();
-    tell(summary, path, progress.seconds);
+    report(summary, path, progress.seconds);
     return 0;
   } catch (error) {
     progress.clear();

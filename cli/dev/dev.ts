@@ -91,7 +91,7 @@ class DevCluster {
   }
 
   async run(): Promise<number> {
-    const told = stopRequested();
+    const stopped = stopRequested();
     // When the output is closed, there is no terminal left to press Ctrl-C in.
     process.stderr.on("error", () => {});
     process.stdout.on("error", () => this.#failed.resolve("the output was closed"));
@@ -102,7 +102,7 @@ class DevCluster {
     });
     for (const node of this.#nodes) node.start();
     void this.#watch.run();
-    const reason = await Promise.race([told.then(() => undefined), this.#failed.promise]);
+    const reason = await Promise.race([stopped.then(() => undefined), this.#failed.promise]);
     if (reason !== undefined) console.error(`balsa: ${reason}`);
     await this.#stop();
     return reason === undefined ? 0 : 1;

@@ -38,11 +38,11 @@ export function exportData(args: readonly string[]): Promise<number> {
     flags: EXPORT_FLAGS,
     allDatabases: "export takes all databases",
     write: writeData,
-    tell,
+    report,
   }, args);
 }
 
-function tell(
+function report(
   { counts, target, why, isOfEarlierRelease }: Summary,
   path: string,
   seconds: string,

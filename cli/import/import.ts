@@ -74,7 +74,7 @@ export class Import {
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
   readonly #progress = new Progress();
-  readonly #tally = new Tally((line) => this.#tell(line));
+  readonly #tally = new Tally((line) => this.#print(line));
   /** Whether the end of an append-only file is missing. */
   #isCut = false;
 
@@ -146,7 +146,7 @@ export class Import {
         refused: (what, reason) => this.#tally.omit("refused", what, reason),
         cut: (line) => {
           this.#isCut = true;
-          this.#tell(line);
+          this.#print(line);
         },
       });
       if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
@@ -162,7 +162,7 @@ export class Import {
     }
   }
 
-  #tell(line: string): void {
+  #print(line: string): void {
     this.#progress.clear();
     console.error(line);
   }

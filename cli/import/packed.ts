@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { Readable, type Transform } from "node:stream";
-// Not by name: Node.js has zstd since 22.15, and a missing name would keep earlier ones from starting.
+// Not by name: Node.js has zstd since 22.15, and a missing name would keep earlier ones from
+// starting.
 import * as zlib from "node:zlib";
 import { UsageError } from "../usage_error.ts";
 
@@ -31,7 +32,7 @@ const BACKUP = "balsa backup ";
 
 /**
  * Returns the content of a file, decompressed if necessary. `start`: its first bytes. `open` is
- * told whether it is compressed. Throws UsageError for an unsupported format.
+ * passed whether it is compressed. Throws UsageError for an unsupported format.
  */
 export function unpacked(
   start: Buffer,

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { asUtf8 } from "../../src/base/decode_text.ts";
-import type { BackupConfig, BackupPlace } from "../../src/server/config.ts";
+import type { BackupConfig, BackupLocation } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
 import type { SERVE_FLAGS } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
@@ -39,7 +39,7 @@ export function backupPlace(
     ServeSettings,
     "backup-key-file" | "backup-endpoint" | "backup-region" | "backup-url-style"
   >,
-): BackupPlace {
+): BackupLocation {
   const keyFile = settings["backup-key-file"];
   return {
     url,

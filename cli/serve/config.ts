@@ -252,7 +252,7 @@ function refuseWildcards(config: ServeConfig, hasPeers: boolean): void {
   }
   if (hasPeers && advertise === "" && isWildcard(host)) {
     throw new UsageError(
-      `--host ${host} does not tell other nodes where this one is: ` +
+      `--host ${host} is not an address at which other nodes can reach this one: ` +
         "set --advertise HOST[:PORT] to its address in their network",
     );
   }

@@ -233,8 +233,8 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
 }
 
 /**
- * Prints that the node is ready, once GET /ready says so too. A node that was told to join others,
- * but is alone in a cluster of its own, is not ready until it has met another node.
+ * Prints that the node is ready, once GET /ready says so too. A node that is configured to join
+ * others, but is alone in a cluster of its own, is not ready until it has met another node.
  */
 async function reportReady(server: RunningServer): Promise<void> {
   if (server.apart !== undefined) console.log(`balsa is ${server.apart}`);

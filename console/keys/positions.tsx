@@ -16,7 +16,7 @@ interface Place {
 
 /** The members of a geo set by longitude and latitude, on a plain grid. */
 export function Positions({ name, db }: { readonly name: Bytes; readonly db: number }) {
-  const [places, setPlaces] = useState<readonly Place[]>([]);
+  const [positions, setPlaces] = useState<readonly Place[]>([]);
   const [error, setError] = useState("");
   useEffect(() => {
     void (async () => {
@@ -35,9 +35,9 @@ export function Positions({ name, db }: { readonly name: Bytes; readonly db: num
     })().catch((failure) => setError(messageOf(failure)));
   }, [name, db]);
   if (error !== "") return <Pending error={error} />;
-  if (places.length === 0) return null;
-  const longitudes = places.map(({ longitude }) => longitude);
-  const latitudes = places.map(({ latitude }) => latitude);
+  if (positions.length === 0) return null;
+  const longitudes = positions.map(({ longitude }) => longitude);
+  const latitudes = positions.map(({ latitude }) => latitude);
   const span = Math.max(
     Math.max(...longitudes) - Math.min(...longitudes),
     2 * (Math.max(...latitudes) - Math.min(...latitudes)),
@@ -49,7 +49,7 @@ export function Positions({ name, db }: { readonly name: Bytes; readonly db: num
   const y = (latitude: number) => (top - latitude) / span * 800;
   const lines = [100, 200, 300, 400, 500, 600, 700];
   return (
-    <svg viewBox="0 0 800 400" class="map" role="img" aria-label={`${places.length} positions`}>
+    <svg viewBox="0 0 800 400" class="map" role="img" aria-label={`${positions.length} positions`}>
       {lines.map((at) => (
         <g key={at}>
           <line x1={at} y1="0" x2={at} y2="400" />
@@ -58,13 +58,13 @@ export function Positions({ name, db }: { readonly name: Bytes; readonly db: num
           {at < 400 && <text x="3" y={at - 3}>{(top - at / 800 * span).toFixed(3)}°</text>}
         </g>
       ))}
-      {places.map(({ member, longitude, latitude }) => (
+      {positions.map(({ member, longitude, latitude }) => (
         <g key={member}>
           <circle cx={x(longitude)} cy={y(latitude)} r="5">
             <title>{`${shown(member)}: ${longitude.toFixed(5)}, ${latitude.toFixed(5)}`}</title>
           </circle>
-          {places.length <= NAMED_MAX && (
-            <text class="place" x={x(longitude) + 9} y={y(latitude) + 4}>
+          {positions.length <= NAMED_MAX && (
+            <text class="position" x={x(longitude) + 9} y={y(latitude) + 4}>
               {shown(member).slice(0, 30)}
             </text>
           )}

@@ -5,11 +5,11 @@ import { Status } from "../reply.ts";
 import { patternOf } from "../restore_command.ts";
 import { pipeline, run, runAll } from "../server.ts";
 
-/** A search pauses at so many keys; "More" goes on from there. */
+/** A search pauses at this many keys; "More" continues from there. */
 const KEYS_AT_ONCE = 500;
 /** The page keeps no more keys of one search. */
 const KEYS_MAX = 20_000;
-/** So many names are looked at by a request, which takes the node some milliseconds. */
+/** This many names are looked at by a request, which takes the node some milliseconds. */
 const COUNT = 20_000;
 /** The page shows what was found some times a second. */
 const SHOW_MS = 150;
@@ -147,7 +147,7 @@ export interface Level {
   readonly isWhole: boolean;
 }
 
-/** Reads the first `count` folders and keys behind a prefix, and nothing that is in the folders. */
+/** Reads the first `count` folders and keys after a prefix, and nothing that is in the folders. */
 export async function levelBelow(db: number, prefix: Bytes, count: number): Promise<Level> {
   const words = ["MATCH", `${patternOf(prefix)}*`, "DELIMITER", ":", "COUNT", `${count}`];
   const entries: Bytes[] = [];
@@ -176,7 +176,7 @@ export async function countsOf(
   return replies.map(([cursor, names]) => cursor === "0" ? names.length : undefined);
 }
 
-/** An error of a search in words that tell what to do. */
+/** An error of a search in words that say what to do. */
 export function explained(error: string): string {
   return error.startsWith("This user may not run")
     ? "This user may not list keys. Type the whole name of one."

@@ -12,7 +12,7 @@ import { decodeMessagePack } from "./message_pack.ts";
 import { useContent } from "./use_content.ts";
 import { ValueEditor } from "./value_editor.tsx";
 
-/** So much of a value is shown. A longer one cannot be edited. */
+/** This much of a value is shown. A longer one cannot be edited. */
 const SHOWN_BYTES = 256 * 1024;
 const BITS_SHOWN = 1024;
 const HEX_BYTES_SHOWN = 16 * 1024;

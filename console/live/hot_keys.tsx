@@ -43,7 +43,7 @@ export function HotKeys() {
               format={size}
             />
           </div>
-          <p class="dim note">HOTKEYS does not tell databases apart. Links lead to database 0.</p>
+          <p class="dim note">HOTKEYS does not distinguish databases. Links lead to database 0.</p>
         </>
       )}
     </>

@@ -64,7 +64,7 @@ export function latenciesBetween(
 }
 
 function difference(earlier: Counters | undefined, later: Counters): Counters {
-  // A restart or CONFIG RESETSTAT begins the counters anew.
+  // A restart or CONFIG RESETSTAT resets the counters.
   const isReset = earlier === undefined ||
     [...earlier.buckets].some(([bound, calls]) => calls > (later.buckets.get(bound) ?? 0));
   if (isReset) return later;

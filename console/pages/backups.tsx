@@ -75,8 +75,8 @@ function Continuous(
           <>
             <p>
               <span class="pill warn">none</span>{" "}
-              Start each node with a place for backups: then the leader writes one every second, and
-              any moment can be restored.
+              Start each node with a location for backups: then the leader writes one every second,
+              and any moment can be restored.
             </p>
             <pre class="value"><code>balsa serve … --backup-to file:///mnt/backups/balsa</code></pre>
           </>

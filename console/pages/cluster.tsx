@@ -125,7 +125,7 @@ function Alone({ address }: { readonly address: string }) {
   );
 }
 
-/** The nodes in a circle. The leader has a ring, and lines tell who is connected. */
+/** The nodes in a circle. The leader has a ring, and lines show who is connected. */
 function Picture(
   { status: { members, leader, term, nodeId }, isStale }: {
     readonly status: Status;
@@ -134,14 +134,14 @@ function Picture(
 ) {
   const angle = (i: number) => 2 * Math.PI * i / members.length - Math.PI / 2;
   const radius = members.length === 1 ? 0 : 110;
-  const places = members.map((member, i) => ({
+  const positions = members.map((member, i) => ({
     member,
     x: 200 + radius * 1.35 * Math.cos(angle(i)),
     y: 160 + radius * Math.sin(angle(i)),
   }));
-  const top = Math.min(...places.map(({ y }) => y)) - 45;
-  const height = Math.max(...places.map(({ y }) => y)) + 65 - top;
-  const own = places.find(({ member }) => member.id === nodeId);
+  const top = Math.min(...positions.map(({ y }) => y)) - 45;
+  const height = Math.max(...positions.map(({ y }) => y)) + 65 - top;
+  const own = positions.find(({ member }) => member.id === nodeId);
   const summary = isStale
     ? "The state is unknown"
     : leader === 0
@@ -154,7 +154,7 @@ function Picture(
       role="img"
       aria-label={`${summary}${isStale ? "" : `, term ${term}`}`}
     >
-      {places.map(({ member, x, y }) =>
+      {positions.map(({ member, x, y }) =>
         own !== undefined && !isStale && member.id !== nodeId && (
           <line
             key={member.id}
@@ -171,7 +171,7 @@ function Picture(
           {leader === 0 ? "electing" : `term ${term}`}
         </text>
       )}
-      {places.map(({ member, x, y }) => (
+      {positions.map(({ member, x, y }) => (
         <g
           key={member.id}
           transform={`translate(${x} ${y})`}
@@ -312,7 +312,7 @@ function Members(
                   {row === undefined ? "–" : size(row.dataBytes)}
                 </td>
                 <td class="number" data-label="Free disk">
-                  {/* Releases that tell no free space give 0. */}
+                  {/* Releases that report no free space give 0. */}
                   {row === undefined || row.freeBytes === 0 ? "–" : size(row.freeBytes)}
                 </td>
                 <td data-label="Version">{member.release ?? "–"}</td>

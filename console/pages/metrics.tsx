@@ -8,13 +8,13 @@ const SPANS = [["5 min", 5], ["15 min", 15], ["1 h", 60]] as const;
 const STEP_MS = 2000;
 const ALL = 0;
 
-type Figure = (row: Row) => number | null;
+type Measure = (row: Row) => number | null;
 
 interface Metric extends Pick<ChartProps, "title" | "format" | "top" | "steps"> {
   /** The line of each node when all are shown. */
-  readonly total: Figure;
+  readonly total: Measure;
   /** The lines of a single node; by default, the total. */
-  readonly parts?: readonly (readonly [label: string, figure: Figure])[];
+  readonly parts?: readonly (readonly [label: string, measure: Measure])[];
 }
 
 const COUNTS = { format: count, steps: WHOLE_STEPS };
@@ -102,10 +102,10 @@ function Charts(
     // A row may fall just beside its step.
     return [id, steps.map((step) => byStep.get(step) ?? byStep.get(step - 1))];
   }));
-  const line = (id: number, label: string, figure: Figure) => {
+  const line = (id: number, label: string, measure: Measure) => {
     const row = latest(history, id);
-    const values = aligned.get(id)!.map((each) => each === undefined ? null : figure(each));
-    return { label, values, current: row && figure(row) };
+    const values = aligned.get(id)!.map((each) => each === undefined ? null : measure(each));
+    return { label, values, current: row && measure(row) };
   };
   return (
     <div class="charts">

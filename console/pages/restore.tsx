@@ -181,14 +181,14 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
   );
 }
 
-/** A command to copy. It runs on any machine that reaches the place and this node. */
+/** A command to copy. It runs on any machine that reaches the backup location and this node. */
 function Command({ text }: { readonly text: string }) {
   return (
     <details>
       <summary>Restore from the command line instead</summary>
       <p class="dim">
-        It spares this node the work. The machine must reach the place of the backup and have room
-        for all data. Keys that exist are overwritten.
+        It spares this node the work. The machine must reach the location of the backup and have
+        space for all data. Keys that exist are overwritten.
       </p>
       <Copyable text={text} />
     </details>

@@ -7,6 +7,9 @@ export interface Logger {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** Drops lines below this level from now on; none: all lines. Absent if another part decides on the level. */
+  /**
+   * Drops lines below this level from now on; none: all lines. Absent if another part decides on
+   * the level.
+   */
   setLevel?(level: "debug" | "info" | "warn" | "error" | "none"): void;
 }

@@ -14,7 +14,7 @@ interface Line {
   seenMs: number;
   pauseMs: number;
   /** How often the line occurred since it was last logged. */
-  untold: number;
+  unlogged: number;
 }
 
 /**
@@ -33,7 +33,7 @@ export class RepeatedLines {
   }
 
   /** `key` identifies the subject of the line, if `fields` holds more than that. */
-  tell(
+  log(
     level: "info" | "warn",
     message: string,
     fields: LogFields,
@@ -44,14 +44,14 @@ export class RepeatedLines {
     const line = this.#lines.get(name);
     const isNews = line === undefined || nowMs - line.seenMs >= GONE_MS;
     if (!isNews && nowMs - line.reportedMs < line.pauseMs) {
-      line.untold++;
+      line.unlogged++;
       line.seenMs = nowMs;
       return;
     }
     this.#lines.delete(name);
     const pauseMs = isNews ? PAUSE_MS_MIN : Math.min(line.pauseMs * PAUSE_GROWTH, PAUSE_MS_MAX);
-    this.#lines.set(name, { reportedMs: nowMs, seenMs: nowMs, pauseMs, untold: 0 });
+    this.#lines.set(name, { reportedMs: nowMs, seenMs: nowMs, pauseMs, unlogged: 0 });
     if (this.#lines.size > LINES_MAX) this.#lines.delete(this.#lines.keys().next().value!);
-    this.#logger[level](message, isNews ? fields : { ...fields, times: line.untold + 1 });
+    this.#logger[level](message, isNews ? fields : { ...fields, times: line.unlogged + 1 });
   }
 }

@@ -30,7 +30,9 @@ interface CommandBase {
   readonly keysAndFlags?: (argv: readonly Bytes[]) => readonly FoundKey[];
   /** Whether a request changes keys that it does not name, so that its user needs `allkeys`. */
   readonly needsAllKeys?: (argv: readonly Bytes[]) => boolean;
-  /** Redis's DENYOOM: the command adds data, so it is rejected above maxmemory or on a full disk. */
+  /**
+   * Redis's DENYOOM: the command adds data, so it is rejected above maxmemory or on a full disk.
+   */
   readonly denyOom?: boolean;
   /** Whether it counts as a write where writes are paused or rejected. Default: by `path`. */
   readonly countsAsWrite?: boolean;

@@ -65,7 +65,7 @@ export class DataContext {
   exactNowMs = 0;
   /**
    * The answer of TIME for reads, in Unix microseconds: a leader that follows a step of its clock
-   * tells so before its log does. Writes leave it undefined.
+   * reports it before its log does. Writes leave it undefined.
    */
   readWallUs: number | undefined;
   /** The offsets that turn log time into the time of day. */
@@ -118,7 +118,7 @@ export class DataContext {
   isFromSource = false;
   /** Whether the present command has met a key or field that has expired and is not deleted yet. */
   hasSeenExpired = false;
-  /** Is told of the effects of commands, while replicas that speak Redis's protocol follow. */
+  /** Called with the effects of commands, while replicas that speak Redis's protocol follow. */
   effects: EffectsView | undefined;
   /** Whether there was no space for more data when the client called the running script. */
   isFull = false;
@@ -277,7 +277,7 @@ export class DataContext {
       const use = this.ops.usage?.use;
       if (use?.isReported) use.read(key);
     }
-    return this.#told(
+    return this.#counted(
       db,
       key,
       this.noTouch ? this.ops.findWithoutUse(db, key) : this.ops.find(db, key),
@@ -286,13 +286,13 @@ export class DataContext {
 
   /** `find` without updating the key's last use. */
   findWithoutUse(key: Bytes): KeyRecord | undefined {
-    return this.#told(this.db, key, this.ops.findWithoutUse(this.db, key));
+    return this.#counted(this.db, key, this.ops.findWithoutUse(this.db, key));
   }
 
   /**
    * Returns the record unless it has expired. Counts reads, and sends an event for a missing key.
    */
-  #told(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
+  #counted(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     const found = this.#living(record);
     if (!this.isLocal) return found;
     if (found !== undefined) {

@@ -37,7 +37,7 @@ export function matchesAll(pattern: Bytes): boolean {
 export interface GlobLiterals {
   /** What it begins with. */
   readonly prefix: Bytes;
-  /** The longest part that is somewhere behind that; "" if there is none. */
+  /** The longest part that is somewhere after that; "" if there is none. */
   readonly part: Bytes;
   /** Whether the pattern has no wildcards, so that only `prefix` itself matches. */
   readonly isWhole: boolean;

@@ -126,7 +126,7 @@ export interface NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply>;
-  /** PSYNC id offset, or SYNC without a place: the client gets all data and then each change. */
+  /** PSYNC id offset, or SYNC without a position: the client gets all data and then each change. */
   replicate(client: ClientView, place?: readonly [id: Bytes, offset: number]): void;
   /** REPLCONF name value … */
   configureReplica(client: ClientView, words: readonly Bytes[]): void;

@@ -1,7 +1,9 @@
 import { ErrorReply } from "../resp/reply.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 
-/** The parameter that overrides the limit for the memory of a command; 0: by the smallest member. */
+/**
+ * The parameter that overrides the limit for the memory of a command; 0: by the smallest member.
+ */
 export const COMMAND_MEMORY = "command-memory-limit";
 /** The limit in effect, among the replicated settings. The leader sets it, and no client can. */
 export const COMMAND_MEMORY_IN_EFFECT = "\0command-memory-limit";

@@ -23,7 +23,7 @@ export function sampleCount(text: Bytes): number | ErrorReply {
 
 /**
  * Returns `count` distinct names, or all if there are fewer. A negative count gives `-count` names
- * that may repeat. `draw` returns so many random ones of the `size` names, `all` lists them.
+ * that may repeat. `draw` returns this many random ones of the `size` names, `all` lists them.
  */
 export function takeSample(
   count: number,

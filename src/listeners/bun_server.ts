@@ -121,7 +121,7 @@ class BunClient implements ClientSocket {
       this.#waiting.shift();
     }
     if (this.#isEnding) this.#endSide();
-    else this.#tell("drain");
+    else this.#emit("drain");
   }
 
   end(): void {
@@ -133,19 +133,19 @@ class BunClient implements ClientSocket {
   #endSide(): void {
     if (this.#hasEnded) this.#socket.close();
     else this.#socket.shutdown();
-    this.#tell("finish");
+    this.#emit("finish");
   }
 
   /** The client has closed its side. */
   ended(): void {
     this.#hasEnded = true;
-    this.#tell("end");
+    this.#emit("end");
     // Both sides are closed.
     if (this.#isEnding && this.writableLength === 0) this.destroy();
   }
 
   failed(error: unknown): void {
-    this.#tell("error", error);
+    this.#emit("error", error);
   }
 
   closed(): void {
@@ -153,7 +153,7 @@ class BunClient implements ClientSocket {
     this.#isClosed = true;
     this.#waiting = [];
     this.writableLength = 0;
-    this.#tell("close");
+    this.#emit("close");
   }
 
   destroy(): void {
@@ -168,7 +168,7 @@ class BunClient implements ClientSocket {
     if (!this.#isClosed) this.#socket.resume();
   }
 
-  #tell(event: string, value?: unknown): void {
+  #emit(event: string, value?: unknown): void {
     for (const listener of this.#listeners[event] ?? []) listener(value);
   }
 }

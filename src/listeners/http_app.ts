@@ -252,7 +252,7 @@ class HttpListener {
     return this.#refusal(access, ["select", `${db}`]);
   }
 
-  /** Returns what the headers tell. A client's next request mostly has the same headers. */
+  /** Returns what the headers report. A client's next request mostly has the same headers. */
   #parsedHeaders(headers: HttpRequest["headers"]): ParsedHeaders {
     const { clusterId } = this.#executor.state();
     const readLevel = this.#executor.readLevel();
@@ -351,7 +351,7 @@ class HttpListener {
     return new HttpResponse(200, lines, body);
   }
 
-  /** Reports what can be restored from the place of the continuous backup. */
+  /** Reports what can be restored from the location of the continuous backup. */
   async #backups(access: Access): Promise<HttpResponse> {
     const refused = this.#backupRefusal(access);
     if (refused !== undefined) return this.responses.reply(refused, "json");

@@ -21,7 +21,7 @@ export function textOf(part: OutputPart): Bytes {
   return typeof part === "string" ? part : encodeReply(part.reply, part.protocol);
 }
 
-/** Writes parts of so many `bytes` in all. Those of long output are copied only once. */
+/** Writes parts of this many `bytes` in all. Those of long output are copied only once. */
 export function writeParts(
   socket: ClientSocket,
   parts: readonly OutputPart[],

@@ -172,7 +172,7 @@ function isStranger(socket: TLSSocket): boolean {
   return !socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length > 0;
 }
 
-/** New connections get this certificate; those that are open go on. */
+/** New connections get this certificate; those that are open continue. */
 export function renewCertificate(server: StreamServer, { cert, key, ca }: TlsMaterial): void {
   (server as TlsServer).setSecureContext({ cert, key, ca });
 }

@@ -42,7 +42,7 @@ export interface NodeCoreOptions {
   readonly storage: NodeStorage;
   readonly outside: Outside;
   readonly fatal: (error: unknown) => void;
-  readonly beginAnew?: ClusterNodeOptions["beginAnew"];
+  readonly restartToJoin?: ClusterNodeOptions["restartToJoin"];
   readonly raft?: Partial<RaftOptions>;
   /** Size of the log at which purging begins. */
   readonly logBytesMax?: number;
@@ -84,7 +84,7 @@ export class NodeCore {
 
   constructor(options: NodeCoreOptions) {
     this.#options = options;
-    const { logger, storage, outside, fatal, beginAnew = () => {} } = options;
+    const { logger, storage, outside, fatal, restartToJoin = () => {} } = options;
     const { disk, directory } = storage;
     this.#preferred = options.config.preferLeader ? new PreferredLeader(logger) : undefined;
     this.#guard = new DiskGuard({
@@ -101,7 +101,7 @@ export class NodeCore {
     this.services = new OptionalServices(logger);
     const withHealth = (status: ClusterStatus) => this.#health?.complete(status) ?? status;
     const backupHold = () => this.#backupHold();
-    this.cluster = new ClusterNode({ ...options, purger, beginAnew, withHealth, backupHold });
+    this.cluster = new ClusterNode({ ...options, purger, restartToJoin, withHealth, backupHold });
     this.backup = this.#makeBackup();
     this.#housekeeper = new Housekeeper({
       storage,
@@ -115,7 +115,7 @@ export class NodeCore {
       },
       fatal,
       onStep: () => this.server?.stateWritten(),
-      onRest: () => outside.rest?.(),
+      onIdle: () => outside.rest?.(),
     });
   }
 

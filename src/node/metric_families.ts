@@ -72,8 +72,8 @@ function byPeer(
 ): (sources: MetricSources) => readonly Sample[] {
   return ({ cluster }) =>
     cluster.members.flatMap((member) => {
-      const figure = member.id === cluster.nodeId ? undefined : value(member);
-      return figure === undefined ? [] : [{ labels: { peer: member.id }, value: figure }];
+      const measured = member.id === cluster.nodeId ? undefined : value(member);
+      return measured === undefined ? [] : [{ labels: { peer: member.id }, value: measured }];
     });
 }
 

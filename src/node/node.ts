@@ -149,7 +149,7 @@ export class Node implements RunningServer {
     this.ready.then(() => this.#settings.reportOverridden(), () => {});
     this.stopped.catch(() => {});
     const fatal = (error: unknown) => this.#fatal(error);
-    const beginAnew = (addresses: readonly string[]) => {
+    const restartToJoin = (addresses: readonly string[]) => {
       this.joins = addresses;
       this.#server?.beginStop();
       void this.stop();
@@ -170,7 +170,7 @@ export class Node implements RunningServer {
       const isLong = clock.monotonicMs() - this.#tickedMs > HEAVY_ENTRY_MS;
       if (isLong && memory.isWriting) memory.onLarge();
     };
-    const around = { onWork, outside, fatal, beginAnew, backups, certificate, consolePorts };
+    const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, ...around });
   }
 

@@ -46,8 +46,8 @@ const ROUND_TRIPS_PER_TRANSFER = 5;
 
 /** Sends heartbeats when due, steps down without a quorum, and ends a transfer that timed out. */
 export function tickLeader(state: RaftState, leading: Leadership, isStall: boolean): void {
-  const { nowMs, options, patienceMs } = state;
-  leading.patienceMs = patienceMs;
+  const { nowMs, options, baseTimeoutMs } = state;
+  leading.baseTimeoutMs = baseTimeoutMs;
   if (isStall) leading.graceUntilMs = nowMs + options.heartbeatMs + state.delayMs;
   const isGrace = nowMs < leading.graceUntilMs;
   if (options.checkQuorum && !isGrace && !leading.quorumActive(nowMs)) {
@@ -55,7 +55,7 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
     return;
   }
   if (leading.transferTarget !== 0) {
-    const limitMs = Math.max(patienceMs, ROUND_TRIPS_PER_TRANSFER * state.farthestMs);
+    const limitMs = Math.max(baseTimeoutMs, ROUND_TRIPS_PER_TRANSFER * state.farthestMs);
     if (nowMs - leading.transferStartMs >= limitMs) {
       leading.transferTarget = 0;
       // Proposals were refused for as long.
@@ -267,7 +267,9 @@ export function snapshotReported(
   assert(state.leading === leading, "only a leader sends snapshots");
 }
 
-/** A learner says that another node feeds it, and how far it is. Voters must be fed by the leader. */
+/**
+ * A learner says that another node feeds it, and how far it is. Voters must be fed by the leader.
+ */
 export function fedReported(
   state: RaftState,
   leading: Leadership,

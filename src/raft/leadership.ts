@@ -23,7 +23,7 @@ export class Leadership {
   uncommittedBytes = 0;
   heartbeatSentMs: number;
   /** A peer that is silent for this long counts as lost. */
-  patienceMs: number;
+  baseTimeoutMs: number;
   /** For how long voters refuse their votes after a round, at least. It never grows in a term. */
   leaseTimeoutMs: number;
   /** Until then, silent peers are not taken for lost: this process itself had stalled. */
@@ -44,7 +44,7 @@ export class Leadership {
     this.#options = options;
     this.termStartIndex = termStartIndex;
     this.heartbeatSentMs = nowMs;
-    this.patienceMs = options.electionTimeoutMs;
+    this.baseTimeoutMs = options.electionTimeoutMs;
     this.leaseTimeoutMs = options.electionTimeoutMs;
     this.self = new Progress(options.id, termStartIndex, nowMs, options);
     this.self.becomeReplicate();
@@ -96,11 +96,12 @@ export class Leadership {
   /** Whether a quorum was heard from not too long ago. */
   quorumActive(nowMs: number): boolean {
     this.self.heardMs = nowMs;
-    return this.#quorum("heardMs") > nowMs - (this.#options.quorumPatience ?? 1) * this.patienceMs;
+    return this.#quorum("heardMs") >
+      nowMs - (this.#options.quorumTimeouts ?? 1) * this.baseTimeoutMs;
   }
 
   isActive(peer: Progress, nowMs: number): boolean {
-    return peer.heardMs > nowMs - this.patienceMs;
+    return peer.heardMs > nowMs - this.baseTimeoutMs;
   }
 
   beginRound(nowMs: number): void {

@@ -193,14 +193,14 @@ export class RaftState {
    * How long this node waits for others. Leases and the refusal of votes rely on the same time on
    * all nodes, so they keep to that of the options.
    */
-  get patienceMs(): number {
+  get baseTimeoutMs(): number {
     return Math.max(this.options.electionTimeoutMs, ROUND_TRIPS_PER_TIMEOUT * this.delayMs);
   }
 
   /** How long the election timer runs. It follows the delay also while it runs. */
   get timeoutMs(): number {
-    const { patienceMs } = this;
-    return Math.min(patienceMs + this.#jitter * patienceMs, this.#lostTimeoutMs);
+    const { baseTimeoutMs } = this;
+    return Math.min(baseTimeoutMs + this.#jitter * baseTimeoutMs, this.#lostTimeoutMs);
   }
 
   resetTimer(): void {

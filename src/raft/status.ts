@@ -35,7 +35,7 @@ export function statusOf(state: RaftState): RaftStatus {
     peers: leading === undefined ? [] : peersOf(state, leading),
     leaseValid: leading !== undefined && log.commit >= leading.termStartIndex &&
       leading.leaseValid(state.nowMs),
-    patienceMs: state.patienceMs,
+    baseTimeoutMs: state.baseTimeoutMs,
     isSticky: state.isSticky(),
     contactMs: state.contactMs,
     round: leading?.rounds.last ?? 0,

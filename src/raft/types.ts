@@ -269,7 +269,7 @@ export interface RaftOptions {
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
   /** After how many election timeouts without a quorum a leader steps down; 1 unless given. */
-  readonly quorumPatience?: number;
+  readonly quorumTimeouts?: number;
   /** Random numbers in [0, 1) for the election timeout. The same seed gives the same numbers. */
   random(): number;
 }
@@ -314,7 +314,7 @@ export interface RaftStatus {
   /** Whether the leader held its lease at the last tick, so that no other leader could exist. */
   readonly leaseValid: boolean;
   /** The shortest election timeout of this node: that of its options, or longer for long delays. */
-  readonly patienceMs: number;
+  readonly baseTimeoutMs: number;
   /** Whether the node ignored vote requests at the last tick. Leases rely on that. */
   readonly isSticky: boolean;
   /** When the leader was last heard from, on the clock of `tick`; -Infinity: never. */

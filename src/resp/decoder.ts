@@ -146,7 +146,7 @@ export class RequestDecoder {
     return undefined;
   }
 
-  /** Reads a line with a number behind a sign. Returns -1 for any other, or an incomplete one. */
+  /** Reads a line with a number after a sign. Returns -1 for any other, or an incomplete one. */
   #readHeader(buffer: Buffer, sign: number): number {
     let at = this.#at;
     if (buffer[at] !== sign) return -1;

@@ -122,7 +122,7 @@ function writeItems(
   return at;
 }
 
-/** Whether the items are sure to take more than so many bytes. */
+/** Whether the items are sure to take more than this many bytes. */
 function isLonger(items: readonly Reply[], bytes: number): boolean {
   let left = bytes - items.length * REPLY_BYTES_MIN;
   for (let i = 0; i < items.length && left >= 0; i++) {

@@ -26,14 +26,14 @@ export interface TlsConfig {
 /** The files for TLS with a server that is followed; "" without one. */
 export type SourceTls = Pick<TlsConfig, "certFile" | "keyFile" | "caFile">;
 
-/** Keeps backups of so many periods. */
+/** Keeps backups of this many periods. */
 export interface KeepRule {
   readonly count: number;
   readonly periodMs: number;
 }
 
 /** Where backups are, and how to read and write them. */
-export interface BackupPlace {
+export interface BackupLocation {
   /** `file:///directory` or `s3://bucket/prefix`. */
   readonly url: string;
   /** Keys of 32 bytes. The first encrypts new backups, and each decrypts. */
@@ -47,7 +47,7 @@ export interface BackupPlace {
 }
 
 /** Continuous backups of a cluster. */
-export interface BackupConfig extends BackupPlace {
+export interface BackupConfig extends BackupLocation {
   readonly keep: readonly KeepRule[];
   /** The time between two snapshots. */
   readonly snapshotEveryMs: number;

@@ -9,10 +9,10 @@ export const NOT_STARTED = new ErrorReply("LOADING This node has not joined its 
 
 // The command was not carried out, and never will be:
 export const DISK_FULL = new ErrorReply(
-  "MISCONF The disk is full: until there is room, only reads are served and what frees some.",
+  "MISCONF The disk is full: only reads and deletions are accepted until space is freed.",
 );
 export const NO_SPACE_FOR_IT = new ErrorReply(
-  "MISCONF The disk has no room for a command of this size.",
+  "MISCONF The disk has no space for a command of this size.",
 );
 export const TOO_LARGE = err(
   `command exceeds the limit of ${COMMAND_BYTES_MAX} bytes`,

@@ -32,7 +32,7 @@ export interface HousekeeperOptions {
   /** Called after each step of writing to state.db. */
   readonly onStep: () => void;
   /** Called when keys have hardly been used for 40 seconds, or since the start. */
-  readonly onRest: () => void;
+  readonly onIdle: () => void;
 }
 
 /** Background work: writes changes to state.db, and purges the log that state.db covers. */
@@ -76,11 +76,11 @@ export class Housekeeper {
       });
     }
     this.#scan.tick();
-    this.#restWhenQuiet(nowMs);
+    this.#releaseWhenIdle(nowMs);
     if (this.#timer === undefined && this.#options.storage.ops.flushWaitMs() === 0) this.#plan(0);
   }
 
-  #restWhenQuiet(ms: number): void {
+  #releaseWhenIdle(ms: number): void {
     const last = this.#look;
     if (ms - last.ms < QUIET_MS) return;
     const { log, ops } = this.#options.storage;
@@ -89,7 +89,7 @@ export class Housekeeper {
     this.#quietPeriods = this.#look.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
     if (this.#quietPeriods !== GIVE_BACK_AFTER) return;
     ops.shrinkMemory();
-    this.#options.onRest();
+    this.#options.onIdle();
   }
 
   stop(): void {

@@ -46,7 +46,7 @@ export class Limits {
   password: Bytes = "";
   /** Has no effect; dashboards show it. */
   hz = 0;
-  /** Writes need so many other nodes; 0: no limit. */
+  /** Writes need this many other nodes; 0: no limit. */
   replicasMin = 0;
   /** Limit for the buffers of all clients together; 0: none. */
   clientBytesMax = 0;

@@ -404,7 +404,7 @@ export class Server {
     return true;
   }
 
-  /** Some data was written to state.db: commands that were held back may go on. */
+  /** Some data was written to state.db: commands that were held back may continue. */
   stateWritten(): void {
     if (this.#writes.hasUnsent) this.#turns.schedule();
   }

@@ -75,7 +75,7 @@ export interface TransactionsOptions {
 
 /**
  * MULTI, EXEC and WATCH. The session holds the queue. EXEC is one command of the log, or one read.
- * Its local commands run in their places among the others, on this node alone.
+ * Its local commands run in their positions among the others, on this node alone.
  */
 export class Transactions {
   readonly watchers: Watchers;
@@ -338,7 +338,7 @@ class TransactionRun {
     this.#session.onGiveUp = undefined;
   }
 
-  /** Leaves out what concerns the session if its client is gone, or was told of a failure. */
+  /** Leaves out what concerns the session if its client is gone, or was notified of a failure. */
   #runLocal(command: LocalCommand, argv: readonly Bytes[]): Reply | Promise<Reply> {
     if (this.#isGivenUp || this.#session.closed) return OK;
     const { answers, node, monitor } = this.#options;

@@ -251,7 +251,7 @@ export class Acceptance {
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
     // Between regions, an election timeout is at least three round trips.
-    const electionMs = Math.max(world.patienceMs, 6 * world.time.distanceMs);
+    const electionMs = Math.max(world.baseTimeoutMs, 6 * world.time.distanceMs);
     const isSoonOver = requestTimeoutMs > electionMs * ELECTION_TIMEOUTS;
     if (leader === undefined || others.length < 2 || !isSoonOver) return true;
     const reads = this.#readFrom(others);

@@ -89,7 +89,7 @@ export class Process {
     if (!this.isBlocked) this.#blockedSinceMs = this.#options.scheduler.nowMs;
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
     this.longestStopMs = Math.max(this.longestStopMs, this.#blockedUntilMs - this.#blockedSinceMs);
-    this.#options.scheduler.at(this.#blockedUntilMs, () => this.#goOn());
+    this.#options.scheduler.at(this.#blockedUntilMs, () => this.#proceed());
   }
 
   /** The machine sleeps: the process and the system's monotonic clock stand still. */
@@ -105,7 +105,7 @@ export class Process {
     this.#suspendedMs = this.#sleptMs;
     this.#wakesMs = 0;
     this.#blockedUntilMs = 0;
-    this.#goOn();
+    this.#proceed();
   }
 
   /** Runs something in the process: now, or when it runs again. */
@@ -146,12 +146,12 @@ export class Process {
   }
 
   /** Runs one waiting event at a time: the world checks the node after each. */
-  #goOn(): void {
+  #proceed(): void {
     if (!this.isAlive || this.isBlocked) return;
     const next = this.#waiting.shift() ?? this.#waitingTimers.shift();
     if (next === undefined) return;
     this.#run(next);
-    this.#options.scheduler.after(0, () => this.#goOn());
+    this.#options.scheduler.after(0, () => this.#proceed());
   }
 
   /** How long the machine has been suspended so far. */

@@ -254,7 +254,7 @@ class Simulation {
     for (const client of this.#clients) client.stop();
     // A cluster that is not founded yet needs time for its requests, which may wait for long.
     const foundedMs = nowMs + (this.#truth.commit === 0 ? CONVERGE_MS : 0);
-    const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.patienceMs;
+    const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
     const hasLeader = await this.#runUntil(() => this.#leader() !== undefined, leaderByMs);
     if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
     const convergedByMs = this.#scheduler.nowMs + CONVERGE_MS;

@@ -84,8 +84,8 @@ export function watch(
     knownBy: (other) => world.knows.get(other) ?? 0,
   });
   function inherited(): void {
-    const { time: { told }, leadership: { isLeader, term } } = server;
-    if (isLeader && told !== undefined) world.time.inherited(term, told.guessedIn);
+    const { time: { reported }, leadership: { isLeader, term } } = server;
+    if (isLeader && reported !== undefined) world.time.inherited(term, reported.guessedIn);
   }
   const applied = server.time.applied.bind(server.time);
   server.time.applied = (leadership, exactMs) => {

@@ -83,8 +83,8 @@ export class World {
   }
 
   /** The longest of the nodes' shortest election timeouts, which follow their recent delays. */
-  get patienceMs(): number {
-    const each = this.nodes.map(({ server }) => server?.driver.raft.status().patienceMs ?? 0);
+  get baseTimeoutMs(): number {
+    const each = this.nodes.map(({ server }) => server?.driver.raft.status().baseTimeoutMs ?? 0);
     return Math.max(this.electionTimeoutMs, ...each);
   }
 

@@ -1,6 +1,6 @@
 /**
  * Thrown when the log is damaged: a row is torn, corrupt, missing or from another log. The one-line
- * message names the file and the indexes and tells the operator what to do. The node must stop.
+ * message names the file and the indexes and gives the remedy. The node must stop.
  */
 export class LogCorruptError extends Error {
   override name = "LogCorruptError";

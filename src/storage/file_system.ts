@@ -10,7 +10,10 @@ const USUAL_BLOCK_BYTES = 4096;
 /** The type of FUSE file systems on Linux, which include virtiofs. */
 const FUSE_TYPE = 0x65735546;
 
-/** The fields of `statfs` that give the space. Older runtimes lack `frsize`, and Deno sets it to `bsize`. */
+/**
+ * The fields of `statfs` that give the space. Older runtimes lack `frsize`, and Deno sets it to
+ * `bsize`.
+ */
 export interface BlockCounts {
   readonly type: number;
   readonly bsize: number;

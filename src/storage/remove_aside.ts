@@ -11,8 +11,8 @@ const PAUSE_MS = 10;
 
 /**
  * Removes a file of the snapshots' directory. File systems take 100 ms and more for 100 MB, and
- * delay the log's fsyncs as long. So a large file gets another name and becomes shorter in steps. If
- * the process ends before that, its next start removes the rest.
+ * delay the log's fsyncs as long. So a large file gets another name and becomes shorter in steps.
+ * If the process ends before that, its next start removes the rest.
  */
 export function removeAside(disk: Disk, path: string): void {
   const bytes = disk.size(path) ?? 0;

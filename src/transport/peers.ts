@@ -53,7 +53,7 @@ export interface FrameHandler {
 const DIAL_RETRY_MS_MIN = 50;
 const DIAL_RETRY_MS_MAX = 1000;
 /** The node with the lower id lets the other dial first, so that only one connection is made. */
-const DIAL_PATIENCE_MS = 300;
+const DIAL_DELAY_MS = 300;
 const PING_INTERVAL_MS = 2000;
 /**
  * After this many pings in a row without any sign of the peer, its connection is closed. TCP alone
@@ -210,7 +210,7 @@ export class Peers {
 
   #addMember(id: number, address: string): void {
     const member = this.#newMember(id, address);
-    this.#planDial(member, id > this.#options.local().nodeId ? DIAL_PATIENCE_MS : 0);
+    this.#planDial(member, id > this.#options.local().nodeId ? DIAL_DELAY_MS : 0);
   }
 
   #newMember(id: number, address: string): Member {
@@ -258,7 +258,7 @@ export class Peers {
     if (member.foundAt === address) member.foundAt = undefined;
     // The member has dialed this node in the meantime.
     if (member.connection !== undefined) return;
-    if (reason !== "") this.#tell("no connection", { node: member.id, address, reason });
+    if (reason !== "") this.#warn("no connection", { node: member.id, address, reason });
     member.retryMs = Math.min(member.retryMs * 2, DIAL_RETRY_MS_MAX);
     this.#planDial(member, member.retryMs * (0.5 + randomFraction(this.#options.entropy) / 2));
   }
@@ -280,7 +280,7 @@ export class Peers {
       if (this.#stopped || !(isNextTried || isClearNext)) return options.closed(connection, why);
       this.#connections.delete(connection);
       if (isClearNext) {
-        this.#tell("no TLS with a node: going on in clear", { address, reason: why });
+        this.#warn("no TLS with a node: going on in clear", { address, reason: why });
       }
       const secrets = isNextTried ? others : options.secrets;
       this.#dial(address, to, { ...options, secrets }, isClear || isClearNext);
@@ -406,16 +406,16 @@ export class Peers {
   #reportRefused(from: string, node: number, reason: string): void {
     // The peer's port differs each time, so the key leaves it out.
     const key = `${from.replace(/:\d+$/, "")} ${node} ${reason}`;
-    this.#tell("peer refused", { from, node, reason }, key);
+    this.#warn("peer refused", { from, node, reason }, key);
   }
 
   /**
    * Logs a warning, or at the level info what is normal during a bootstrap or a membership change.
    */
-  #tell(message: string, fields: LogFields & { readonly reason: string }, key?: string): void {
+  #warn(message: string, fields: LogFields & { readonly reason: string }, key?: string): void {
     const isNormal = [IN_NO_CLUSTER, SPEAKS_TLS].some((reason) => fields.reason.endsWith(reason));
     const level = isNormal ? "info" : "warn";
-    this.#repeated.tell(level, message, fields, key);
+    this.#repeated.log(level, message, fields, key);
   }
 
   #planPing(): void {

@@ -50,8 +50,8 @@ export function secureNet(
     connect: (to, isClear = false) =>
       isClear ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
     listen: (at, accept, failed, refused = () => {}) => {
-      const door = new Door(certificate, accept, refused);
-      return listenTcp(at, (socket) => door.open(socket, strangersMax), failed);
+      const detector = new TlsDetector(certificate, accept, refused);
+      return listenTcp(at, (socket) => detector.open(socket, strangersMax), failed);
     },
   };
 }
@@ -79,7 +79,7 @@ function connectSecurely({ host, port }: HostPort, certificate: PeerCertificate)
 }
 
 /** Distinguishes TLS connections from plaintext ones by their first byte. */
-class Door {
+class TlsDetector {
   readonly #certificate: () => PeerCertificate;
   readonly #accept: (socket: PeerSocket) => void;
   readonly #refused: (from: string, reason: string) => void;

@@ -15,12 +15,12 @@ test("what is tried again and again is told at once, then ever more seldom, with
   const lines = new RepeatedLines(logger, clock);
   const startMs = clock.nowMs;
   for (let second = 0; second < 30 * 60; second++) {
-    lines.tell("warn", "refused", { node: 2, from: `a:${second}` }, "2");
+    lines.log("warn", "refused", { node: 2, from: `a:${second}` }, "2");
     clock.nowMs += 1000;
   }
-  lines.tell("warn", "refused", { node: 3 }, "3");
+  lines.log("warn", "refused", { node: 3 }, "3");
   clock.nowMs += 2 * MINUTE_MS;
-  lines.tell("warn", "refused", { node: 2 }, "2");
+  lines.log("warn", "refused", { node: 2 }, "2");
   expect(told).toEqual([
     '0 refused {"node":2,"from":"a:0"}',
     '1 refused {"node":2,"from":"a:60","times":60}',

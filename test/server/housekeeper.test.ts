@@ -29,7 +29,7 @@ test("memory is given back once nobody has used keys for some time, and after a 
     purger: { run: () => Promise.resolve(), isTidy: true },
     users: { diskState: () => "ample" },
     onStep: () => {},
-    onRest: () => givenBack.push(nowMs),
+    onIdle: () => givenBack.push(nowMs),
   } as unknown as HousekeeperOptions);
   const run = (toMs: number, use?: () => void) => {
     for (; nowMs < toMs; nowMs += 1000) {

@@ -9,7 +9,7 @@ import {
   NOTHING_APPLIED,
   type RedisOperations,
 } from "../../src/storage/redis_operations.ts";
-import { nameBehind } from "../../src/storage/keys/key_names.ts";
+import { nameAfter } from "../../src/storage/keys/key_names.ts";
 import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import {
   type SqlDatabase,
@@ -351,7 +351,7 @@ class Fuzz {
       ]);
     });
     const prefix = this.#key().slice(0, this.#prng.below(4));
-    const range = { from: this.#chance(0.5) ? prefix : this.#key(), to: nameBehind(prefix) };
+    const range = { from: this.#chance(0.5) ? prefix : this.#key(), to: nameAfter(prefix) };
     const part = this.#key().slice(1, 1 + this.#prng.below(3));
     this.#compare(`names ${JSON.stringify({ ...range, part })}`, (ops) => {
       const keys = allPages(range.from, (from) => ops.names(db, { ...range, from, part, count }));

@@ -2,7 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { quoted } from "../help.ts";
 
-/** Why a user may not run a command: its database, the command, a key or a channel is not allowed. */
+/**
+ * Why a user may not run a command: its database, the command, a key or a channel is not allowed.
+ */
 export interface Denial {
   readonly reason: "database" | "command" | "key" | "channel";
   /** The argument that is not allowed. If there is none, the full name of the command. */

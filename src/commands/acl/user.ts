@@ -88,8 +88,8 @@ export function defaultUser(password: Bytes): User {
 /**
  * Joins the arguments of each selector into one rule, as a selector may span several arguments.
  * Returns the index of an unclosed parenthesis if there is one. Selectors do not nest, so a second
- * opening parenthesis makes the rule invalid. Before `version` 5 of the state machine it starts the
- * selector anew.
+ * opening parenthesis makes the rule invalid. Before `version` 5 of the state machine it resets the
+ * selector.
  */
 export function mergeSelectors(rules: readonly Bytes[], version: number): Bytes[] | number {
   const merged: Bytes[] = [];

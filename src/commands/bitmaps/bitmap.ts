@@ -26,7 +26,7 @@ const BIT_RANGE = err("bit is not an integer or out of range");
 const NOT_A_BIT = err("The bit argument must be 1 or 0.");
 const ONE_SOURCE = err("BITOP NOT must be called with a single source key.");
 const PART_BITS = 8 * PART_BYTES;
-/** The set bits of a long string are counted for so many parts at a time. */
+/** The set bits of a long string are counted for this many parts at a time. */
 const STRETCH_PARTS = 64;
 const BITOP_KEYS: KeyPositions = { first: 2, last: -1, step: 1 };
 

@@ -72,7 +72,8 @@ function atLeast(name: string, secondsOf: (client: ClientView, nowMs: number) =>
 
 /**
  * Parses the options of CLIENT LIST and CLIENT KILL, which are those of Redis and of Valkey. A
- * client must match all; of a repeated option the last one counts. `skipsMe`: the default of SKIPME.
+ * client must match all; of a repeated option the last one counts. `skipsMe`: the default of
+ * SKIPME.
  */
 export function parseClientFilter(
   context: LocalContext,

@@ -50,7 +50,7 @@ export function flagsOf(client: ClientView): string {
   return flags || "N";
 }
 
-/** A name takes about so much memory beside its own bytes. */
+/** A name takes about this much memory in addition to its own bytes. */
 const NAME_BYTES = 64;
 
 /** What a connection takes that does nothing. */

@@ -19,7 +19,7 @@ function latitudeMeters(a: number, b: number): number {
 }
 
 /**
- * Whether two positions are surely more than so many meters apart. The runtime's sine is several
+ * Whether two positions are surely more than this many meters apart. The runtime's sine is several
  * times as fast as the exact one, and the margin is far beyond any difference between the two.
  */
 function isFarOutside(a: Position, b: Position, meters: number): boolean {

@@ -19,7 +19,7 @@ const NO_MEMBER = err("could not decode requested zset member");
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
 const ANY_WITHOUT_COUNT = err("the ANY argument requires COUNT argument");
 
-/** So many vertices take a unit of work to compare with a member. */
+/** This many vertices take a unit of work to compare with a member. */
 const VERTICES_PER_UNIT = 16;
 
 /** How the arguments of a command differ from those of the others. */
@@ -316,7 +316,9 @@ const GEORADIUS_RO: Form = { fixed: "position", stores: undefined };
 const BY_MEMBER: Form = { fixed: "member", stores: "option" };
 const BY_MEMBER_RO: Form = { fixed: "member", stores: undefined };
 
-/** Servers differ in the last digits of distances, and in their choice among equally near members. */
+/**
+ * Servers differ in the last digits of distances, and in their choice among equally near members.
+ */
 function rewriteSearch(argv: readonly Bytes[]): Commands | undefined {
   return hasWord(argv, 2, /^(count|storedist|bypolygon)$/i) ? undefined : [argv];
 }

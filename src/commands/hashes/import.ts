@@ -21,7 +21,9 @@ const TOO_MUCH = err("the fieldsets of a connection may take up to 4 MiB: discar
 const NO_FIELDSET = err("no such fieldset");
 const WRONG_COUNT = err("value count does not match fieldset field count");
 
-/** In the log, the fields stand in place of their fieldset's name: this word, their number, they. */
+/**
+ * In the log, the fields stand in place of their fieldset's name: this word, their number, they.
+ */
 const FIELDS = "\0fields";
 /** … or this word, if there is no such fieldset. */
 const NO_FIELDS = "\0none";

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
-import type { JsonPlace } from "../../storage/json/change.ts";
+import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { areEqual, copyValue, heldBytesOf, type JsonValue } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
@@ -22,7 +22,7 @@ import {
   valueOf,
   wrongType,
 } from "./documents.ts";
-import { placeOf } from "./paths/select.ts";
+import { locationOf } from "./paths/select.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
 const NO_ARRAY = err("Path does not exist or not an array");
@@ -62,13 +62,13 @@ function adding(
         const { length } = match.value as JsonValue[];
         const at = indexIn(length);
         if (at < 0 || at > length) throw new Refusal(OUT_OF_BOUNDS);
-        const steps = placeOf(match).length + 1;
+        const steps = locationOf(match).length + 1;
         for (const value of values) checkDepth(steps, value);
       }
     },
-    run: (json, value, place) => {
+    run: (json, value, location) => {
       const { length } = value as JsonValue[];
-      splice(json, place, indexIn(length), 0, values.map(copyValue));
+      splice(json, location, indexIn(length), 0, values.map(copyValue));
       return length + values.length;
     },
   };
@@ -77,12 +77,12 @@ function adding(
 /** Replaces elements of an array. */
 function splice(
   json: JsonOperations,
-  place: JsonPlace,
+  location: JsonLocation,
   at: number,
   count: number,
   values: JsonValue[] = [],
 ): void {
-  if (count > 0 || values.length > 0) json.change({ kind: "splice", place, at, count, values });
+  if (count > 0 || values.length > 0) json.change({ kind: "splice", location, at, count, values });
 }
 
 /** JSON.ARRAPPEND key path value [value ...] */
@@ -115,12 +115,12 @@ function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
     ...ARRAYS,
     event: "json.arrpop",
     isChange: (value) => (value as JsonValue[]).length > 0,
-    run: (json, value, place) => {
+    run: (json, value, location) => {
       const array = value as JsonValue[];
       if (array.length === 0) return null;
       const at = Math.max(0, Math.min(array.length - 1, fromStart(index, array.length)));
       const text = writeJson(array[at]);
-      splice(json, place, at, 1);
+      splice(json, location, at, 1);
       return text;
     },
   });
@@ -133,22 +133,24 @@ function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
   return changeMatches(context, argv[1], path, {
     ...ARRAYS,
     event: "json.arrtrim",
-    run: (json, value, place) => {
+    run: (json, value, location) => {
       const { length } = value as JsonValue[];
       const from = Math.max(0, fromStart(start, length));
       const to = Math.min(length, fromStart(stop, length) + 1);
       if (from >= to) {
-        splice(json, place, 0, length);
+        splice(json, location, 0, length);
         return 0;
       }
-      splice(json, place, to, length - to);
-      splice(json, place, 0, from);
+      splice(json, location, to, length - to);
+      splice(json, location, 0, from);
       return to - from;
     },
   });
 }
 
-/** JSON.ARRINDEX key path value [start [stop]]. The element at `stop` is not searched; 0: the end. */
+/**
+ * JSON.ARRINDEX key path value [start [stop]]. The element at `stop` is not searched; 0: the end.
+ */
 function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 6) return wrongArity("json.arrindex");
   const path = pathOf(argv[2]);

@@ -1,12 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import type { JsonPlace } from "../../storage/json/change.ts";
+import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
 import type { DataContext } from "../data_context.ts";
 import { announce, checkSize, editDocument, selectIn } from "./documents.ts";
 import type { JsonPath } from "./paths/path.ts";
-import { changeEach } from "./paths/places.ts";
+import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
 
 /** How a command changes each value of one type. */
@@ -22,7 +22,7 @@ export interface ValueChange {
   /** Whether a value changes at all; true when absent. */
   readonly isChange?: (value: JsonValue) => boolean;
   /** Changes a value and returns the reply for it. */
-  readonly run: (json: JsonOperations, value: JsonValue, place: JsonPlace) => Reply;
+  readonly run: (json: JsonOperations, value: JsonValue, location: JsonLocation) => Reply;
 }
 
 /**
@@ -42,7 +42,7 @@ export function changeMatches(
   checkSize(context, json.heldBytes + accepted.length * change.addedBytes);
   change.check?.(accepted);
   const isChanged = accepted.some(({ value }) => isChange(value));
-  const replies = changeEach(accepted, (value, place) => change.run(json, value, place));
+  const replies = changeEach(accepted, (value, location) => change.run(json, value, location));
   if (isChanged) announce(context, change.event, key);
   if (path.isLegacy) return replies.length === 0 ? change.none : replies[replies.length - 1];
   let next = 0;

@@ -1,7 +1,7 @@
 import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { JsonPlace } from "../../storage/json/change.ts";
+import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import {
   JSON_DEPTH_MAX,
@@ -139,15 +139,15 @@ export function checkSize(context: DataContext, bytes: number): void {
   context.ops.work?.memory.need(bytes / 2);
 }
 
-/** Refuses a value that would be nested too deep below a place with so many steps. */
+/** Refuses a value that would be nested too deep below a location with this many steps. */
 export function checkDepth(steps: number, value: JsonValue): void {
   if (steps + depthOf(value) > JSON_DEPTH_MAX) throw new Refusal(TOO_DEEP);
 }
 
-/** Changes a value at a place, which may be the root. */
-export function setAt(json: JsonOperations, place: JsonPlace, value: JsonValue): void {
-  if (place.length === 0) json.assign(value);
-  else json.change({ kind: "set", place, value });
+/** Changes a value at a location, which may be the root. */
+export function setAt(json: JsonOperations, location: JsonLocation, value: JsonValue): void {
+  if (location.length === 0) json.assign(value);
+  else json.change({ kind: "set", location, value });
 }
 
 /** Sends the event of a changed document. */

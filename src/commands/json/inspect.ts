@@ -30,7 +30,7 @@ interface Measure {
   readonly wrongType: (value: JsonValue) => ErrorReply;
 }
 
-/** A command that tells something about values of one type. */
+/** A command that inspects values of one type. */
 function measuring({ of, noKey, noPath, wrongType }: Measure): DataRun {
   return answering((context, argv) => {
     const path = pathOf(argv[2]);
@@ -107,7 +107,7 @@ const debugCommand: DataCommand = readCommand("json.debug", -2, answering(debug)
   findKeys: (argv) => optionName(argv[1]) === "memory" ? argv.slice(2, 3) : [],
 });
 
-/** The JSON commands that tell about values. */
+/** The JSON commands that inspect values. */
 export const jsonInspectCommands: readonly Command[] = [
   readCommand("json.type", -2, answering(type), { keys: FIRST_KEY }),
   readCommand("json.arrlen", -2, arrlen, { keys: FIRST_KEY }),

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Reply, wrongArity } from "../../resp/reply.ts";
-import type { JsonPlace } from "../../storage/json/change.ts";
+import type { JsonLocation } from "../../storage/json/change.ts";
 import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -16,7 +16,7 @@ import {
   selectIn,
   setAt,
 } from "./documents.ts";
-import { outermost, valueAt } from "./paths/places.ts";
+import { outermost, valueAt } from "./paths/locations.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
 /**
@@ -27,23 +27,23 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(argv[2]);
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return 0;
-  const places = outermost(selectIn(context, root, path));
-  if (places.length === 0) return 0;
-  if (places[0].length === 0 || isEmptiedBy(context, argv[1], places)) {
+  const locations = outermost(selectIn(context, root, path));
+  if (locations.length === 0) return 0;
+  if (locations[0].length === 0 || isEmptiedBy(context, argv[1], locations)) {
     context.ops.del(context.db, argv[1]);
   }
   announce(context, "json.del", argv[1]);
-  return places.length;
+  return locations.length;
 }
 
-/** Removes the places. Returns whether the root is empty afterwards. */
+/** Removes the locations. Returns whether the root is empty afterwards. */
 function isEmptiedBy(
   context: DataContext,
   key: Bytes,
-  places: readonly JsonPlace[],
+  locations: readonly JsonLocation[],
 ): boolean {
   const json = newDocument(context, key);
-  for (const place of places) json.change({ kind: "remove", place });
+  for (const location of locations) json.change({ kind: "remove", location });
   return sizeOf(json.root as JsonValue[] | JsonObject) === 0;
 }
 
@@ -59,17 +59,17 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>
     isContainer(value) ? sizeOf(value) > 0 : Number(numberOf(value) ?? 0) !== 0
   );
-  const places = outermost(matches);
-  for (const place of places) {
-    const value = valueAt(json.root as JsonValue, place);
+  const locations = outermost(matches);
+  for (const location of locations) {
+    const value = valueAt(json.root as JsonValue, location);
     setAt(
       json,
-      place,
+      location,
       Array.isArray(value) ? [] : value instanceof JsonObject ? new JsonObject() : 0,
     );
   }
-  if (places.length > 0) announce(context, "json.clear", argv[1]);
-  return places.length;
+  if (locations.length > 0) announce(context, "json.clear", argv[1]);
+  return locations.length;
 }
 
 /** The commands that remove values. */

@@ -26,7 +26,7 @@ import {
   valueOf,
   wrongType,
 } from "./documents.ts";
-import { changeEach } from "./paths/places.ts";
+import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
@@ -125,7 +125,7 @@ function calculation(name: string, operation: Operation): DataCommand {
     );
     const numbers = matches.filter((_, at) => results[at] !== null);
     const values = results.filter((result) => result !== null);
-    changeEach(numbers, (_, place, at) => setAt(json, place, values[at]));
+    changeEach(numbers, (_, location, at) => setAt(json, location, values[at]));
     if (numbers.length > 0) announce(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
   });
@@ -158,10 +158,10 @@ function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
     none: NO_STRING,
     addedBytes: heldBytesOf(text),
     accepts: (value) => typeof value === "string",
-    run: (json, value, place) => {
+    run: (json, value, location) => {
       const whole = value as Bytes + text;
-      if (place.length === 0) json.assign(whole);
-      else json.change({ kind: "append", place, text });
+      if (location.length === 0) json.assign(whole);
+      else json.change({ kind: "append", location, text });
       return whole.length;
     },
   });
@@ -175,8 +175,8 @@ function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
     none: NO_BOOLEAN,
     addedBytes: 0,
     accepts: (value) => typeof value === "boolean",
-    run: (json, value, place) => {
-      setAt(json, place, !value);
+    run: (json, value, location) => {
+      setAt(json, location, !value);
       return path.isLegacy ? String(!value) : value ? 0 : 1;
     },
   });

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, OK, type Reply, SYNTAX_ERROR, wrongArity } from "../../resp/reply.ts";
-import type { JsonPlace } from "../../storage/json/change.ts";
+import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { copyValue, heldBytesOf, JsonObject, type JsonValue } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
@@ -24,8 +24,8 @@ import {
 } from "./documents.ts";
 import { mergeAt } from "./merge.ts";
 import { type JsonPath, lastStep } from "./paths/path.ts";
-import { outermost, valueAt } from "./paths/places.ts";
-import { placeOf } from "./paths/select.ts";
+import { outermost, valueAt } from "./paths/locations.ts";
+import { locationOf } from "./paths/select.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
 const DYNAMIC = err("wrong static path");
@@ -44,28 +44,28 @@ function assignmentOf(context: DataContext, [key, path, text]: readonly Bytes[])
   return { key, path: pathOf(path), value: valueOf(context, text), text };
 }
 
-/** The places that exist, or else the one that can be added. */
+/** The locations that exist, or else the one that can be added. */
 interface Targets {
-  readonly existing: readonly JsonPlace[];
+  readonly existing: readonly JsonLocation[];
   /** Undefined if a value exists or none can be added. */
-  readonly added: JsonPlace | undefined;
+  readonly added: JsonLocation | undefined;
 }
 
 /**
- * Finds where to put a value. Refuses paths without a match that do not tell where to add one:
- * those that are not made of names and indexes alone.
+ * Finds where to put a value. Refuses paths without a match that do not say where to add one: those
+ * that are not made of names and indexes alone.
  */
 function targetsOf(context: DataContext, root: JsonValue, path: JsonPath, all = false): Targets {
   const matches = selectIn(context, root, path);
   if (matches.length > 0) {
-    return { existing: all ? matches.map(placeOf) : outermost(matches), added: undefined };
+    return { existing: all ? matches.map(locationOf) : outermost(matches), added: undefined };
   }
   const last = lastStep(path);
   if (last === undefined) throw new Refusal(DYNAMIC);
   if (typeof last === "number") throw new Refusal(NO_ELEMENT);
   const [parent] = selectIn(context, root, { ...path, segments: path.segments.slice(0, -1) });
   const isObject = parent !== undefined && parent.value instanceof JsonObject;
-  return { existing: [], added: isObject ? [...placeOf(parent), last] : undefined };
+  return { existing: [], added: isObject ? [...locationOf(parent), last] : undefined };
 }
 
 /** Creates or replaces the document. */
@@ -74,20 +74,20 @@ function assignRoot(context: DataContext, { key, value, text }: Assignment): voi
   newDocument(context, key).assign(value, text);
 }
 
-/** Puts a value below the root. Returns false if no place was found. */
+/** Puts a value below the root. Returns false if no location was found. */
 function put(
   context: DataContext,
   json: JsonOperations,
   { existing, added }: Targets,
   value: JsonValue,
 ): boolean {
-  const places = added === undefined ? existing : [added];
-  checkSize(context, json.heldBytes + places.length * heldBytesOf(value));
-  for (const place of places) checkDepth(place.length, value);
-  for (const [at, place] of places.entries()) {
-    setAt(json, place, at === 0 ? value : copyValue(value));
+  const locations = added === undefined ? existing : [added];
+  checkSize(context, json.heldBytes + locations.length * heldBytesOf(value));
+  for (const location of locations) checkDepth(location.length, value);
+  for (const [at, location] of locations.entries()) {
+    setAt(json, location, at === 0 ? value : copyValue(value));
   }
-  return places.length > 0;
+  return locations.length > 0;
 }
 
 /** JSON.SET key path value [NX | XX] */
@@ -176,11 +176,11 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
       if (!put(context, json, targets, value)) return null;
     } else {
       checkSize(context, json.heldBytes + targets.existing.length * heldBytesOf(value));
-      for (const place of targets.existing) checkDepth(place.length, value);
-      for (const place of targets.existing) {
-        const current = valueAt(json.root as JsonValue, place);
+      for (const location of targets.existing) checkDepth(location.length, value);
+      for (const location of targets.existing) {
+        const current = valueAt(json.root as JsonValue, location);
         // An earlier merge may have replaced what was around it.
-        if (current !== undefined) mergeAt(json, place, current, copyValue(value));
+        if (current !== undefined) mergeAt(json, location, current, copyValue(value));
       }
     }
   }

@@ -1,15 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 
 /*
- * An iteration goes through descending places: the numbers of keys, or the hashes of the names of
- * elements. So every iteration ends. The cursor holds all state and works on every node:
+ * An iteration goes through descending positions: the numbers of keys, or the hashes of the names
+ * of elements. So every iteration ends. The cursor holds all state and works on every node:
  *
- *   2^51 + restarts * 2^48 + lineage * 2^32 + place      3, 16 and 32 bits
- *   2^52 + restarts * 2^49 + lineage * 2^44 + place      3, 5 and 44 bits, for a larger place
+ *   2^51 + restarts * 2^48 + lineage * 2^32 + position      3, 16 and 32 bits
+ *   2^52 + restarts * 2^49 + lineage * 2^44 + position      3, 5 and 44 bits, for a larger position
  *
  * A cursor is below 2^53, so clients that store it as a double keep it exact. `lineage` changes
  * when all elements are replaced at once (SWAPDB, RENAME over the key). Elements in both sets then
- * have other places, so the iteration restarts. Cursors below 2^44 are from the first release,
+ * have other positions, so the iteration restarts. Cursors below 2^44 are from the first release,
  * which iterated upwards. Such an iteration restarts too.
  */
 const NARROW = 2 ** 51;
@@ -40,21 +40,24 @@ export function positionOf(cursor: number, lineage: number): ScanPosition | unde
   if (cursor < OLD_END) return { before: Infinity, restarts: 0 };
   if (cursor < NARROW || cursor >= END) return undefined;
   const isWide = cursor >= WIDE;
-  const [places, lineages] = sizesOf(isWide);
-  const before = cursor % places;
-  const restarts = Math.floor(cursor / (places * lineages)) % RESTARTS;
-  const isSame = Math.floor(cursor / places) % lineages === lineage % lineages;
+  const [positions, lineages] = sizesOf(isWide);
+  const before = cursor % positions;
+  const restarts = Math.floor(cursor / (positions * lineages)) % RESTARTS;
+  const isSame = Math.floor(cursor / positions) % lineages === lineage % lineages;
   if (isSame || restarts === RESTARTS - 1) return { before, restarts };
   return { before: Infinity, restarts: restarts + 1 };
 }
 
-/** The cursor for the page that starts before this place; "0" when place 0, the end, is reached. */
+/**
+ * The cursor for the page that starts before this position; "0" when position 0, the end, is
+ * reached.
+ */
 export function cursorOf(before: number, lineage: number, restarts: number): Bytes {
   if (before === 0) return "0";
   const isWide = before >= sizesOf(false)[0];
-  const [places, lineages] = sizesOf(isWide);
+  const [positions, lineages] = sizesOf(isWide);
   const high = restarts * lineages + lineage % lineages;
-  return String((isWide ? WIDE : NARROW) + high * places + before);
+  return String((isWide ? WIDE : NARROW) + high * positions + before);
 }
 
 /** The number of elements in a page. */
@@ -62,7 +65,7 @@ export function pageCount(count: number, { restarts }: ScanPosition): number {
   return Math.min(COUNT_MAX, count * GROWTH ** restarts);
 }
 
-/** The number of places and of lineages that a cursor can encode. */
-function sizesOf(isWide: boolean): readonly [places: number, lineages: number] {
+/** The number of positions and of lineages that a cursor can encode. */
+function sizesOf(isWide: boolean): readonly [positions: number, lineages: number] {
   return isWide ? [2 ** 44, 2 ** 5] : [2 ** 32, 2 ** 16];
 }

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { nameBehind } from "../../storage/keys/key_names.ts";
+import { nameAfter } from "../../storage/keys/key_names.ts";
 import type { NameRange } from "../../storage/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -21,8 +21,8 @@ const NO_FOLDERS = err("DELIMITER needs a pattern whose only wildcard is a * at 
  * SCANNAMES cursor [MATCH pattern] [COUNT count] [TYPE type] [DELIMITER delimiter]
  *
  * It goes by the order of names, so a pattern that begins with letters reads only the keys that do.
- * The cursor is 0, or > and the name from which to go on. With a delimiter, all keys that have it
- * behind the pattern's beginning are returned as one name, which ends with it.
+ * The cursor is 0, or > and the name from which to continue. With a delimiter, all keys that have
+ * it after the pattern's beginning are returned as one name, which ends with it.
  */
 function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   // What is on a page depends on what the node has flushed.
@@ -41,7 +41,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const from = cursor === "0" ? "" : cursor.slice(1);
   const range: NameRange = {
     from: from > prefix ? from : prefix,
-    to: isWhole ? `${prefix}\0` : nameBehind(prefix),
+    to: isWhole ? `${prefix}\0` : nameAfter(prefix),
   };
   const { ops, db } = context;
   if (range.to !== undefined && range.from >= range.to) return ["0", []];

@@ -292,7 +292,9 @@ export const listCommands: readonly Command[] = [
   writeCommand("lrem", 4, lrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: lremNoop }),
 ];
 
-/** Whether LTRIM may read the elements that stay, and store them anew. Many need too much memory. */
+/**
+ * Whether LTRIM may read the elements that stay, and store them again. Many need too much memory.
+ */
 function mayRebuild({ version }: DataContext, kept: number): boolean {
   return version < COMMAND_MEMORY_VERSION || kept <= TRIM_ANEW_MIN;
 }

@@ -49,7 +49,7 @@ function lmovem(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /**
  * BLMOVEM source destination LEFT|RIGHT LEFT|RIGHT timeout [COUNT count|EXACTLY count OBO|BULK]:
- * with EXACTLY it waits until the source has so many elements.
+ * with EXACTLY it waits until the source has this many elements.
  */
 function blmovem(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   const ends = parseEnds(argv);

@@ -38,7 +38,7 @@ export function strtod(text: Bytes): number | undefined {
   return readDouble(line.replace(/^[ \t-\r]+/, ""));
 }
 
-/** Up to so many digits are exact in a double. */
+/** Up to this many digits are exact in a double. */
 const EXACT_DIGITS_MAX = 15;
 
 /** Parses a few digits alone, as most scores are. Undefined for any other text. */
@@ -123,7 +123,7 @@ export function formatDouble(value: number): Bytes {
   return sign + (shown === "" ? whole : `${whole}.${shown}`);
 }
 
-/** Formats a double as Redis 7.2 does: with about as few digits as tell it from others. */
+/** Formats a double as Redis 7.2 does: with about as few digits as distinguish it from others. */
 export function formatShortDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
   if (Number.isInteger(value) && Math.abs(value) <= 2 ** 62) return String(BigInt(value));

@@ -27,7 +27,7 @@ const TEN_STEP = 8;
 const POWER_COUNT = 87;
 /** Filled before their first use, as a program starts sooner without them. */
 const POWERS: Power[] = [];
-/** The bits behind the point of a scaled value: the part before it then fits into 32 bits. */
+/** The bits after the point of a scaled value: the part before it then fits into 32 bits. */
 const FRACTION_BITS_MIN = 32;
 const FRACTION_BITS_MAX = 60;
 
@@ -35,10 +35,10 @@ const double = new Float64Array(1);
 const words = new Uint32Array(double.buffer);
 
 /**
- * Returns the digits of Grisu2, which Redis shows since 7.2. Mostly they are the fewest that tell
- * the value from others, as JavaScript's. One in some hundred values has more, or another last one.
- * Source: Florian Loitsch, "Printing Floating-Point Numbers Quickly and Accurately with Integers",
- * 2010. `value` is finite and above 0.
+ * Returns the digits of Grisu2, which Redis shows since 7.2. Mostly they are the fewest that
+ * distinguish the value from others, as JavaScript's. One in some hundred values has more, or
+ * another last one. Source: Florian Loitsch, "Printing Floating-Point Numbers Quickly and
+ * Accurately with Integers", 2010. `value` is finite and above 0.
  */
 export function grisu(value: number): Decimal {
   double[0] = value;

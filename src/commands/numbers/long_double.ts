@@ -2,7 +2,8 @@ import type { Bytes } from "../../base/bytes.ts";
 
 /**
  * A number of the x87 80-bit format, in which Redis computes INCRBYFLOAT. Its value is
- * `(-1)^negative * mantissa * 2^exponent`. The mantissa has at most 64 bits, and is -1 for infinity.
+ * `(-1)^negative * mantissa * 2^exponent`. The mantissa has at most 64 bits, and is -1 for
+ * infinity.
  */
 export interface LongDouble {
   readonly negative: boolean;

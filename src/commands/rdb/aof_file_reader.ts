@@ -42,6 +42,6 @@ export class AofFileReader {
 
 /** Whether a file that begins so is an append-only file. */
 export function isAof(start: Bytes): boolean {
-  // Redis up to 6.2 tells in the data that commands follow them.
+  // Redis up to 6.2 reports in the data that commands follow them.
   return /^[*#]/.test(start) || start.slice(0, 1000).includes("\x0caof-preamble\xc0\x01");
 }

@@ -36,7 +36,7 @@ export class AofReader {
     return this.#offset;
   }
 
-  /** Bytes behind the last whole command. */
+  /** Bytes after the last whole command. */
   get cutBytes(): number {
     return this.#heldBytes;
   }

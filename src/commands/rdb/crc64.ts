@@ -6,8 +6,8 @@ const POLYNOMIAL_HIGH = 0x95ac9329;
 const POLYNOMIAL_LOW = 0xac4bc9b5;
 
 /**
- * The effect of a byte with so many others behind it: eight bytes then take no more steps than one.
- * The first 256 words are those of the last byte.
+ * The effect of a byte with this many others after it: eight bytes then take no more steps than
+ * one. The first 256 words are those of the last byte.
  */
 const FAR_HIGH = new Int32Array(8 * 256);
 const FAR_LOW = new Int32Array(8 * 256);
@@ -101,10 +101,10 @@ export class Crc64 {
 
 /** Strings are copied into an array a piece at a time, which takes a quarter of the time. */
 const piece = asBuffer(new Uint8Array(16 * 1024));
-/** A piece takes as long as so many elements. */
+/** A piece takes as long as this many elements. */
 const STEPS_PER_PIECE = 256;
 
-/** The CRC-64 of bytes, or of their parts: 8 bytes, little-endian. `work` is told meanwhile. */
+/** The CRC-64 of bytes, or of their parts: 8 bytes, little-endian. `work` counts the steps. */
 export function crc64(bytes: Bytes | readonly Bytes[], work?: WorkMeter): Bytes {
   const sum = new Crc64();
   let used = 0;

@@ -23,7 +23,7 @@ export type RdbItem =
   | { readonly kind: "aux"; readonly name: Bytes; readonly value: Bytes }
   /** A library: what FUNCTION RESTORE takes, without the footer. */
   | { readonly kind: "function"; readonly content: Bytes }
-  /** What a module has stored, at a key or beside all keys; or an array, named so. */
+  /** What a module has stored, at a key or outside of keys; or an array, named so. */
   | { readonly kind: "module"; readonly name: Bytes; readonly db: number; readonly key?: Bytes }
   | RdbKey;
 
@@ -56,7 +56,7 @@ export interface RdbFileOptions {
 /** A value of the file needs more memory than `valueBytesMax`. */
 export class ValueTooLarge extends Error {
   override name = "ValueTooLarge";
-  /** Undefined for a library, and for data of a module beside the keys. */
+  /** Undefined for a library, and for data of a module outside of keys. */
   readonly key: Bytes | undefined;
 
   constructor(key: Bytes | undefined) {
@@ -98,7 +98,7 @@ const MODULE_OF_CANDIDATE = 6;
  */
 export class RdbFileReader {
   readonly #checksum = new Crc64();
-  /** Pieces that wait until there are enough bytes to go on. */
+  /** Pieces that wait until there are enough bytes to continue. */
   #pieces: Buffer[] = [];
   #joined: Buffer | undefined;
   #heldBytes = 0;
@@ -131,7 +131,7 @@ export class RdbFileReader {
     return this.#isEnded ? this.#offset : undefined;
   }
 
-  /** The bytes behind the end, which were in the same piece. */
+  /** The bytes after the end, which were in the same piece. */
   takeRest(): Bytes {
     const rest = this.#rest;
     this.#rest = "";

@@ -14,7 +14,7 @@ import { type BackLengthForm, isAmbiguousSize } from "./back_length.ts";
 export const LISTPACK_END = 0xff;
 export const COUNT_UNKNOWN = 0xffff;
 const HEADER_BYTES = 6;
-/** The most bytes that an element takes beside its string, and the end after it. */
+/** The most bytes that an element takes in addition to its string, and the end after it. */
 const FRAME_BYTES = 16;
 /** The memory that a writer keeps. */
 const KEPT_BYTES = 16 * 1024;

@@ -5,7 +5,7 @@ import { Reader } from "./reader.ts";
 import { elementSkipper } from "./skip.ts";
 import { type DumpedValue, RDB_TYPE } from "./value.ts";
 
-/** Formats that are a count and so many elements or nodes: any run of these is a value too. */
+/** Formats that are a count and this many elements or nodes: any run of these is a value too. */
 export const DIVISIBLE_TYPES: ReadonlySet<number> = new Set<number>([
   RDB_TYPE.list,
   RDB_TYPE.set,

@@ -27,7 +27,7 @@ const NEGATIVE_INFINITY = 255;
 
 /**
  * Reads the value of a dump, in any format that Redis up to 8.8 or Valkey up to 9 writes. Undefined
- * when the value is invalid. Ignores the bytes after the value. `work` is told while it lasts.
+ * when the value is invalid. Ignores the bytes after the value. `work` counts the steps.
  */
 export function readValue(
   dump: Bytes,

@@ -44,7 +44,7 @@ export class Reader {
   #at: number;
   readonly #work: WorkMeter | undefined;
 
-  /** `work` is told of each string. */
+  /** `work` counts each string. */
   /** The strings and packed items that were read. A field and its value are two. */
   #items = 0;
 

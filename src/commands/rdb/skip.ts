@@ -15,8 +15,8 @@ const ARRAY_DOUBLE = 2;
 const ARRAY_KIND_MAX = 3;
 
 /**
- * Skips a value of this type without decoding it: only the value itself tells where it ends.
- * Throws BadDump, and CutOff when the bytes end first.
+ * Skips a value of this type without decoding it: only the value itself says where it ends. Throws
+ * BadDump, and CutOff when the bytes end first.
  */
 export function skipValue(reader: Reader, type: number, maker: DumpMaker): void {
   if (maker === "valkey" && type >= VALKEY_HASH) {
@@ -55,7 +55,7 @@ export function skipValue(reader: Reader, type: number, maker: DumpMaker): void 
   repeat(reader, elementSkipper(reader, type));
 }
 
-/** Skips one element of a value that is a count and so many elements. */
+/** Skips one element of a value that is a count and this many elements. */
 export function elementSkipper(reader: Reader, type: number): () => void {
   switch (type) {
     case RDB_TYPE.list:
@@ -95,14 +95,14 @@ function unknownType(type: number): BadDump {
   return new BadDump(`${type} is no known type of a value`);
 }
 
-/** Two strings, and what stands behind them. */
+/** Two strings, and what stands after them. */
 function skipPair(reader: Reader, after: number): void {
   reader.skipString();
   reader.skipString();
   reader.skip(after);
 }
 
-/** Reads a count, and runs `skip` so many times. */
+/** Reads a count, and runs `skip` this many times. */
 function repeat(reader: Reader, skip: () => void): void {
   for (let left = reader.length(); left > 0; left--) skip();
 }
@@ -140,7 +140,7 @@ function skipStream(reader: Reader, type: number): void {
   skipLengths(reader, 2);
 }
 
-/** Elements with their places: strings, or 8 bytes for a number. */
+/** Elements with their positions: strings, or 8 bytes for a number. */
 function skipArray(reader: Reader): void {
   const count = reader.wideLength();
   const hasInsertPlace = reader.length() === 1;

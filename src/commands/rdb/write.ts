@@ -40,8 +40,8 @@ export type WrittenValue =
   | { readonly type: "stream"; readonly contents: StreamSource };
 
 /**
- * Writes a value in the format of Redis 7.0, and in that of a later version what 7.0 has no place
- * for: see `versionOf`. `work` is told while it lasts.
+ * Writes a value in the format of Redis 7.0, and in that of a later version what 7.0 cannot
+ * express: see `versionOf`. `work` counts the steps.
  */
 export function writeValue(value: WrittenValue, work?: WorkMeter): Bytes {
   return valueParts(value, work).join("");

@@ -22,7 +22,7 @@ export interface CallObserver {
 /** The final receiver of the calls, directly or from a buffering observer. */
 export interface CallOutlet extends CallObserver {
   /** Called for a command that ran for `durationMs`. */
-  tell(
+  report(
     command: RunnableCommand,
     argv: readonly Bytes[],
     db: number,

@@ -14,11 +14,15 @@ export interface TaskContext {
   readonly db: number;
   /** Whether the slice has ended, so that the task must yield. `steps` take about 1 µs each. */
   isOver(steps?: number): boolean;
-  /** Whether the client may read all keys and none has expired, so that `isVisible` is not needed. */
+  /**
+   * Whether the client may read all keys and none has expired, so that `isVisible` is not needed.
+   */
   readonly seesAll: boolean;
   /** Whether the client may read an existing key, and it has not expired. */
   isVisible(key: Bytes): boolean;
-  /** Counts memory for the reply or for intermediate results. Throws SearchError above the limit. */
+  /**
+   * Counts memory for the reply or for intermediate results. Throws SearchError above the limit.
+   */
   hold(bytes: number): void;
 }
 

@@ -10,6 +10,8 @@ export interface SearchView {
   /** Read it only within a long read. */
   readonly catalog: SearchCatalog;
   readonly cursors: Cursors<Aggregation>;
-  /** Runs a read once this node has applied the writes that the client's consistency level needs. */
+  /**
+   * Runs a read once this node has applied the writes that the client's consistency level needs.
+   */
   run(client: ClientView, read: LongRead): Promise<Reply>;
 }

@@ -44,7 +44,7 @@ export interface MemberView {
    * The newest version of the state machine that the member knows; absent while it is disconnected.
    */
   readonly knows?: number;
-  /** The port where the member takes RESP clients; absent until it has told this node. */
+  /** The port where the member takes RESP clients; absent until it has reported it. */
   readonly clientPort?: number;
   /** The same for clients with TLS; 0: it takes none. */
   readonly clientTlsPort?: number;

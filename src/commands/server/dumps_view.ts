@@ -4,6 +4,8 @@ export interface DumpsView {
   readonly isSaving: boolean;
   /** Unix time in milliseconds of the latest file, or of the node's start if there is none. */
   readonly savedAtMs: number;
-  /** Writes the file. Resolves to the reason if that failed. Call it only if none is being written. */
+  /**
+   * Writes the file. Resolves to the reason if that failed. Call it only if none is being written.
+   */
   save(): Promise<string | undefined>;
 }

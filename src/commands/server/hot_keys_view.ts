@@ -5,11 +5,11 @@ export type HotKeysMetric = "cpu" | "net";
 
 export interface HotKeysOptions {
   readonly metrics: readonly HotKeysMetric[];
-  /** How many keys are told. */
+  /** How many keys are reported. */
   readonly keysMax: number;
   /** 0: until HOTKEYS STOP. */
   readonly durationS: number;
-  /** One command of so many is counted. */
+  /** One command of this many is counted. */
   readonly ratio: number;
 }
 

@@ -29,23 +29,23 @@ const BEFORE_DATABASES: readonly (readonly [name: string, infoName: string])[] =
 function stats({ node }: LocalContext): Reply {
   const lines = node.info(["memory", "keyspace"]).split("\r\n");
   const info = new Map(lines.map((line) => line.split(":") as [string, string]));
-  const figure = (name: string) => Number.parseFloat(info.get(name) ?? "0");
+  const metric = (name: string) => Number.parseFloat(info.get(name) ?? "0");
   const databases = [...info].filter(([name]) => /^db\d+$/.test(name));
   let keys = 0;
   for (const [, text] of databases) keys += Number(/^keys=(\d+)/.exec(text)?.[1]);
   const [total, peak, resident] = ["used_memory", "used_memory_peak", "used_memory_rss"]
-    .map(figure);
-  const net = total - figure("used_memory_startup");
-  const data = figure("used_memory_dataset");
-  const [allocated, active] = [figure("allocator_allocated"), figure("allocator_active")];
+    .map(metric);
+  const net = total - metric("used_memory_startup");
+  const data = metric("used_memory_dataset");
+  const [allocated, active] = [metric("allocator_allocated"), metric("allocator_active")];
   return new MapReply([
-    ...BEFORE_DATABASES.map(([name, infoName]): [Bytes, Reply] => [name, figure(infoName)]),
+    ...BEFORE_DATABASES.map(([name, infoName]): [Bytes, Reply] => [name, metric(infoName)]),
     ["functions.caches", 0],
-    ["script.VMs", figure("used_memory_vm_total")],
+    ["script.VMs", metric("used_memory_vm_total")],
     ...databases.map(([name]): [Bytes, Reply] => [`db.${name.slice(2)}`, NO_TABLES]),
     ["overhead.db.hashtable.lut", 0],
     ["overhead.db.hashtable.rehashing", 0],
-    ["overhead.total", figure("used_memory_overhead")],
+    ["overhead.total", metric("used_memory_overhead")],
     ["db.dict.rehashing.count", 0],
     ["keys.count", keys],
     ["keys.bytes-per-key", keys === 0 ? 0 : Math.floor(net / keys)],
@@ -62,8 +62,8 @@ function stats({ node }: LocalContext): Reply {
     ["allocator-rss.bytes", resident - active],
     ["rss-overhead.ratio", ratio(1, 1)],
     ["rss-overhead.bytes", 0],
-    ["fragmentation", new DoubleReply(formatShortDouble(figure("mem_fragmentation_ratio")))],
-    ["fragmentation.bytes", figure("mem_fragmentation_bytes")],
+    ["fragmentation", new DoubleReply(formatShortDouble(metric("mem_fragmentation_ratio")))],
+    ["fragmentation.bytes", metric("mem_fragmentation_bytes")],
     ["rss.allocated", resident],
   ]);
 }

@@ -17,7 +17,7 @@ function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   return entries.map(entryReply);
 }
 
-/** Returns so many of the latest entries; -1: all. */
+/** Returns this many of the latest entries; -1: all. */
 function latest(log: CommandLogView, countText: Bytes): readonly SlowLogEntry[] | ErrorReply {
   const count = parseOffset(countText);
   if (count === undefined || count < -1) return BAD_COUNT;

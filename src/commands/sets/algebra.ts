@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { type Combination, combine, EMPTY_INPUT } from "../../storage/collections/combine.ts";
-import { sortByPlace } from "../../storage/collections/insertion_order.ts";
+import { sortByInsertion } from "../../storage/collections/insertion_order.ts";
 import type { CombinedElement, SetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -47,7 +47,7 @@ function combined(combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(1));
     if (sets instanceof ErrorReply) return sets;
-    const members = sortByPlace(combineSets(combination, sets)).map(({ name }) => name);
+    const members = sortByInsertion(combineSets(combination, sets)).map(({ name }) => name);
     return new SetReply(inReplyOrder(members));
   };
 }

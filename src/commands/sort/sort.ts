@@ -123,7 +123,7 @@ function unsortedPart(source: Source, options: Options): readonly Bytes[] {
   return descending ? [...range(size - end, size - 1 - offset)].reverse() : range(offset, end - 1);
 }
 
-/** The places of elements in the order of some texts, by their bytes. */
+/** The positions of elements in the order of some texts, by their bytes. */
 function textOrder(
   { ops }: DataContext,
   texts: readonly Bytes[],

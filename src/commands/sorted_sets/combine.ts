@@ -159,7 +159,9 @@ function aggregatesByCount(argv: readonly Bytes[]): boolean {
   return count > 0 && hasWord(argv, 3 + count, /^count$/i);
 }
 
-/** ZUNIONSTORE and ZINTERSTORE. A sum of three scores depends on their order, which servers choose. */
+/**
+ * ZUNIONSTORE and ZINTERSTORE. A sum of three scores depends on their order, which servers choose.
+ */
 function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
   const count = Number(argv[2]);
   const aggregate = argv.slice(3 + count).findLast((word) => /^(sum|min|max|count)$/i.test(word));

@@ -13,8 +13,8 @@ export function storeSortedSet(
   members: readonly ScoredMember[],
   event: string,
 ): number {
-  const placed = members.map(({ name, score }, at) => ({ name, place: at + 1, score }));
-  return storeCombined(context, key, placed, event);
+  const numbered = members.map(({ name, score }, at) => ({ name, insertion: at + 1, score }));
+  return storeCombined(context, key, numbered, event);
 }
 
 /** Like `storeSortedSet`, for the result of `combine`. */

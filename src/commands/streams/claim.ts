@@ -219,7 +219,9 @@ function nextPending(group: StreamGroup, from: StreamId): PendingEntry | undefin
   return next;
 }
 
-/** XCLAIM: the claimed entries, those that were deleted and are not pending any more, and LASTID. */
+/**
+ * XCLAIM: the claimed entries, those that were deleted and are not pending any more, and LASTID.
+ */
 function rewriteClaim(
   argv: readonly Bytes[],
   reply: Reply,

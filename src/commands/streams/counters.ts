@@ -45,7 +45,9 @@ export function readCountAt(stream: Counted, id: StreamId, version = 1): Int64 {
   return difference(added, toFirst < 0 ? length : length - 1);
 }
 
-/** The number of entries that a group has read once it moves on from `position` to the entry `id`. */
+/**
+ * The number of entries that a group has read once it moves on from `position` to the entry `id`.
+ */
 export function countRead(
   stream: StreamOperations,
   position: StreamId,

@@ -23,7 +23,7 @@ import { leadingIds, withIds } from "./rewrites.ts";
 const NOT_POSITIVE = err("Number of IDs must be a positive integer");
 const TOO_FEW_IDS = err("The `numids` parameter must match the number of arguments");
 
-/** Replies for one id: XDELEX and XACKDEL tell what became of each. */
+/** Replies for one id: XDELEX and XACKDEL report what became of each. */
 const [NOT_FOUND, DELETED, STILL_NEEDED] = [-1, 1, 2];
 
 /**
@@ -166,7 +166,7 @@ export function trimWithReferences(
       effects?.trimmed(entry);
       count++;
     }
-    // All entries behind one that a group has not read are needed too.
+    // All entries after one that a group has not read are needed too.
     if (!isWhole || (references === "acked" && compareIds(node.lastId, readByAll) > 0)) break;
     node = nodeFrom(stream, idAfter(node.lastId));
   }

@@ -30,7 +30,7 @@ export class ReplyBounds {
     if (this.#bytesMax !== Infinity) this.#bytes += HEADER_BYTES + bulkBytes(key);
   }
 
-  /** Counts an entry, and `more` bytes of what is told beside it. */
+  /** Counts an entry, and `more` bytes of what is reported with it. */
   add(entry: StreamEntry, more = 0): void {
     this.#count++;
     if (this.#bytesMax === Infinity) return;

@@ -30,7 +30,9 @@ export function setIdCommand(
   return ["XGROUP", "SETID", key, name, idText(lastId), "ENTRIESREAD", String(entriesRead)];
 }
 
-/** The XCLAIM that gives a pending entry its present owner, time and count; none if it needs none. */
+/**
+ * The XCLAIM that gives a pending entry its present owner, time and count; none if it needs none.
+ */
 export function claimCommands(
   { wall, ops, db, version }: DataContext,
   key: Bytes,

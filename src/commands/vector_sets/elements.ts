@@ -126,7 +126,7 @@ function vinfo(set: VectorSetOperations): Reply {
     ["max-level", 0],
     ["attributes-count", attributes],
     ["vset-uid", 0],
-    ["hnsw-max-node-uid", set.record!.lastPlace],
+    ["hnsw-max-node-uid", set.record!.lastInsertion],
   ]);
 }
 

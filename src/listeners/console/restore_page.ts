@@ -34,7 +34,7 @@ export class RestorePage {
     this.#responses = responses;
   }
 
-  /** GET tells the state. */
+  /** GET reports the state. */
   state(): HttpResponse {
     if (this.#restores === undefined) return this.#responses.problem(NO_BACKUPS);
     return this.#responses.text(JSON.stringify(this.#restores.state));
@@ -105,7 +105,7 @@ function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes>
 }
 
 const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
-const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore tells it");
+const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore returns it");
 const NO_KEY = new HttpProblem(400, "ERR key is missing: a pattern, as for KEYS");
 const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace");
 const WRONG_DB = new HttpProblem(400, `ERR db is a number from 0 to ${DATABASE_COUNT - 1}`);

@@ -7,7 +7,7 @@ export interface FoundKey {
   readonly exists: boolean;
 }
 
-/** How far a restore of keys is, as GET /backups/restore tells it. Times are in ISO 8601. */
+/** How far a restore of keys is, as GET /backups/restore reports it. Times are in ISO 8601. */
 export interface RestoreState {
   /** Names the restore; "" if this node has had none since its start. */
   readonly id: string;

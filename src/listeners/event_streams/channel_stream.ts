@@ -14,12 +14,14 @@ export function channelStream(
   wake: () => void,
 ): LineStream {
   return new LineStream(wake, (stream) => {
-    const subscription = pubsub.open({ receive: (message) => stream.tell(messageLine(message)) });
+    const subscription = pubsub.open({
+      receive: (message) => stream.sendLine(messageLine(message)),
+    });
     for (const name of names) subscription.add(space, name);
     const word = space === "channel" ? "subscribe" : "psubscribe";
     const confirm = () => {
       if (stream.isOver) return;
-      for (const [at, name] of names.entries()) stream.tell(`${word},${line(name)},${at + 1}`);
+      for (const [at, name] of names.entries()) stream.sendLine(`${word},${line(name)},${at + 1}`);
       subscription.confirmed();
     };
     const announced = subscription.announced();

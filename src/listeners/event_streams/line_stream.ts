@@ -21,7 +21,7 @@ export class LineStream implements EventSource {
     if (this.isOver) this.#onClose();
   }
 
-  tell(data: string): void {
+  sendLine(data: string): void {
     if (this.isOver) return;
     if (this.#text.length + data.length > WAITING_CHARS_MAX && this.#text !== "") {
       // Text that was already passed to the connection is still sent.

@@ -4,7 +4,7 @@ import { LineStream } from "./line_stream.ts";
 /** Streams each command that the node runs, in MONITOR's format. The first line is `"OK"`. */
 export function monitorStream(monitors: Monitors, wake: () => void): LineStream {
   return new LineStream(wake, (stream) => {
-    stream.tell('"OK"');
-    return monitors.watch((line) => stream.tell(line));
+    stream.sendLine('"OK"');
+    return monitors.watch((line) => stream.sendLine(line));
   });
 }

@@ -29,7 +29,7 @@ export class HttpOutput {
 
   constructor(socket: ClientSocket, turns: OutputTurns) {
     this.#socket = socket;
-    this.#queue = new OutputQueue(socket, turns, () => this.#goOn());
+    this.#queue = new OutputQueue(socket, turns, () => this.#proceed());
   }
 
   /** Whether there is output that the client has not received. */
@@ -61,17 +61,17 @@ export class HttpOutput {
       this.#stream = body;
       this.#inChunks = !form.isOld;
     }
-    this.#goOn();
+    this.#proceed();
   }
 
   /** The socket has sent the written data. */
   drained(): void {
     this.#queue.pump();
-    this.#goOn();
+    this.#proceed();
   }
 
   /** Writes more if the socket has space, or ends the response. */
-  #goOn(): void {
+  #proceed(): void {
     while (this.#onSent !== undefined && !this.#isAsking && !this.#isFull()) {
       if (this.#stream === undefined) return this.#sent();
       const piece = this.#stream.next();
@@ -88,7 +88,7 @@ export class HttpOutput {
     this.#isAsking = false;
     if (this.#stream === undefined) return;
     this.#writePiece(piece);
-    this.#goOn();
+    this.#proceed();
   }
 
   /** The client has disconnected. */

@@ -32,7 +32,7 @@ export interface RequestOptions {
   readonly db: number;
 }
 
-/** What the headers of a request tell, whatever its path. */
+/** What the headers of a request report, whatever its path. */
 export class ParsedHeaders {
   readonly authorization: Bytes | null;
   /** Why the request is refused on a server that asks for no token. */

@@ -64,7 +64,7 @@ export interface HttpExecutor {
   cluster(): ClusterStatus | undefined;
   /** The text of GET /metrics and its content type. */
   metrics(): Promise<{ readonly text: string; readonly contentType: string }>;
-  /** The metrics of the last hour behind a time, as the JSON of GET /history. */
+  /** The metrics of the last hour after a time, as the JSON of GET /history. */
   history(sinceMs: number): string;
   /** What can be restored, as the JSON of GET /backups; undefined if no backups are kept. */
   backups(): Promise<{ readonly json: string } | { readonly error: string }> | undefined;

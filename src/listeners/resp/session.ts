@@ -82,7 +82,7 @@ export class RespSession extends Session {
     this.#server = server;
     this.#socket = socket;
     this.#limits = limits;
-    this.#queue = new OutputQueue(socket, turns, () => this.#goOn());
+    this.#queue = new OutputQueue(socket, turns, () => this.#proceed());
   }
 
   get isProbingMode(): boolean {
@@ -131,11 +131,11 @@ export class RespSession extends Session {
   drained(): void {
     if (this.closed) return;
     this.#queue.pump();
-    this.#goOn();
+    this.#proceed();
   }
 
   /** Continues after the client has read some of its output. */
-  #goOn(): void {
+  #proceed(): void {
     if (this.closed || this.outputBlocked) return;
     this.#server.resumeReads(this);
     this.#work();

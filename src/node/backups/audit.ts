@@ -90,7 +90,9 @@ export async function continuation(
   return { index: last, timeMs: log.endingAt(last)!.endMs! };
 }
 
-/** Checks that the chain which this leader writes is the newest, and has all that it has written. */
+/**
+ * Checks that the chain which this leader writes is the newest, and has all that it has written.
+ */
 export function intact(found: Audit, own: Chain, position: number): Audit {
   if (found.kind === "unusable") return found;
   const { chain, log, snapshot } = found;

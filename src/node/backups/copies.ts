@@ -35,7 +35,10 @@ interface Copy {
   usedMs: number;
 }
 
-/** Copies of the data for `balsa backup`, `balsa export` and GET /backup, which clients read in pieces. */
+/**
+ * Copies of the data for `balsa backup`, `balsa export` and GET /backup, which clients read in
+ * pieces.
+ */
 export class Copies implements CopiesView {
   readonly #options: CopiesOptions;
   readonly #open = new Map<string, Copy>();

@@ -1,10 +1,10 @@
 import type { KeepRule } from "../../server/config.ts";
 
 /**
- * What `--backup-keep` leaves of a cluster's snapshots, which are given oldest first. The first rule
- * keeps any moment of its whole time: `base`, and all snapshots and log after it. Each other rule
- * keeps the first snapshot of each of its periods. All is in log time: a wall clock that jumps must
- * not delete backups.
+ * What `--backup-keep` leaves of a cluster's snapshots, which are given oldest first. The first
+ * rule keeps any moment of its whole time: `base`, and all snapshots and log after it. Each other
+ * rule keeps the first snapshot of each of its periods. All is in log time: a wall clock that jumps
+ * must not delete backups.
  */
 export function kept<T extends { readonly logTimeMs: number }>(
   snapshots: readonly T[],

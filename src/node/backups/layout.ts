@@ -4,7 +4,9 @@ import type { BackupStore, StoredObject } from "./store.ts";
 /** Snapshots and the log that connects them, all of one history and under one key. */
 export interface Chain {
   readonly cluster: string;
-  /** Counts a cluster's chains from 1. Chain 0 has the layout with manifests, which is only read. */
+  /**
+   * Counts a cluster's chains from 1. Chain 0 has the layout with manifests, which is only read.
+   */
   readonly number: number;
 }
 

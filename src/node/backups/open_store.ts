@@ -2,12 +2,12 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
-import type { BackupPlace } from "../../server/config.ts";
+import type { BackupLocation } from "../../server/config.ts";
 import { FolderStore } from "./folder_store.ts";
 import { Mount } from "./mount.ts";
 import { BackupObjects } from "./objects.ts";
 import { loadCredentials } from "./s3_credentials.ts";
-import { s3Place } from "./s3_settings.ts";
+import { s3Location } from "./s3_settings.ts";
 import { S3Store } from "./s3_store.ts";
 import { makeSealer } from "./sealer.ts";
 import type { BackupStore } from "./store.ts";
@@ -19,18 +19,18 @@ const MEMORY = "backups";
  * Opens a backup location, whose URL was checked. `data`: the data directory of the node that
  * writes there.
  */
-export function openBackups(place: BackupPlace, data?: string): BackupObjects {
-  return new BackupObjects(openStore(place, data), makeSealer(place.keys));
+export function openBackups(location: BackupLocation, data?: string): BackupObjects {
+  return new BackupObjects(openStore(location, data), makeSealer(location.keys));
 }
 
-function openStore(place: BackupPlace, data: string | undefined): BackupStore {
-  const { url } = place;
+function openStore(location: BackupLocation, data: string | undefined): BackupStore {
+  const { url } = location;
   if (url.startsWith("file://")) {
     const path = fileURLToPath(url);
     const mount = data === undefined ? undefined : new Mount(path, join(data, MEMORY));
     return new FolderStore(path, url, mount);
   }
-  const at = s3Place(place, process.env);
+  const at = s3Location(location, process.env);
   const credentials = () => loadCredentials(process.env, at.region);
   return new S3Store({ place: url, at, credentials, clock: SYSTEM_CLOCK });
 }

@@ -1,10 +1,12 @@
-import type { BackupPlace } from "../../server/config.ts";
+import type { BackupLocation } from "../../server/config.ts";
 import { Archive, type Point } from "./archive.ts";
 import { type Chain, listChains } from "./layout.ts";
 import type { BackupObjects } from "./objects.ts";
 import { KeyError } from "./sealer.ts";
 
-/** An answer is reused for this long, or for 20 times as long as it took: a bucket bills listings. */
+/**
+ * An answer is reused for this long, or for 20 times as long as it took: a bucket bills listings.
+ */
 const FRESH_MS = 5000;
 const FRESH_FACTOR = 20;
 
@@ -76,12 +78,12 @@ async function describe(archive: Archive): Promise<ListedChain> {
 
 /** The answer of GET /backups: the location, how to read it, and what can be restored from it. */
 export class BackupOverview {
-  readonly #place: BackupPlace;
+  readonly #place: BackupLocation;
   readonly #objects: BackupObjects;
   readonly #monotonicMs: () => number;
   #latest: { readonly json: Promise<string>; staleMs: number } | undefined;
 
-  constructor(place: BackupPlace, objects: BackupObjects, monotonicMs: () => number) {
+  constructor(place: BackupLocation, objects: BackupObjects, monotonicMs: () => number) {
     this.#place = place;
     this.#objects = objects;
     this.#monotonicMs = monotonicMs;

@@ -77,9 +77,9 @@ export class CredentialCache {
 }
 
 /**
- * Gets credentials from the first source that is configured, in the order of AWS's SDKs. It contacts
- * no address that the user has not configured: instance metadata are never queried. Rejects with a
- * message that holds no secret.
+ * Gets credentials from the first source that is configured, in the order of AWS's SDKs. It
+ * contacts no address that the user has not configured: instance metadata are never queried.
+ * Rejects with a message that holds no secret.
  */
 export async function loadCredentials(
   environment: Environment,

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { CredentialCache, type S3Credentials } from "./s3_credentials.ts";
-import type { S3Place } from "./s3_settings.ts";
+import type { S3Location } from "./s3_settings.ts";
 import type { BackupStore, StoredObject } from "./store.ts";
 import { errorReason, unescapeXml, xmlText } from "./xml.ts";
 
@@ -17,7 +17,7 @@ const UPLOAD_BYTES_PER_MS = 100;
 
 export interface S3StoreOptions {
   readonly place: string;
-  readonly at: S3Place;
+  readonly at: S3Location;
   /** Called again from time to time, as credentials expire or are replaced. */
   readonly credentials: () => Promise<S3Credentials>;
   readonly clock: Clock;

@@ -16,8 +16,8 @@ const LOOK_BYTES = 4096;
 export type BackupWriterOptions = Omit<TermWriterOptions, "warn">;
 
 /**
- * A node's part in the continuous backup: it writes it while it leads, and always keeps the log that
- * the backup lacks. Errors of the location are reported, and never disturb the node.
+ * A node's part in the continuous backup: it writes it while it leads, and always keeps the log
+ * that the backup lacks. Errors of the location are reported, and never disturb the node.
  */
 export class BackupWriter {
   readonly #options: TermWriterOptions;
@@ -35,7 +35,7 @@ export class BackupWriter {
     this.#repeated = new RepeatedLines(options.logger, options.clock);
     const { place } = options.objects.store;
     const warn = (message: string, reason: string) =>
-      this.#repeated.tell("warn", message, { place, reason });
+      this.#repeated.log("warn", message, { place, reason });
     this.#options = { ...options, warn };
   }
 
@@ -99,7 +99,7 @@ export class BackupWriter {
     if (this.#term === undefined || isOpening || !this.#isLate) return;
     const { place } = objects.store;
     const fields = { place, seconds: Math.round(this.#ageMs / 1000) };
-    this.#repeated.tell("warn", "backup falls behind: it lacks the latest writes", fields, place);
+    this.#repeated.log("warn", "backup falls behind: it lacks the latest writes", fields, place);
   }
 
   /** Call it before a stopping node hands over its leadership. */

@@ -9,8 +9,8 @@ const DEFAULT = "default";
 
 /**
  * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user by its
- * password as a token. `connections` returns undefined until the node runs; then the node's own password
- * counts.
+ * password as a token. `connections` returns undefined until the node runs; then the node's own
+ * password counts.
  */
 export function makeHttpUsers(
   connections: () => Pick<Connections, "access" | "restTokens"> | undefined,

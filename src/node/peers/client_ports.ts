@@ -54,7 +54,7 @@ export class ClientPorts {
   listensAt(ports: NodePorts): void {
     this.#own = ports;
     this.noteOwn();
-    for (const peer of this.#peers().connected()) this.tell(peer);
+    for (const peer of this.#peers().connected()) this.sendTo(peer);
   }
 
   /** A node may listen before it has an identity, or have one before it listens. */
@@ -65,7 +65,7 @@ export class ClientPorts {
     }
   }
 
-  tell({ nodeId, knows }: PeerRun): void {
+  sendTo({ nodeId, knows }: PeerRun): void {
     // The first release does not know this frame.
     if (this.#own === undefined || knows < 2) return;
     const { port, tlsPort, announcement = {} } = this.#own;

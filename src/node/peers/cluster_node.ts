@@ -60,7 +60,7 @@ export interface ClusterNodeOptions {
   /** The backup needs the log after this index. */
   readonly backupHold?: () => number;
   /** Stops the node, so that it joins the cluster of these members as a new node. */
-  readonly beginAnew: (addresses: readonly string[]) => void;
+  readonly restartToJoin: (addresses: readonly string[]) => void;
 }
 
 /** This node's part in its cluster: connections, identity, members. */
@@ -79,7 +79,7 @@ export class ClusterNode {
   readonly #search: MemberSearch;
   readonly #targets: JoinTargets;
   readonly #fatal: (error: unknown) => void;
-  readonly #beginAnew: ClusterNodeOptions["beginAnew"];
+  readonly #restartToJoin: ClusterNodeOptions["restartToJoin"];
   readonly #stateVersion: number;
   #isPeerLost = false;
   #apartToldMs = -Infinity;
@@ -104,7 +104,7 @@ export class ClusterNode {
     this.#storage = storage;
     this.#outside = outside;
     this.#fatal = options.fatal;
-    this.#beginAnew = options.beginAnew;
+    this.#restartToJoin = options.restartToJoin;
     this.#withHealth = options.withHealth;
     this.#stateVersion = options.stateVersion ?? STATE_VERSION_NEWEST;
     this.#memory = new PeerMemory(storage.log);
@@ -134,7 +134,7 @@ export class ClusterNode {
     this.#search = new MemberSearch({
       peers: () => this.#peers,
       requests: this.#requests,
-      places: () => this.#places(),
+      locations: () => this.#locations(),
     });
     this.#peers = this.#makePeers(config.peerPort);
   }
@@ -204,7 +204,7 @@ export class ClusterNode {
     if (nowMs < this.#apartToldMs + APART_NOTICE_MS) return;
     this.#apartToldMs = nowMs;
     const { apart } = this;
-    if (apart !== undefined) this.#repeated.tell("warn", `${apart}: ${APART_HINT}`, {});
+    if (apart !== undefined) this.#repeated.log("warn", `${apart}: ${APART_HINT}`, {});
   }
 
   view(server: Server): ClusterView {
@@ -273,7 +273,7 @@ export class ClusterNode {
       mayBeNew: (nodeId) => this.#mayBeNew(nodeId),
       connected: (peer) => {
         this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
-        this.clientPorts.tell(peer);
+        this.clientPorts.sendTo(peer);
         this.#server?.peerConnected(peer);
         if (this.#server !== undefined) this.#feed.connected(peer.nodeId, this.#server);
       },
@@ -339,7 +339,7 @@ export class ClusterNode {
       const reason = await this.#requests.whyNoOtherCluster(address);
       if (reason === undefined) {
         if (!isUnused(this.#storage)) return { ok: false, error: "it was written to meanwhile" };
-        this.#beginAnew(addresses);
+        this.#restartToJoin(addresses);
         return { ok: true };
       }
       reasons.push(`${address}: ${reason}`);
@@ -442,14 +442,14 @@ export class ClusterNode {
    * The addresses at which members may be. This node's own address is left out: no other member is
    * there.
    */
-  #places(): ReadonlySet<string> {
+  #locations(): ReadonlySet<string> {
     // For the next search: this one continues with what DNS said before.
     void this.#targets.refresh();
     const known = this.#server?.driver.raft.status().configuration.addresses ?? {};
-    const places = new Set([...this.#targets.known, ...Object.values(known)]);
-    places.delete(this.address);
-    places.delete("");
-    return places;
+    const locations = new Set([...this.#targets.known, ...Object.values(known)]);
+    locations.delete(this.address);
+    locations.delete("");
+    return locations;
   }
 
   #whereabouts(): Whereabouts {
@@ -480,13 +480,13 @@ export class ClusterNode {
     this.#remember(() => this.#memory.keep(this.#others));
     if (addresses[self] === undefined && !isAwaited(self)) {
       const what = "this node was removed from its cluster: it may be stopped";
-      this.#repeated.tell("warn", what, { node: self });
+      this.#repeated.log("warn", what, { node: self });
     }
     if (this.#config.replica && voters.includes(self)) {
-      this.#repeated.tell("warn", `--replica has no effect: ${VOTER_HINT}`, { node: self });
+      this.#repeated.log("warn", `--replica has no effect: ${VOTER_HINT}`, { node: self });
     }
     if (voters.length === 2 && votersOutgoing.length === 0) {
-      this.#repeated.tell("warn", "two voters: losing either one stops writes; add a third", {});
+      this.#repeated.log("warn", "two voters: losing either one stops writes; add a third", {});
     }
     if (addresses[self] !== undefined && addresses[self] !== this.address) this.#moveTo(self);
   }
@@ -501,7 +501,7 @@ export class ClusterNode {
       this.#configuration = undefined;
       if (answer.ok) return;
       const { error } = answer;
-      this.#repeated.tell("warn", "this node's new address is not known yet", { error });
+      this.#repeated.log("warn", "this node's new address is not known yet", { error });
     });
   }
 }

@@ -181,20 +181,20 @@ export class Founding {
     const { targets } = this.#options;
     if (targets.isByName) await targets.refresh();
     const promised = (this.#record.promised ?? []).map(({ address }) => address);
-    const places = [...new Set([...targets.known, ...promised])];
-    const answers = await Promise.all(places.map((place) => this.#ask(place)));
+    const locations = [...new Set([...targets.known, ...promised])];
+    const answers = await Promise.all(locations.map((location) => this.#ask(location)));
     for (const [i, standing] of answers.entries()) {
       if (standing?.state !== "member") continue;
       const mine = standing.roster?.some(({ bootId }) => bootId === this.#record.bootId);
       if (mine === true && standing.roster !== null) this.#found(standing.roster);
-      else if (promised.length > 0 || !(await this.#join(places[i]))) continue;
+      else if (promised.length > 0 || !(await this.#join(locations[i]))) continue;
       return true;
     }
-    return this.#isByPact ? this.#foundByPact(places, answers) : this.#foundTogether(answers);
+    return this.#isByPact ? this.#foundByPact(locations, answers) : this.#foundTogether(answers);
   }
 
   /** Takes the next step towards founding a cluster with those that DNS names. */
-  #foundByPact(places: readonly string[], answers: readonly (Standing | undefined)[]): boolean {
+  #foundByPact(locations: readonly string[], answers: readonly (Standing | undefined)[]): boolean {
     const { bootstrapExpect, address, targets, clock } = this.#options;
     if (bootstrapExpect === 0) return false;
     const { bootId, promised = [] } = this.#record;
@@ -202,7 +202,7 @@ export class Founding {
     const nodes = new Map<string, string | undefined>();
     for (const [i, standing] of answers.entries()) {
       const fresh = standing?.state === "fresh" ? standing : undefined;
-      nodes.set(places[i], fresh?.bootId);
+      nodes.set(locations[i], fresh?.bootId);
       if (fresh === undefined || fresh.bootId === bootId || !this.#hasSamePlan(fresh)) continue;
       others.set(fresh.bootId, { ...fresh, promised: fresh.promised ?? [] });
     }
@@ -227,7 +227,7 @@ export class Founding {
 
   #hasSamePlan({ plan, address: node }: Extract<Standing, { state: "fresh" }>): boolean {
     if (plan === this.#plan()) return true;
-    this.#repeated.tell(
+    this.#repeated.log(
       "warn",
       "a node expects another founding: give each the same --join and the same --bootstrap-expect",
       { node },
@@ -258,7 +258,7 @@ export class Founding {
     const parsed = v.safeParse(AdmissionSchema, answer);
     if (!parsed.success || !parsed.output.ok) {
       const error = parsed.success && !parsed.output.ok ? parsed.output.error : "no answer";
-      this.#repeated.tell("warn", "not admitted yet", { target, error });
+      this.#repeated.log("warn", "not admitted yet", { target, error });
       return false;
     }
     const { id, clusterId, configuration } = parsed.output;

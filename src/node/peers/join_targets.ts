@@ -14,7 +14,7 @@ const SERVICE = /^_/;
  * An address stays valid for this long after DNS returned it: some servers return only a few at a
  * time.
  */
-const PLACE_MS = 15_000;
+const LOCATION_MS = 15_000;
 
 /** The peer port of nodes whose records have none, unless this node has a configured one. */
 const PORT_DEFAULT = 16_379;
@@ -71,20 +71,20 @@ export class JoinTargets {
 
   async #ask(target: string): Promise<void> {
     try {
-      const places = await this.#placesOf(target.slice(BY_NAME.length));
+      const locations = await this.#locationsOf(target.slice(BY_NAME.length));
       const nowMs = this.#clock.monotonicMs();
-      for (const place of places) {
-        if (!this.#named.has(place)) this.#newsMs = nowMs;
-        this.#named.set(place, nowMs);
+      for (const location of locations) {
+        if (!this.#named.has(location)) this.#newsMs = nowMs;
+        this.#named.set(location, nowMs);
       }
-      if (places.length > 0) this.problems.delete(target);
+      if (locations.length > 0) this.problems.delete(target);
       else this.problems.set(target, "DNS has no record of it");
     } catch (error) {
       this.problems.set(target, error instanceof Error ? error.message : String(error));
     }
   }
 
-  async #placesOf(name: string): Promise<readonly string[]> {
+  async #locationsOf(name: string): Promise<readonly string[]> {
     if (SERVICE.test(name)) {
       return (await this.#names.services(name)).map(({ host, port }) => joinAddress(host, port));
     }
@@ -96,8 +96,8 @@ export class JoinTargets {
 
   #forget(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [place, namedMs] of this.#named) {
-      if (nowMs - namedMs > PLACE_MS) this.#named.delete(place);
+    for (const [location, namedMs] of this.#named) {
+      if (nowMs - namedMs > LOCATION_MS) this.#named.delete(location);
     }
   }
 }
@@ -108,10 +108,10 @@ export class JoinTargets {
  */
 export function nodesBehind(nodes: ReadonlyMap<string, string | undefined>): number {
   const families = new Map<number, Set<string>>();
-  for (const [place, id] of nodes) {
-    const family = isIP(splitAddress(place).host);
+  for (const [location, id] of nodes) {
+    const family = isIP(splitAddress(location).host);
     const found = families.get(family) ?? new Set();
-    families.set(family, found.add(id ?? place));
+    families.set(family, found.add(id ?? location));
   }
   return maxOf([...families.values()].map(({ size }) => size), 0);
 }

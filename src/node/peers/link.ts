@@ -123,7 +123,7 @@ export class ClusterLink implements PeerLink {
       }
     } catch (error) {
       if (!(error instanceof DecodeError || error instanceof RangeError)) throw error;
-      this.#repeated.tell("warn", "invalid message from a peer", { node: from, type });
+      this.#repeated.log("warn", "invalid message from a peer", { node: from, type });
     }
   }
 }

@@ -47,8 +47,8 @@ export class PeerMemory {
     if (known === undefined) return undefined;
     if (remote.incarnation < known.incarnation) return wipe;
     // `runs` does not reach back to a run of long ago. The term and the log are still compared.
-    const told = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
-    if (told !== known.run) return wipe;
+    const reported = remote.runs[remote.incarnation - known.incarnation] ?? known.run;
+    if (reported !== known.run) return wipe;
     // This is the same process as before. Its identity may be older than its latest messages.
     if (remote.runs[0] === known.run) return undefined;
     const isBehind = remote.term < known.term ||
@@ -103,11 +103,11 @@ export class PeerMemory {
   learn(payload: Buffer, members: ReadonlySet<NodeId>): void {
     const records = this.#known();
     let isNews = false;
-    for (const [key, told] of Object.entries(parseRecords(payload))) {
+    for (const [key, reported] of Object.entries(parseRecords(payload))) {
       const id = Number(key);
       const known = records.get(id);
-      if (!members.has(id) || (known !== undefined && !isLater(told, known))) continue;
-      records.set(id, told);
+      if (!members.has(id) || (known !== undefined && !isLater(reported, known))) continue;
+      records.set(id, reported);
       isNews = true;
     }
     if (isNews) this.#write();

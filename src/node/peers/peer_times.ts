@@ -16,7 +16,7 @@ const NOTHING = Buffer.alloc(0);
 export class PeerTimes {
   readonly #clock: Clock;
   /** How far each peer's log time is ahead of this node's monotonic clock. See ReportedTime. */
-  readonly #told = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
+  readonly #received = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
   #server: Server | undefined;
@@ -31,20 +31,23 @@ export class PeerTimes {
   attach(peers: Peers, server: Server): void {
     this.#peers = peers;
     this.#server = server;
-    for (const peer of this.#told.keys()) this.#pass(peer);
+    for (const peer of this.#received.keys()) this.#pass(peer);
   }
 
   /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
   word(): Uint8Array {
-    const told = this.#server?.time.told;
-    return told === undefined ? NOTHING : numbers(told.logTimeMs, told.guessedIn);
+    const reported = this.#server?.time.reported;
+    return reported === undefined ? NOTHING : numbers(reported.logTimeMs, reported.guessedIn);
   }
 
   heard(from: NodeId, word: Buffer): void {
     if (word.length < NUMBER_BYTES) return;
     // Earlier releases do not report whether their time is a guess.
     const guessedIn = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
-    this.#told.set(from, { aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(), guessedIn });
+    this.#received.set(from, {
+      aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(),
+      guessedIn,
+    });
     this.#pass(from);
   }
 
@@ -60,7 +63,7 @@ export class PeerTimes {
 
   disconnected(peer: NodeId): void {
     this.#delays.disconnected(peer);
-    this.#told.delete(peer);
+    this.#received.delete(peer);
   }
 
   /** Uses a new leader's log time, and sends this node's first one, without waiting for a ping. */
@@ -70,10 +73,12 @@ export class PeerTimes {
     const { leader } = this.#server.leadership;
     if (leader !== this.#leader) {
       // Without a leader, the time of any peer may be used.
-      for (const peer of this.#told.keys()) if (leader === 0 || peer === leader) this.#pass(peer);
+      for (const peer of this.#received.keys()) {
+        if (leader === 0 || peer === leader) this.#pass(peer);
+      }
     }
     this.#leader = leader;
-    const isKnown = this.#server.time.told !== undefined;
+    const isKnown = this.#server.time.reported !== undefined;
     if (isKnown && !this.#isKnown) {
       for (const { nodeId } of this.#peers!.connected()) {
         this.#peers!.send(nodeId, FRAME.ping, this.word());
@@ -84,7 +89,7 @@ export class PeerTimes {
 
   #pass(peer: NodeId): void {
     if (this.#server === undefined) return;
-    const { aheadMs, guessedIn } = this.#told.get(peer)!;
+    const { aheadMs, guessedIn } = this.#received.get(peer)!;
     const { leader } = this.#server.leadership;
     const logTimeMs = aheadMs + this.#clock.monotonicMs();
     this.#server.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);

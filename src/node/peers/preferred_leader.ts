@@ -7,7 +7,7 @@ const CALM_MS = 3000;
 /** The wait doubles after each early loss of leadership, up to this. */
 const CALM_MS_MAX = 600_000;
 /** A term as leader that is shorter than this counts as an early loss. */
-const REIGN_MS = 60_000;
+const STABLE_TERM_MS = 60_000;
 /** How many committed entries a healthy node may have yet to apply. */
 const LAG_MAX = 64;
 
@@ -34,7 +34,7 @@ export class PreferredLeader {
     if (isLeader !== this.#isLeader) {
       this.#isLeader = isLeader;
       if (isLeader) this.#ledAtMs = nowMs;
-      else if (nowMs - this.#ledAtMs >= REIGN_MS) this.#calmMs = CALM_MS;
+      else if (nowMs - this.#ledAtMs >= STABLE_TERM_MS) this.#calmMs = CALM_MS;
       else this.#calmMs = Math.min(this.#calmMs * 2, CALM_MS_MAX);
     }
     if (isLeader || this.#isAsking || !isHealthy(server)) {

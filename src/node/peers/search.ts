@@ -19,7 +19,7 @@ export interface MemberSearchOptions {
   readonly peers: () => Peers;
   readonly requests: PeerRequests;
   /** The addresses at which members may be: those that the cluster knows, and those of --join. */
-  readonly places: () => ReadonlySet<string>;
+  readonly locations: () => ReadonlySet<string>;
 }
 
 /**
@@ -47,18 +47,18 @@ export class MemberSearch {
     } else if (nowMs >= this.#atMs) {
       this.#pauseMs = Math.min(this.#pauseMs * 2, PAUSE_MS_MAX);
       this.#atMs = nowMs + this.#pauseMs;
-      for (const place of this.#options.places()) void this.#ask(place);
+      for (const location of this.#options.locations()) void this.#ask(location);
     }
   }
 
-  async #ask(place: string): Promise<void> {
-    if (this.#asked.has(place)) return;
-    this.#asked.add(place);
+  async #ask(location: string): Promise<void> {
+    if (this.#asked.has(location)) return;
+    this.#asked.add(location);
     const { peers, requests } = this.#options;
     // A node of an earlier release does not answer, but the handshake says who it is.
-    const met = (id: number) => peers().found(id, place);
-    const answer = await requests.ask(place, { kind: "whereabouts" }, { met });
-    this.#asked.delete(place);
+    const met = (id: number) => peers().found(id, location);
+    const answer = await requests.ask(location, { kind: "whereabouts" }, { met });
+    this.#asked.delete(location);
     const parsed = v.safeParse(WhereaboutsSchema, answer);
     if (!parsed.success) return;
     for (const member of parsed.output.members) peers().found(member.id, member.address);

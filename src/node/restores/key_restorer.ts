@@ -11,7 +11,7 @@ import type { KeyChoice, KeyRestores } from "../../listeners/console/restore_typ
 import type { Access } from "../../listeners/http/auth.ts";
 import { HttpProblem } from "../../listeners/http/types.ts";
 import type { SelfCommand } from "../../runtime/self_command.ts";
-import type { BackupPlace, ServeConfig } from "../../server/config.ts";
+import type { BackupLocation, ServeConfig } from "../../server/config.ts";
 import { MOMENT_RULE, parseMoment } from "./given_moment.ts";
 import { KeyWriter, type KeyWriterOptions } from "./key_writer.ts";
 import { ReaderProcess } from "./reader_process.ts";
@@ -28,7 +28,7 @@ const UNDECIDED_MS = 15 * 60_000;
 export interface KeyRestorerOptions extends KeyWriterOptions {
   /** How to start this program. */
   readonly program: SelfCommand;
-  readonly place: BackupPlace;
+  readonly place: BackupLocation;
   /** The id of this node's cluster, whose backup is the default. */
   readonly clusterId: () => string | undefined;
   /** The node's data directory. */

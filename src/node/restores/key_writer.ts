@@ -13,7 +13,7 @@ const IS_PASSING = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
 const IS_FINAL = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
 const RETRY_MS = 250;
 /** The longest wait for a cluster without a leader. */
-const PATIENCE_MS = 120_000;
+const RETRY_TIMEOUT_MS = 120_000;
 
 export interface KeyWriterOptions {
   readonly execute: HttpExecutor["execute"];
@@ -122,7 +122,7 @@ export class KeyWriter {
   ): Promise<Reply[]> {
     const replies: Reply[] = [];
     const unsure = new Set<number>();
-    const endMs = SYSTEM_CLOCK.monotonicMs() + PATIENCE_MS;
+    const endMs = SYSTEM_CLOCK.monotonicMs() + RETRY_TIMEOUT_MS;
     let left = commands.map((_, at) => at);
     while (left.length > 0) {
       const outcome = await this.#options.execute(left.map((at) => commands[at]), options);

@@ -75,13 +75,17 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
     observer: versions,
     look: (made) =>
       versions === undefined
-        ? tell(made, task, orders)
+        ? sendKeys(made, task, orders)
         : orders.after("versions", JSON.stringify(versions.finish(made.storage))),
   });
 }
 
 /** Sends the names, and then the values once the node asks for them. */
-async function tell({ storage }: NewDirectory, task: RestoreTask, orders: Orders): Promise<void> {
+async function sendKeys(
+  { storage }: NewDirectory,
+  task: RestoreTask,
+  orders: Orders,
+): Promise<void> {
   const { pattern, db } = task;
   const saved = new SavedKeys(storage);
   const isGone = ({ expireAtMs = Infinity }: SavedName) => expireAtMs <= Date.now();
@@ -162,7 +166,9 @@ function checkSpace(path: string, neededBytes: number): void {
   if (free - neededBytes >= kept) return;
   const inMb = (bytes: number) => Math.ceil(bytes / 1e6);
   throw new BackupError(
-    `the disk of this node has too little room: ${inMb(neededBytes + kept)} MB must be free, and ` +
+    `the disk of this node has too little free space: ${
+      inMb(neededBytes + kept)
+    } MB must be free, and ` +
       `${inMb(free)} MB are`,
   );
 }

@@ -24,7 +24,9 @@ export interface SavedName {
   readonly expireAtMs: number | undefined;
 }
 
-/** Finds keys in restored data. It holds the names of one page at a time, however many there are. */
+/**
+ * Finds keys in restored data. It holds the names of one page at a time, however many there are.
+ */
 export class SavedKeys {
   readonly #context: DataContext;
 

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { BackupPlace } from "../../server/config.ts";
+import type { BackupLocation } from "../../server/config.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import type { Selection } from "./selection.ts";
 
@@ -8,7 +8,7 @@ import type { Selection } from "./selection.ts";
  * list shows the encryption key.
  */
 export interface RestoreTask {
-  readonly place: Omit<BackupPlace, "keys">;
+  readonly place: Omit<BackupLocation, "keys">;
   /** The keys of encrypted backups, in hex. */
   readonly secrets: readonly string[];
   readonly selection: Selection;

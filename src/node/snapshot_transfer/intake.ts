@@ -143,7 +143,7 @@ export class SnapshotIntake {
         logger.warn("too little free disk space for a snapshot", fields);
       }
       this.refused = { index, neededBytes };
-      return this.#answer(connection, offset, false, "no room on the disk for the snapshot");
+      return this.#answer(connection, offset, false, "no space on the disk for the snapshot");
     }
     this.refused = undefined;
     logger.info("receiving a snapshot", { index, bytes, offset, from: connection.remote.nodeId });

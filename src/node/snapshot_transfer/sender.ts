@@ -103,18 +103,18 @@ export class SnapshotSender {
       const connection = this.#connection;
       const ifCurrent = (act: () => void) => this.#connection === connection ? act() : undefined;
       this.#reader.verify(this.#clock)
-        .then(() => ifCurrent(() => this.#goOn(state.offset)))
+        .then(() => ifCurrent(() => this.#proceed(state.offset)))
         .catch((error) => ifCurrent(() => fail(error)));
       return;
     }
     try {
-      this.#goOn(state.offset);
+      this.#proceed(state.offset);
     } catch (error) {
       fail(error as Error);
     }
   }
 
-  #goOn(offset: number): void {
+  #proceed(offset: number): void {
     this.#watch();
     // This is the first state of a connection, or the transfer starts over.
     if (offset <= this.#acknowledged || this.#sent < offset) this.#sent = offset;

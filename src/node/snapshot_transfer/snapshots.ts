@@ -366,7 +366,7 @@ export class Snapshots implements SnapshotService {
       const retryMs = this.#retryMs.get(peer) ?? RETRY_MS_MIN;
       this.#retryMs.set(peer, Math.min(retryMs * 2, RETRY_MS_MAX));
       if (!this.#isStopped) {
-        this.#repeated.tell("warn", "snapshot not sent", { node: peer, reason });
+        this.#repeated.log("warn", "snapshot not sent", { node: peer, reason });
       }
       transfer.index = Infinity;
       if (transfer.isFed) return;
@@ -406,7 +406,7 @@ export class Snapshots implements SnapshotService {
       if (this.#isInstalling || !isWanted) throw new Error("this node is no longer to send it");
       const { index, bytes } = info;
       transfer.index = index;
-      this.#repeated.tell("info", "sending a snapshot", { node: peer, index, bytes });
+      this.#repeated.log("info", "sending a snapshot", { node: peer, index, bytes });
       transfer.sender = new SnapshotSender(
         (handler) => this.#connect(peer, handler),
         reader,

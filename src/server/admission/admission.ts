@@ -25,7 +25,9 @@ export interface AdmissionOptions {
   readonly pause: ClientPause;
   readonly longWrites: LongWrites;
   readonly throttle: WriteThrottle;
-  /** Runs an admitted request. Returns false if the session's earlier commands must finish first. */
+  /**
+   * Runs an admitted request. Returns false if the session's earlier commands must finish first.
+   */
   readonly dispatch: (
     session: Session,
     command: RunnableCommand,

@@ -44,7 +44,8 @@ export class DiskLimit {
   ): ErrorReply | undefined {
     const { diskState, cluster } = this.#options;
     const isOverdue = this.#held.size > 0 && (this.#held.get(session) ?? Infinity) <= nowMs;
-    // With little free space, this node still accepts data if the cluster does, while it can apply them.
+    // With little free space, this node still accepts data if the cluster does, while it can apply
+    // them.
     const isExhausted = diskState() === "exhausted";
     if (isExhausted || !cluster.takesData) {
       // A script may add data or free space: it runs for as long as that does no harm.

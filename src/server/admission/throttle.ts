@@ -23,7 +23,7 @@ export interface WriteThrottleOptions {
 
 /**
  * Holds back clients that write more than state.db can take, until it has caught up. All other
- * clients go on in the meantime: the reserve is for them.
+ * clients continue in the meantime: the reserve is for them.
  */
 export class WriteThrottle {
   readonly #ops: WriteThrottleOptions["ops"];

@@ -53,7 +53,7 @@ class BlockedClient {
   timer: Timer | undefined;
   /** Set if time may serve the command. */
   retry: Timer | undefined;
-  /** Cancellations in progress. `settle` is told whether the client was still blocked. */
+  /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
   readonly endings: { readonly kind: Ending; readonly settle: (found: boolean) => void }[] = [];
   /** The client was answered, or has gone. */
   isOver = false;
@@ -203,7 +203,7 @@ export class Blocking implements LocalBlocking {
     if (pending.argv[0] === REWAIT_NAME) return this.#rewaitsInSnapshot(sequence, pending);
     if (pending.argv[0] === RETRY_NAME) this.retried(Number(pending.argv[1]), RETRY_MS_MIN);
     if (!this.#isWaiting(sequence) || waiting === undefined) return false;
-    // An abandoned command has lost its arguments, and needs no time-out.
+    // An abandoned command has lost its arguments, and needs no timeout.
     const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutUser(pending.argv));
     const retryMs = waiting.retryMs && RETRY_MS_MIN;
     this.waits(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));

@@ -16,7 +16,7 @@ export interface WaiterDropsOptions {
  * client that is gone. The leader drops a node's commands when its connection ends. When its term
  * begins, it also drops the commands of all nodes that are no members, that it is not connected to,
  * or that were restarted. If such a node is still there, it has its clients blocked again, in their
- * former places.
+ * former positions.
  */
 export class WaiterDrops {
   readonly #options: WaiterDropsOptions;

@@ -18,7 +18,7 @@ export interface ReplicaWaitOptions {
 
 /**
  * WAIT: resolves to the number of other nodes known to hold all that the session has written. It
- * resolves once that is `wanted`, at the time-out (0: never), or by CLIENT UNBLOCK. Every answered
+ * resolves once that is `wanted`, at the timeout (0: never), or by CLIENT UNBLOCK. Every answered
  * write is applied on this node, so the applied index covers them all. In a transaction, WAIT does
  * not block.
  */
@@ -56,7 +56,7 @@ export async function waitForReplicas(
           count = held;
           asking = undefined;
         });
-        // A leader out of reach answers late or never, but the client's time-out still counts.
+        // A leader out of reach answers late or never, but the client's timeout still counts.
         await Promise.race([asking, nap(ASK_MS)]);
       }
       if (ended === "error") return UNBLOCKED;

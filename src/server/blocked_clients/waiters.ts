@@ -17,7 +17,7 @@ import type { TouchListener } from "../clients/touches.ts";
 
 /** A blocked command, whichever node its client is connected to. */
 export interface Waiter {
-  /** Its place in the order in which blocked commands are served. */
+  /** Its position in the order in which blocked commands are served. */
   readonly position: number;
   /** These three identify the command in the log. */
   readonly node: number;
@@ -55,8 +55,8 @@ export class Waiters implements TouchListener {
   /** Each list is in the order of positions. */
   #byKey = new Map<KeyId, Waiter[]>();
   /**
-   * The number of commands that wait for a stream: all of them are told if it is deleted, whatever
-   * waits before them.
+   * The number of commands that wait for a stream: all of them are notified if it is deleted,
+   * whatever waits before them.
    */
   #streams = 0;
   /** Changed keys that commands wait for, in the order of their first changes. */

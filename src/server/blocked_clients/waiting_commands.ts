@@ -66,7 +66,7 @@ export class WaitingCommands {
   readonly #waiters: Waiters;
   readonly #context: DataContext;
   readonly #local: LocalWaiters;
-  /** While set, this node's clients are not told, as they were told before. */
+  /** While set, this node's clients are not notified, as they were notified before. */
   isSilent = false;
 
   constructor(waiters: Waiters, context: DataContext, local: LocalWaiters) {
@@ -75,7 +75,7 @@ export class WaitingCommands {
     this.#local = local;
   }
 
-  /** Returns the reply, or `Waiting` if the command is blocked now, behind all others. */
+  /** Returns the reply, or `Waiting` if the command is blocked now, after all others. */
   run(command: DataCommand, origin: Origin, { db, argv }: BatchCommand): Reply | Waiting {
     if (argv[0] === CANCEL_NAME) return this.#cancel(origin, argv);
     if (argv[0] === DROP_NAME) return this.#drop(argv);

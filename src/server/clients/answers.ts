@@ -222,7 +222,7 @@ export class Answers {
       session.touched = false;
       session.flush();
     }
-    for (const session of touched) if (session.mayGoOn) session.resume();
+    for (const session of touched) if (session.mayProceed) session.resume();
   }
 }
 

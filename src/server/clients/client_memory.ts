@@ -60,7 +60,7 @@ export class ClientMemory {
       used -= bytes;
       this.evicted++;
       session.close(true);
-      // Its socket tells later that it is closed.
+      // Its socket reports later that it is closed.
       this.#sessions.delete(session.id);
     }
     this.#usedBytes = used;

@@ -56,7 +56,7 @@ export class InProgress<T> {
   }
 
   /** Whether a command that had to wait may be tried again. */
-  get mayGoOn(): boolean {
+  get mayProceed(): boolean {
     return this.idle || this.#unansweredBytes < this.#resumeBytes;
   }
 

@@ -8,7 +8,7 @@ import type { Watchers } from "./watches.ts";
 
 /** Notifies this node's clients of the effects of commands as they are applied. */
 export interface Notifications {
-  /** The session whose command is being applied; only set while somebody listens to changes. */
+  /** The session whose command is being applied; only set while changes have a listener. */
   current: Session | undefined;
   /** Databases were emptied, even if they had no keys. */
   flushed(): void;
@@ -20,7 +20,9 @@ export interface Notifications {
   release(): void;
   /** The command was undone: takes back everything that its changes have caused. */
   retract(): void;
-  /** While set, entries are applied that were applied and reported before: nobody is told again. */
+  /**
+   * While set, entries are applied that were applied and reported before: nobody is notified again.
+   */
   isSilent: boolean;
 }
 

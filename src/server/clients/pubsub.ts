@@ -19,8 +19,8 @@ export interface Subscriber {
 /** Passes this node's subscriptions and messages on to the other nodes. */
 export interface PubSubRelay {
   /**
-   * Tells other nodes how many subscribers these names have on this node. Settles when they know;
-   * undefined if there are no other nodes.
+   * Reports to other nodes how many subscribers these names have on this node. Settles when they
+   * know; undefined if there are no other nodes.
    */
   announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined;
   /** Sends a message to the other nodes with subscribers. Returns the number of subscribers. */

@@ -30,7 +30,7 @@ interface Announcement {
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
  * message goes only to nodes with subscribers. Words between nodes: `reset` (a new connection: only
  * the subscriptions that follow count), `counts ID space name count …` (answered by `known ID`),
- * `publish space channel payload`. Each node also tells the others its metrics for GET /history:
+ * `publish space channel payload`. Each node also sends the others its metrics for GET /history:
  * `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
  * `PeerCommands`. Earlier releases ignore words that they do not know.
  */

@@ -12,8 +12,8 @@ const NAMES_MAX = 16;
 const SWITCHED = "+switch-master";
 
 /**
- * The names under which clients ask a Sentinel for this cluster, and the messages about a
- * new leader. Every node tells its own clients.
+ * The names under which clients ask a Sentinel for this cluster, and the messages about a new
+ * leader. Every node notifies its own clients.
  */
 export class SentinelNames implements SentinelView {
   /** The only name; "": any. */

@@ -1,11 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ChangeRecorder, TouchKind } from "../../storage/metadata/change_recorder.ts";
 
-/** Is told of each change of a key or database, while it is not idle. */
+/** Called with each change of a key or database, while it is not idle. */
 export interface TouchListener {
   /** Whether the listener needs no changes now. */
   readonly isIdle: boolean;
-  /** Whether the listener is part of the state: it is told of all changes, even repeated ones. */
+  /**
+   * Whether the listener is part of the state: it is notified of all changes, even repeated ones.
+   */
   readonly isOfState?: boolean;
   touched(kind: TouchKind, db: number, key: Bytes): void;
 }
@@ -25,7 +27,10 @@ export class Touches {
     this.update();
   }
 
-  /** While set, only listeners of the state are told of changes, as the others were told before. */
+  /**
+   * While set, only listeners of the state are notified of changes, as the others were notified
+   * before.
+   */
   set isSilent(isSilent: boolean) {
     this.#isSilent = isSilent;
     this.update();

@@ -13,7 +13,7 @@ import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 
-/** The channel that tells subscribed RESP2 connections of changed keys. */
+/** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
 
 export interface TrackingOfNodeOptions {
@@ -25,8 +25,8 @@ export interface TrackingOfNodeOptions {
 }
 
 /**
- * CLIENT TRACKING: tells clients of this node which keys in their caches have changed. Keys are
- * noted where they are read, and compared where writes are applied. Both happen on this node, so no
+ * CLIENT TRACKING: notifies clients of this node when keys in their caches change. Keys are noted
+ * where they are read, and compared where writes are applied. Both happen on this node, so no
  * change is missed, whichever node a write came to.
  *
  * All messages are sent at the end of the loop turn: those about a client's own command follow its
@@ -171,7 +171,7 @@ export class Tracking implements TouchListener {
     if (this.#before.length > 0) this.#before = [];
   }
 
-  /** The command was undone: nobody is told of the keys that it had changed. */
+  /** The command was undone: nobody is notified of the keys that it had changed. */
   retract(): void {
     this.#due.length = this.#dueBefore;
     for (const { key, isNew, by, readers } of this.#before.reverse()) {
@@ -194,14 +194,14 @@ export class Tracking implements TouchListener {
   /** Databases were emptied, or a snapshot has replaced them: everything has changed. */
   flushed(): void {
     this.#readers.clear();
-    for (const client of this.#clients.values()) this.#tell(client, null);
+    for (const client of this.#clients.values()) this.#sendInvalidation(client, null);
     // The readers are forgotten, so this is sent even if the command is undone.
     this.#dueBefore = this.#due.length;
   }
 
-  /** Tells a client to drop its whole cache. */
+  /** Asks a client to drop its whole cache. */
   invalidateAll(session: Session): void {
-    this.#tell(session, null);
+    this.#sendInvalidation(session, null);
     this.#dueBefore = this.#due.length;
   }
 
@@ -213,16 +213,16 @@ export class Tracking implements TouchListener {
       const session = this.#clients.get(id);
       const tracking = session?.tracking;
       if (session === undefined || tracking === undefined || tracking.bcast) continue;
-      if (!(tracking.noloop && session === this.#current)) this.#tell(session, [key]);
+      if (!(tracking.noloop && session === this.#current)) this.#sendInvalidation(session, [key]);
     }
   }
 
-  #tell(session: Session, keys: readonly Bytes[] | null): void {
+  #sendInvalidation(session: Session, keys: readonly Bytes[] | null): void {
     this.#due.push([session, keys]);
     this.#options.schedule();
   }
 
-  /** The loop turn ends: tells clients of changed keys. */
+  /** The loop turn ends: notifies clients of changed keys. */
   flush(): void {
     const due = this.#due;
     this.#due = [];

@@ -17,12 +17,12 @@ export type OnLack = "refuse" | "wait" | "lose";
 
 /** Refuses a reply that would have space if other clients had read theirs. */
 export const NO_SPACE_NOW = new ErrorReply(
-  "TRYAGAIN Replies that other clients have yet to take leave no room for this one",
+  "TRYAGAIN Replies that other clients have not read leave no memory for this one",
 );
 
 /** The reply to a write when so much is unread that its own reply would endanger the node. */
 export const REPLY_DROPPED: ErrorReply = err(
-  "The command was carried out, but there is no room for its reply (--replies-mb)",
+  "The command was executed, but there is no memory for its reply (--replies-mb)",
 );
 
 /** A reply that is held in memory until its client has taken it. */

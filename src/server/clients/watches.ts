@@ -89,10 +89,10 @@ export class Watchers implements TouchListener {
 }
 
 /**
- * The keys that a session watches, with their versions. At its place in the log, EXEC compares them
- * with the versions there, and that decides. If this node sees a change before (`isDirty`), EXEC
- * fails sooner. This also finds keys that were created and deleted again, which versions do not
- * show.
+ * The keys that a session watches, with their versions. At its position in the log, EXEC compares
+ * them with the versions there, and that decides. If this node sees a change before (`isDirty`),
+ * EXEC fails sooner. This also finds keys that were created and deleted again, which versions do
+ * not show.
  */
 export class Watches {
   isDirty = false;

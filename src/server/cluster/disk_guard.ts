@@ -11,7 +11,7 @@ const TIGHT_SHARE = 4;
 const CHECK_INTERVAL_MS = 100;
 /** The interval while there is little space, which a burst of writes soon fills. */
 const CHECK_INTERVAL_MS_MIN = 10;
-/** Share of the space that is kept free: after so much new data, the space is checked at once. */
+/** Share of the space that is kept free: after this much new data, the space is checked at once. */
 const CHECK_SHARE = 1 / 8;
 /** The number of parts of the reserve that are taken up again at each check. */
 const PARTS_PER_LOOK = 16;
@@ -22,7 +22,7 @@ const WRITES_OF_A_COMMAND = 4;
 
 /** How long writes wait at most until the node has made its files shorter. */
 export const TIDYING_MS = 3000;
-/** Multiple of that space: with so much free, a shortage of space is over. */
+/** Multiple of that space: with this much free, a shortage of space is over. */
 const WELL_SHARE = 1.25;
 
 /**
@@ -52,7 +52,7 @@ export interface DiskSpace {
   readonly loggedBytes: number;
   /** Whether an entry of this size can be written and then flushed, however tightly. */
   takes(bytes: number): boolean;
-  /** Has the node shorten its files soon, as somebody waits for space. */
+  /** Has the node shorten its files soon, as a command waits for space. */
   tidyUp(): void;
 }
 
@@ -105,7 +105,7 @@ export class DiskGuard implements DiskSpace {
 
   takes(bytes: number): boolean {
     const spare = this.#spare - this.#loggedSince * WRITES_OF_A_COMMAND;
-    // Others may have filled the disk since the entry was accepted, and deletions wait behind it.
+    // Others may have filled the disk since the entry was accepted, and deletions wait after it.
     const bytesMax = Math.max(spare, this.#options.reserve.bytesFor("append"));
     return bytes * WRITES_OF_A_FLUSH < bytesMax;
   }
@@ -146,8 +146,8 @@ export class DiskGuard implements DiskSpace {
       for (let left = PARTS_PER_LOOK; left > 0 && reserve.restore(); left--);
     }
     const share = free / this.#keptFree;
-    // A quota shows only in the writes that it has refused. And without space for a checkpoint, only
-    // deletions can make state.db fit.
+    // A quota shows only in the writes that it has refused. And without space for a checkpoint,
+    // only deletions can make state.db fit.
     const isWell = share >= (isShort(this.#diskState) ? WELL_SHARE : 1) && !reserve.isSpent &&
       growth <= free;
     if (isWell) this.#crowdedSinceMs = Infinity;

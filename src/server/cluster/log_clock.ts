@@ -15,7 +15,7 @@ export interface LogClockOptions {
   readonly uptime: () => Uptime | undefined;
 }
 
-/** Log time as one node tells it to another. */
+/** Log time as one node reports it to another. */
 export interface ReportedTime {
   readonly logTimeMs: number;
   /** The term in which a leader last had to guess this log time; 0: none did. */
@@ -39,8 +39,8 @@ const OFF_MS_MAX = 400 * 24 * 3_600_000;
 /**
  * Log time as this node knows it. Log time counts elapsed time, by clocks that nobody sets. Applied
  * entries move it forward. Between them it runs on by itself, and over a restart of the process by
- * the uptime of the machine. For times of day, the leader's entries tell how far the wall clock is
- * ahead of log time.
+ * the uptime of the machine. For times of day, the leader's entries report how far the wall clock
+ * is ahead of log time.
  */
 export class LogClock {
   /** How often the wall clock was set while this process ran, and by how much the last time. */
@@ -131,7 +131,7 @@ export class LogClock {
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
-  get told(): ReportedTime | undefined {
+  get reported(): ReportedTime | undefined {
     if (!this.#isSure || this.#options.ops.applied.version === 1) return undefined;
     return { logTimeMs: this.nowMs(), guessedIn: this.#guessedIn };
   }
@@ -206,7 +206,7 @@ export class LogClock {
     }
     const nowMs = this.nowMs();
     if (isLeader) {
-      // Read anew, as writing the clock's record may have taken a while.
+      // Read again, as writing the clock's record may have taken a while.
       if (this.#isSure) this.#followWall(monotonicMs, nowMs, clock.wallMs() - nowMs);
     } else {
       this.#wall = undefined;
@@ -228,7 +228,7 @@ export class LogClock {
     return nowMs - this.#tickedMs > JUMP_MS || nowMs - this.#resumedMs < BACKLOG_MS;
   }
 
-  /** No node knows log time: only the wall clock tells how long all machines were off. */
+  /** No node knows log time: only the wall clock says how long all machines were off. */
   #countTimeOff(term: number): void {
     this.#guessedIn = term;
     const { ops, clock, logger } = this.#options;

@@ -46,7 +46,7 @@ export interface ClusterOptions {
   readonly isUnused: () => boolean;
   /** Whether this node is to lead when it can. */
   readonly isPreferred?: boolean;
-  /** Starts this node anew, to join another cluster. */
+  /** Restarts this node, to join another cluster. */
   readonly join: ClusterView["join"];
 }
 
@@ -178,7 +178,7 @@ export class Cluster implements ClusterView {
     // If the answer to a removal was lost and the node is no member, the removal took effect.
     let isUnanswered = false;
     let asked = 0;
-    const told = (given: ClusterAnswer): ClusterAnswer =>
+    const explained = (given: ClusterAnswer): ClusterAnswer =>
       !given.ok && isUnanswered && request.kind === "remove" && given.error === noMember(request.id)
         ? { ok: true, id: request.id }
         : given;
@@ -190,14 +190,14 @@ export class Cluster implements ClusterView {
         // outcome.
         if (answer.ok) return answer;
         if (request.kind === "remove" && answer.error === UNCONFIRMED) isUnanswered = true;
-        else if (!RETRIED.has(answer.error)) return told(answer);
+        else if (!RETRIED.has(answer.error)) return explained(answer);
       } else if (leader !== 0 || this.#isRemoved) {
         const { addresses } = server.driver.raft.status().configuration;
-        // Nobody tells a removed node who leads, so it asks any member.
+        // A removed node is not informed of the leader, so it asks any member.
         const members = Object.keys(addresses).map(Number);
         const to = leader === 0 ? members[asked++ % members.length] : leader;
         try {
-          return told(await this.#options.ask(to, addresses[to] ?? "", request));
+          return explained(await this.#options.ask(to, addresses[to] ?? "", request));
         } catch (error) {
           logger.debug("leader not reached", { leader, reason: String(error) });
           isUnanswered = true;
@@ -249,8 +249,8 @@ export class Cluster implements ClusterView {
   /** Waits for the voters that a change needs to answer a heartbeat. Returns the error if not. */
   async #checkMajority(change: MembershipChange): Promise<string | undefined> {
     const { server, clock } = this.#options;
-    const { term, round, patienceMs } = server.driver.raft.status();
-    const deadlineMs = server.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * patienceMs);
+    const { term, round, baseTimeoutMs } = server.driver.raft.status();
+    const deadlineMs = server.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
     for (;;) {
       const status = server.driver.raft.status();
       if (!server.leadership.isLeader || status.term !== term) return TEXTS.not_leader;

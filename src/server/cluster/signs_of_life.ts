@@ -12,7 +12,7 @@ export interface SignsOfLifeOptions {
 }
 
 /**
- * Tells other nodes, during a long command, that this node is alive. Sockets send at once what is
+ * Informs other nodes, during a long command, that this node is alive. Sockets send at once what is
  * written, though nothing is received before the command is done.
  */
 export class SignsOfLife {

@@ -56,8 +56,8 @@ export interface StateVersionsOptions {
 
 /**
  * The version of the state machine, which defines what commands of the log do. When nodes connect,
- * they tell each other the version that they know. The leader raises the log's version to the
- * newest one that all members know, learners too. A member that is away delays this.
+ * they exchange the version that they know. The leader raises the log's version to the newest one
+ * that all members know, learners too. A member that is away delays this.
  */
 export class StateVersions {
   /** The newest version that this node knows. */

@@ -16,7 +16,7 @@ export interface BatchCommand {
 
 /**
  * Commands that came through one node, in their order. (node, incarnation, sequence) identifies a
- * command for good: one that is sent twice, to two leaders, is applied once.
+ * command permanently: one that is sent twice, to two leaders, is applied once.
  */
 export interface Segment {
   readonly node: number;

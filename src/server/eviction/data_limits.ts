@@ -73,8 +73,8 @@ export class DataLimits {
   }
 
   /**
-   * What counts towards a limit, by default that of `maxmemory`, in bytes; with so many `more` bytes
-   * of data.
+   * What counts towards a limit, by default that of `maxmemory`, in bytes; with this many `more`
+   * bytes of data.
    */
   usedBytes({ databases }: Pick<DataLimit, "databases"> = { databases: ALL }, more = 0): number {
     const data = this.dataBytes(databases) + more;
@@ -90,7 +90,9 @@ export class DataLimits {
     return bytes;
   }
 
-  /** The highest value of `usedBytes` so far, as each call has seen it, and the time of that call. */
+  /**
+   * The highest value of `usedBytes` so far, as each call has seen it, and the time of that call.
+   */
   peak(nowMs: number): { readonly bytes: number; readonly atMs: number } {
     const bytes = this.usedBytes();
     if (bytes > this.#peak.bytes) this.#peak = { bytes, atMs: nowMs };

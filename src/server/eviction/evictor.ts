@@ -61,7 +61,7 @@ export class Evictor {
     this.#victims.clear();
   }
 
-  /** Asks for a turn if there is work. Call it behind applied entries, and now and then. */
+  /** Asks for a turn if there is work. Call it after applied entries, and now and then. */
   look(): void {
     if (this.#isDue && this.#limits.all.some((limit) => this.#excess(limit) > 0)) {
       this.#options.schedule();

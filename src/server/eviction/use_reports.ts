@@ -6,8 +6,8 @@ import type { PeerRun } from "../cluster/peer_run.ts";
 const INTERVAL_MS = 100;
 
 /**
- * Reports the other nodes which keys clients read here, as the leader evicts by all nodes' reads.
- * All of them hear it, since any may lead next. Of many reads only some are told.
+ * Reports to the other nodes which keys clients read here, as the leader evicts by all nodes'
+ * reads. All of them hear it, since any may lead next. Of many reads only some are reported.
  */
 export class UseReports {
   readonly #ops: RedisOperations;

@@ -29,7 +29,7 @@ const CODE_BYTES_MAX = 30;
 const CODES_MAX = 128;
 const OTHER_CODES = "ERRORSTATS_OVERFLOW";
 
-/** Redis tells the largest buffers of the last eight seconds. */
+/** Redis reports the largest buffers of the last eight seconds. */
 const RECENT_MS = 4000;
 
 /** Counters of this node since its start or the last CONFIG RESETSTAT. */

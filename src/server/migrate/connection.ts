@@ -5,7 +5,7 @@ import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { ReplyDecoder } from "../../resp/reply_decoder.ts";
 import type { Reply } from "../../resp/reply.ts";
 
-/** Requests are written in pieces of this size. The time-out is for each piece. */
+/** Requests are written in pieces of this size. The timeout is for each piece. */
 const PIECE_BYTES = 64 * 1024;
 /** Limit for an incomplete reply: the target answers each request with one line. */
 const REPLY_BYTES_MAX = 64 * 1024;
@@ -15,7 +15,7 @@ export interface Exchange {
   readonly replies: readonly Reply[];
   /** What failed, if anything did. The connection is then closed. */
   readonly failed?: "writing" | "reading";
-  /** Whether it failed by a time-out. */
+  /** Whether it failed by a timeout. */
   readonly isTimeout: boolean;
 }
 
@@ -52,7 +52,7 @@ export class MigrationConnection {
     this.#socket.on("timeout", () => this.close());
   }
 
-  /** Connects. Returns undefined if that fails or takes longer than the time-out. */
+  /** Connects. Returns undefined if that fails or takes longer than the timeout. */
   static async open(
     host: string,
     port: number,
@@ -70,8 +70,8 @@ export class MigrationConnection {
   }
 
   /**
-   * Sends requests and waits for a reply to each. The time-out is for each piece of the requests
-   * and for each reply.
+   * Sends requests and waits for a reply to each. The timeout is for each piece of the requests and
+   * for each reply.
    */
   async exchange(requests: readonly (readonly Bytes[])[], timeoutMs: number): Promise<Exchange> {
     this.#replies = [];
@@ -135,7 +135,7 @@ export class MigrationConnection {
     this.#changed();
   }
 
-  /** Waits until `isSo` holds or the connection is closed. Returns false at the time-out. */
+  /** Waits until `isSo` holds or the connection is closed. Returns false at the timeout. */
   #until(isSo: () => boolean, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (value: boolean) => {

@@ -123,7 +123,9 @@ class Migration {
     return dumped;
   }
 
-  /** Sends keys, and deletes those that the target has. Returns false if it is no use to go on. */
+  /**
+   * Sends keys, and deletes those that the target has. Returns false if it is no use to continue.
+   */
   async #move(dumped: readonly DumpedKey[]): Promise<boolean> {
     const { replies, failed } = await this.#restore(dumped) ?? { replies: [], failed: undefined };
     const taken = dumped.filter((_, i) => i < replies.length && isOk(replies[i]));
@@ -207,7 +209,7 @@ function isOk(reply: Reply): boolean {
   return reply instanceof Status && reply.text === "OK";
 }
 
-/** Whether the target closed the connection before it answered, and not this node by a time-out. */
+/** Whether the target closed the connection before it answered, and not this node by a timeout. */
 function isGone({ replies, failed, isTimeout }: Exchange): boolean {
   return failed !== undefined && replies.length === 0 && !isTimeout;
 }

@@ -9,7 +9,7 @@ const ROWS_MAX = 1800;
 const NODES_MAX = 16;
 
 /** The metrics of a row. Rates are per second, times milliseconds, sizes bytes. */
-export const FIGURES = [
+export const METRIC_NAMES = [
   "reads",
   "writes",
   "others",
@@ -30,7 +30,7 @@ export const FIGURES = [
   "loopLateMs",
   "freeBytes",
 ] as const;
-export type Figure = typeof FIGURES[number];
+export type MetricName = typeof METRIC_NAMES[number];
 
 /** Counters that only grow, until they are reset. */
 export type Counters = Readonly<
@@ -65,7 +65,7 @@ export interface HistorySource {
 /** Rows of one node, the oldest of which are overwritten. */
 class Rows {
   readonly #times = new Float64Array(ROWS_MAX);
-  readonly #values = new Float32Array(ROWS_MAX * FIGURES.length);
+  readonly #values = new Float32Array(ROWS_MAX * METRIC_NAMES.length);
   #count = 0;
   /** When the last row came, on the monotonic clock. */
   receivedMs = 0;
@@ -73,23 +73,26 @@ class Rows {
   add(time: number, row: readonly number[]): void {
     const at = this.#count++ % ROWS_MAX;
     this.#times[at] = time;
-    this.#values.set(row, at * FIGURES.length);
+    this.#values.set(row, at * METRIC_NAMES.length);
   }
 
-  /** The rows behind a time, each with its time first. */
+  /** The rows after a time, each with its time first. */
   behind(time: number): number[][] {
     const rows: number[][] = [];
     for (let i = Math.max(0, this.#count - ROWS_MAX); i < this.#count; i++) {
       const at = i % ROWS_MAX;
       if (this.#times[at] <= time) continue;
-      const values = this.#values.subarray(at * FIGURES.length, (at + 1) * FIGURES.length);
+      const values = this.#values.subarray(
+        at * METRIC_NAMES.length,
+        (at + 1) * METRIC_NAMES.length,
+      );
       rows.push([this.#times[at], ...Array.from(values, rounded)]);
     }
     return rows;
   }
 }
 
-/** The metrics of the last hour, of this node and those that tell it theirs. */
+/** The metrics of the last hour, of this node and those that send it theirs. */
 export class History {
   readonly #nodes = new Map<NodeId, Rows>();
   /** The monotonic clock at the last tick. */
@@ -115,9 +118,9 @@ export class History {
   }
 
   /** A row of a node, with its time first. Other releases may have fewer metrics, or more. */
-  received(node: NodeId, [time, ...told]: readonly number[]): void {
-    if (![time, ...told].every(Number.isFinite)) return;
-    const row = FIGURES.map((_, i) => told[i] ?? 0);
+  received(node: NodeId, [time, ...values]: readonly number[]): void {
+    if (![time, ...values].every(Number.isFinite)) return;
+    const row = METRIC_NAMES.map((_, i) => values[i] ?? 0);
     let rows = this.#nodes.get(node);
     if (rows === undefined) {
       if (this.#nodes.size === NODES_MAX) return;
@@ -128,7 +131,7 @@ export class History {
     rows.receivedMs = this.#nowMs;
   }
 
-  /** The rows behind a time, and the age of each node's last row, as JSON. */
+  /** The rows after a time, and the age of each node's last row, as JSON. */
   json(time: number): string {
     const nodes = Object.fromEntries([...this.#nodes].map(([id, rows]) => [id, rows.behind(time)]));
     const agesMs = Object.fromEntries(
@@ -136,7 +139,7 @@ export class History {
     );
     return JSON.stringify({
       stepMs: HISTORY_STEP_MS,
-      figures: ["time", ...FIGURES],
+      figures: ["time", ...METRIC_NAMES],
       nodes,
       agesMs,
     });
@@ -149,12 +152,12 @@ function rowOf(before: HistorySource, now: HistorySource, seconds: number): numb
     passed.counts[i] = Math.max(0, now.latencies[i] - before.latencies[i]);
     passed.count += passed.counts[i];
   }
-  // CONFIG RESETSTAT begins some counters anew.
+  // CONFIG RESETSTAT resets some counters.
   const added = (name: keyof Counters) => {
     const difference = now.counters[name] - before.counters[name];
     return difference < 0 ? now.counters[name] : difference;
   };
-  return FIGURES.map((name) => {
+  return METRIC_NAMES.map((name) => {
     if (name === "p50" || name === "p99") {
       return passed.count === 0 ? 0 : passed.percentile(name === "p50" ? 50 : 99);
     }

@@ -377,7 +377,7 @@ function threadsSection({ server: { sessions, metrics } }: InfoSources): Lines {
 
 function cpuSection(): Lines {
   const { user, system } = process.cpuUsage();
-  // Bun and Deno do not tell it for one thread, but the main one does nearly all.
+  // Bun and Deno do not report it for one thread, but the main one does nearly all.
   const main = (process as { threadCpuUsage?: typeof process.cpuUsage }).threadCpuUsage?.() ??
     { user, system };
   return [

@@ -44,9 +44,9 @@ export class Monitors {
     if (this.#monitors.delete(monitor) && this.#monitors.size === 0) this.#changed(false);
   }
 
-  /** Calls `tell` with a line for each command, until the returned function is called. */
-  watch(tell: (line: Bytes) => void): () => void {
-    const monitor: Monitor = { receive: tell };
+  /** Calls `report` with a line for each command, until the returned function is called. */
+  watch(report: (line: Bytes) => void): () => void {
+    const monitor: Monitor = { receive: report };
     this.add(monitor);
     return () => this.remove(monitor);
   }
@@ -55,17 +55,17 @@ export class Monitors {
   feed(session: Session, command: RunnableCommand, argv: readonly Bytes[], db = session.db): void {
     if (this.#monitors.size === 0 || ADMIN.test(command.name)) return;
     if (command.name === "quit") session.monitor?.close();
-    this.#tell(db, session.remoteAddress === "" ? "0.0.0.0:0" : session.remoteAddress, argv);
+    this.#send(db, session.remoteAddress === "" ? "0.0.0.0:0" : session.remoteAddress, argv);
   }
 
   /** Reports a command that a script has called. */
   feedCalled(command: RunnableCommand, argv: readonly Bytes[], db: number): void {
     if (this.#monitors.size === 0 || ADMIN.test(command.name)) return;
-    this.#tell(db, "lua", argv);
+    this.#send(db, "lua", argv);
   }
 
   /** `from`: the address of the client. */
-  #tell(db: number, from: string, argv: readonly Bytes[]): void {
+  #send(db: number, from: string, argv: readonly Bytes[]): void {
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");

@@ -27,10 +27,10 @@ export class ObservedCalls implements CallOutlet {
   }
 
   ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
-    this.tell(command, argv, db, this.#timer.after(command), reply);
+    this.report(command, argv, db, this.#timer.after(command), reply);
   }
 
-  tell(
+  report(
     command: RunnableCommand,
     argv: readonly Bytes[],
     db: number,
@@ -74,22 +74,22 @@ export class HeldCalls implements CallObserver {
     const durationMs = this.#timer.after(command);
     // The reply may be large, and only errors matter.
     const kept = reply instanceof ErrorReply ? reply : null;
-    this.#hold((outlet) => outlet.tell(command, argv, db, durationMs, kept));
+    this.#hold((outlet) => outlet.report(command, argv, db, durationMs, kept));
   }
 
   refused(command: Command | undefined, reply: ErrorReply): void {
     this.#hold((outlet) => outlet.refused(command, reply));
   }
 
-  #hold(tell: (outlet: CallOutlet) => void): void {
-    this.#held.push(tell);
+  #hold(report: (outlet: CallOutlet) => void): void {
+    this.#held.push(report);
     if (this.#held.length >= HELD_MAX) this.release();
   }
 
   release(): void {
     if (this.#held.length === 0) return;
     const { calls } = this.#scripting.outlets;
-    if (calls !== undefined) this.#held.forEach((tell) => tell(calls));
+    if (calls !== undefined) this.#held.forEach((report) => report(calls));
     this.#held = [];
   }
 

@@ -21,7 +21,7 @@ export interface RdbFilesOptions {
   readonly run: (task: RdbTask) => Promise<RdbFile>;
 }
 
-/** Writes RDB files of the present state while it goes on changing. */
+/** Writes RDB files of the present state while it continues changing. */
 export class RdbFiles {
   readonly #options: RdbFilesOptions;
   #stop = new SharedArrayBuffer(4);

@@ -9,11 +9,13 @@ import { RdbOutput } from "./output.ts";
 import { writeState } from "./write_state.ts";
 
 /**
- * The growing file is synced after so many bytes: meanwhile those of the log wait, and a client for
- * them.
+ * The growing file is synced after this many bytes: meanwhile those of the log wait, and a client
+ * for them.
  */
 const SYNC_BYTES = 256 * 1024;
-/** A file that is soon removed is synced only if state.db is larger: others never reach the disk. */
+/**
+ * A file that is soon removed is synced only if state.db is larger: others never reach the disk.
+ */
 const UNSYNCED_BYTES_MAX = 256 * 2 ** 20;
 
 /** The data that a worker starts with. */

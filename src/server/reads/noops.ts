@@ -36,7 +36,7 @@ export class Noops {
 
   /** The read that tries a write; the command itself if it is a read, or should go to the log. */
   tried(session: Session, command: DataCommand, argv: readonly Bytes[]): DataCommand {
-    // Behind an entry with a write of the same client, only the log tells what this one finds.
+    // After an entry with a write of the same client, only the log says what this one finds.
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
     if (session.consistency !== "linearizable" || !this.#looksIdle(session, command, argv)) {
       return command;

@@ -113,7 +113,7 @@ export class Reads {
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
       giveUp: options.giveUp,
-      goOn: (session, deadlineMs) => {
+      proceed: (session, deadlineMs) => {
         this.addAgain(session, deadlineMs);
         options.schedule();
       },
@@ -128,8 +128,8 @@ export class Reads {
   }
 
   /**
-   * Sends a session's tried writes to the log, so that the write behind them need not wait for
-   * their read point. Returns false if it must: the session has other reads, or asked for it.
+   * Sends a session's tried writes to the log, so that the write after them need not wait for their
+   * read point. Returns false if it must: the session has other reads, or asked for it.
    */
   logTried(session: Session): boolean {
     const tried = this.#gathered.filter((pending) =>
@@ -289,7 +289,7 @@ export class Reads {
     }
     for (const [id, round] of this.#rounds) {
       round.reads = this.#dropOverdue(round.reads, nowMs, NOT_DONE);
-      // Its answer may yet tell the age of the data.
+      // Its answer may yet give the age of the data.
       const isLost = nowMs - round.askedMs >= STALE_WAIT_MS;
       if (round.reads.length === 0 && isLost) this.#rounds.delete(id);
     }

@@ -17,14 +17,14 @@ interface Waiter {
 export interface WaitingReadsOptions {
   readonly unread: UnreadReplies;
   /** Runs the reads again that a session has put off. None fails before `deadlineMs`. */
-  readonly goOn: (session: Session, deadlineMs: number) => void;
+  readonly proceed: (session: Session, deadlineMs: number) => void;
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
 }
 
 /** Reads whose reply waits until other clients have taken theirs. */
 export class WaitingReads {
   readonly #options: WaitingReadsOptions;
-  /** One read per session, whose other reads wait behind it; in the order in which they came. */
+  /** One read per session, whose other reads wait after it; in the order in which they came. */
   readonly #waiting = new Map<Session, Waiter>();
 
   /** A read may run in vain several times, but that does not extend its time. */
@@ -60,7 +60,7 @@ export class WaitingReads {
       if (!isWaiting) continue;
       if (hasSpace) freeBytes -= bytes;
       else this.#refuse(session, pending);
-      this.#options.goOn(session, Math.max(deadlineMs, nowMs + GRACE_MS));
+      this.#options.proceed(session, Math.max(deadlineMs, nowMs + GRACE_MS));
     }
   }
 

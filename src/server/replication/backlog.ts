@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 /** What an entry of the log has added to a stream. */
 export interface Addition {
   readonly index: number;
-  /** The stream, and the place in it where the text begins. */
+  /** The stream, and the position in it where the text begins. */
   readonly run: number;
   readonly offset: number;
   readonly text: Bytes;
@@ -69,7 +69,7 @@ export class Backlog {
   }
 
   /**
-   * The place in the stream behind an entry that was applied since `hold`. Undefined if more has
+   * The position in the stream after an entry that was applied since `hold`. Undefined if more has
    * come since than is kept.
    */
   offsetBehind(index: number, present: number): number | undefined {
@@ -78,7 +78,7 @@ export class Backlog {
     return next?.offset ?? present;
   }
 
-  /** The stream from a place to its end; undefined if that is not here any more. */
+  /** The stream from a position to its end; undefined if that is not here any more. */
   since(run: number, offset: number, present: number): readonly Bytes[] | undefined {
     if (offset === present) return [];
     const kept = this.#kept;

@@ -181,7 +181,7 @@ export class Effects implements EffectsView, TouchListener {
     this.#text = "";
     if (!this.#isOn) return;
     if (this.#failure !== undefined) {
-      this.#table.beginAnew();
+      this.#table.restart();
       return this.#listener.failed(this.#failure);
     }
     const { run, offset, db } = this.#table.state;

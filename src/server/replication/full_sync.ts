@@ -68,9 +68,9 @@ export interface SyncStep {
 /** Collects what a full sync holds, as words for the log. */
 export class SyncedData {
   readonly libraries: Bytes[] = [];
-  /** Modules with data beside the keys, such as index definitions. Redis Stack always has some. */
+  /** Modules with data outside of keys, such as index definitions. Redis Stack always has some. */
   readonly skippedModules = new Set<Bytes>();
-  /** The database that is selected in the stream behind the file. */
+  /** The database that is selected in the stream after the file. */
   db = 0;
   readonly #reader: RdbFileReader;
   /** The most memory that several keys of one step take together. */

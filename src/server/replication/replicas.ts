@@ -55,9 +55,9 @@ export class Replicas {
   rdb: RdbSource | undefined;
   /** How often replicas hear that this side is alive. */
   pingMs = 10_000;
-  /** A replica that confirms nothing for so long is disconnected (repl-timeout). */
+  /** A replica that confirms nothing for this long is disconnected (repl-timeout). */
   timeoutMs = 60_000;
-  /** The stream ends when no replica has been there for so long (repl-backlog-ttl). */
+  /** The stream ends when no replica has been there for this long (repl-backlog-ttl). */
   unusedMs = 3_600_000;
   /**
    * Why replicas were last disconnected by a failure here; "" once one follows, or the stream ends.
@@ -101,7 +101,7 @@ export class Replicas {
     return isOn ? sha1Hex(`${this.#options.identity.clusterId} ${run}`) : undefined;
   }
 
-  /** The place that the stream has reached. */
+  /** The position that the stream has reached. */
   get offset(): number {
     return this.#options.metadata.stream.state.offset;
   }
@@ -137,10 +137,10 @@ export class Replicas {
       .catch((error) => this.failed(error));
   }
 
-  /** PSYNC id offset, or SYNC without a place. The session gets the stream from now on. */
-  begin(session: Session, place?: readonly [id: Bytes, offset: number]): void {
+  /** PSYNC id offset, or SYNC without a position. The session gets the stream from now on. */
+  begin(session: Session, position?: readonly [id: Bytes, offset: number]): void {
     session.type = "slave";
-    session.replicationCommand = place === undefined ? "sync" : "psync";
+    session.replicationCommand = position === undefined ? "sync" : "psync";
     session.replyMode = "off";
     const replica: Replica = {
       session,
@@ -151,7 +151,7 @@ export class Replicas {
     };
     this.#all.set(session, replica);
     const { logger } = this.#options;
-    this.#begin(replica, place).catch((error) => {
+    this.#begin(replica, position).catch((error) => {
       const problem = String(error?.message ?? error);
       logger.warn("a replica gets no data", { problem });
       if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
@@ -186,7 +186,7 @@ export class Replicas {
       .finally(() => this.#isReporting = false);
   }
 
-  async #begin(replica: Replica, place?: readonly [id: Bytes, offset: number]): Promise<void> {
+  async #begin(replica: Replica, position?: readonly [id: Bytes, offset: number]): Promise<void> {
     const { session } = replica;
     const { isFollowing, state: { link } } = this.#options.metadata.source;
     // Two that follow each other would never end to send all data.
@@ -196,21 +196,21 @@ export class Replicas {
     const { backlog } = this.#options;
     const { stream } = this.#options.metadata;
     const { run, offset } = stream.state;
-    if (place !== undefined && place[0] === this.id) {
-      const missing = backlog.since(run, place[1] - 1, offset);
+    if (position !== undefined && position[0] === this.id) {
+      const missing = backlog.since(run, position[1] - 1, offset);
       if (missing !== undefined) {
         this.syncs.partial++;
         session.sendBytes(`+CONTINUE ${this.id}\r\n`);
         return this.#goOnline(replica, missing);
       }
     }
-    if (place !== undefined && place[0] !== "?") this.syncs.refused++;
+    if (position !== undefined && position[0] !== "?") this.syncs.refused++;
     this.syncs.full++;
     const release = backlog.hold();
     try {
       const reply = await this.#step("begin");
       if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
-      await this.#sendAll(replica, stream.state.run, place !== undefined);
+      await this.#sendAll(replica, stream.state.run, position !== undefined);
     } finally {
       release();
     }

@@ -131,8 +131,8 @@ function keys(context: DataContext, source: SourceTable, words: readonly Bytes[]
 }
 
 /**
- * `part run load database key expiry version content`: some elements of a large collection of a full
- * sync. Only the last part has the expiry. Since version 5.
+ * `part run load database key expiry version content`: some elements of a large collection of a
+ * full sync. Only the last part has the expiry. Since version 5.
  */
 function part(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [number, db, key, expireAtMs, , content] = words;
@@ -150,7 +150,10 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
   return reply instanceof ErrorReply ? reply : DONE;
 }
 
-/** `loaded run load id offset database library …`: the full sync is complete, and takes the data's place */
+/**
+ * `loaded run load id offset database library …`: the full sync is complete, and takes the data's
+ * place
+ */
 function loaded(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [number, id, offset, db, ...libraries] = words;
   if (source.state.loads !== Number(number)) return STALE;
@@ -162,7 +165,7 @@ function loaded(context: DataContext, source: SourceTable, words: readonly Bytes
   }
   dropLoaded(context);
   context.onFlush();
-  context.stream?.beginAnew();
+  context.stream?.restart();
   source.update({
     id,
     offset: Number(offset),
@@ -173,7 +176,7 @@ function loaded(context: DataContext, source: SourceTable, words: readonly Bytes
   return DONE;
 }
 
-/** `renamed run id offset new-id`: the source goes on under another id, from this place */
+/** `renamed run id offset new-id`: the source continues under another id, from this position */
 function renamed(_: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [id, offset, newId] = words;
   if (!isAt(source, id, offset)) return STALE;

@@ -35,7 +35,7 @@ export interface SourceLinkOptions {
   readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
-  /** Whether so many changes are not in state.db yet that further ones must wait. */
+  /** Whether this many changes are not in state.db yet that further ones must wait. */
   readonly mustWait: () => boolean;
   /** Runs a command in the log. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
@@ -183,11 +183,11 @@ export class SourceLink {
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
-      return void await this.#tell(run, "stopped", this.#stopReason);
+      return void await this.#logState(run, "stopped", this.#stopReason);
     }
     // This step goes through the log, so all that an earlier leader has logged is applied here.
     if (!this.#isCaughtUp || this.table.state.link !== "connect") {
-      const reply = await this.#tell(run, "connect", this.table.state.problem);
+      const reply = await this.#logState(run, "connect", this.table.state.problem);
       if (reply instanceof ErrorReply) return;
       this.#isCaughtUp = true;
     }
@@ -222,7 +222,7 @@ export class SourceLink {
       this.#session = undefined;
     }
     if (this.#stopReason !== undefined && this.#mayLog) {
-      await this.#tell(run, "stopped", this.#stopReason);
+      await this.#logState(run, "stopped", this.#stopReason);
     }
   }
 
@@ -243,14 +243,14 @@ export class SourceLink {
       logger.warn("no connection to the server that is followed", fields);
     }
     const isLogged = link === "connect" && problem === known;
-    if (this.#mayLog && !isLogged) await this.#tell(session.run, "connect", problem);
+    if (this.#mayLog && !isLogged) await this.#logState(session.run, "connect", problem);
   }
 
   get #mayLog(): boolean {
     return this.#isLeader && !this.#isStopped;
   }
 
-  async #tell(run: number, link: "connect" | "stopped", problem: string): Promise<Reply> {
+  async #logState(run: number, link: "connect" | "stopped", problem: string): Promise<Reply> {
     return await this.#step(["link", String(run), link, problem]);
   }
 

@@ -37,7 +37,7 @@ export interface SourceSessionOptions {
   readonly limitBytes: () => number;
   /** Whether all nodes can load a collection in parts. */
   readonly hasParts: () => boolean;
-  /** Whether so many changes are not in state.db yet that further ones must wait. */
+  /** Whether this many changes are not in state.db yet that further ones must wait. */
   readonly mustWait: () => boolean;
   readonly sleep: (ms: number) => Promise<void>;
   /** Runs a step of the command in the log. */
@@ -133,14 +133,14 @@ export class SourceSession {
       const answer = await this.#ask(["AUTH", ...credentials]);
       if (answer.startsWith("-")) throw new SourceError(`AUTH failed: ${answer.slice(1)}`);
     }
-    // Old servers know none of these, and go on.
+    // Old servers know none of these, and continue.
     await this.#ask(["REPLCONF", "listening-port", String(port)]);
     if (ip) await this.#ask(["REPLCONF", "ip-address", ip]);
     await this.#ask(["REPLCONF", "capa", "eof", "capa", "psync2"]);
     await this.#ask(["REPLCONF", "version", VALKEY_VERSION]);
   }
 
-  /** Receives a full sync. Returns the database that is selected behind it. */
+  /** Receives a full sync. Returns the database that is selected after it. */
   async #load(id: Bytes, offset: Bytes): Promise<number> {
     this.#phase = "loading";
     const load = String(await this.#submit("load", []));

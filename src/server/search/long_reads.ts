@@ -195,7 +195,9 @@ function timedOut(timeoutMs: number): ErrorReply {
   );
 }
 
-/** A read without effect. If a key of `read` is due, it goes through the log, which deletes that. */
+/**
+ * A read without effect. If a key of `read` is due, it goes through the log, which deletes that.
+ */
 function readPoint(read: LongRead): DataCommand {
   const run = (context: DataContext) => {
     const { ops, nowMs } = context;

@@ -53,7 +53,7 @@ export interface LocalReplies {
   applied(session?: Session): void;
 }
 
-/** A command's place in the log. */
+/** A command's position in the log. */
 export interface LogPosition {
   readonly index: number;
   /** The number of the command in its entry. */
@@ -91,7 +91,7 @@ export class StateMachine implements Applying {
   /** Fields of hashes that expiry has deleted since the start. */
   expiredFields = 0;
   /** The metrics as they were before entries were applied again. */
-  #told = { expiredKeys: 0, expiredFields: 0, evictedKeys: 0 };
+  #countsBefore = { expiredKeys: 0, expiredFields: 0, evictedKeys: 0 };
 
   constructor(
     ops: RedisOperations,
@@ -138,7 +138,9 @@ export class StateMachine implements Applying {
     return this.#context.exactNowMs;
   }
 
-  /** The place in the log of the command that was applied last, also while its reply is given. */
+  /**
+   * The position in the log of the command that was applied last, also while its reply is given.
+   */
   get position(): LogPosition {
     return { index: this.#index, position: this.#position };
   }
@@ -228,10 +230,10 @@ export class StateMachine implements Applying {
     this.#waiting.isSilent = isSilent;
     const { expiredKeys, expiredFields, evictedKeys } = this;
     if (isSilent) {
-      this.#told = { expiredKeys, expiredFields, evictedKeys };
+      this.#countsBefore = { expiredKeys, expiredFields, evictedKeys };
       this.#local.notifications.retract();
       this.#context.interrupted();
-    } else Object.assign(this, this.#told);
+    } else Object.assign(this, this.#countsBefore);
     this.#local.notifications.isSilent = isSilent;
   }
 
@@ -289,7 +291,7 @@ export class StateMachine implements Applying {
     const known = origins.find((origin) => origin.node === node);
     if (known !== undefined && known.incarnation > incarnation) return origins;
     const isSameRun = known !== undefined && known.incarnation === incarnation;
-    if (!isSameRun) this.#pieces.startedAnew(node);
+    if (!isSameRun) this.#pieces.restarted(node);
     const seen = isSameRun ? known.sequence : 0;
     const lastSequence = firstSequence + commands.length - 1;
     // There is a gap: the commands lost before are sent again, and these after them, in order.
@@ -311,7 +313,7 @@ export class StateMachine implements Applying {
     return [...others, { node, incarnation, sequence: lastSequence }];
   }
 
-  /** Applies commands of this node's clients. Somebody waits for each, unless it was given up. */
+  /** Applies commands of this node's clients. A client waits for each, unless it was given up. */
   #applyLocal(commands: readonly BatchCommand[], firstSequence: number, skip: number): void {
     const context = this.#context;
     const timer = this.#timer;

@@ -14,8 +14,8 @@ interface Keyed {
 }
 
 /**
- * Reports the cache which keys the next commands of a series will look up. The commands then find
- * their keys without waiting for main memory.
+ * Announces to the cache which keys the next commands of a series will look up. The commands then
+ * find their keys without waiting for main memory.
  */
 export class KeyPrefetcher {
   readonly #ops: RedisOperations;

@@ -11,8 +11,8 @@ import type { Pending, Session } from "../clients/session.ts";
 
 /**
  * The large commands of this node's clients that are not yet completely in its outbox, in the order
- * in which they came. Only few pieces are in the outbox at a time, so small commands go on beside
- * them.
+ * in which they came. Only few pieces are in the outbox at a time, so small commands continue
+ * beside them.
  */
 export class LargeCommands {
   /** Encoded size of the waiting commands. */

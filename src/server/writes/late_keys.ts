@@ -53,8 +53,8 @@ const BYTES_PER_ENTRY = 64 * 1024;
 
 /**
  * Handles a wall clock that was put forward, on the leader. No client gets a key whose time of day
- * has come, but the key keeps its place in the order of expiry, and would be deleted too late. So
- * the leader looks through the keys, a few at a time, and has late ones recomputed.
+ * has come, but the key keeps its position in the order of expiry, and would be deleted too late.
+ * So the leader looks through the keys, a few at a time, and has late ones recomputed.
  */
 export class LateKeys {
   readonly #options: LateKeysOptions;
@@ -130,7 +130,7 @@ function isLate(ops: RedisOperations, db: number, key: Bytes): boolean {
   return false;
 }
 
-/** Whether a key is due before its place in the order of expiry. */
+/** Whether a key is due before its position in the order of expiry. */
 function isBefore(wall: WallOffsets, expireAtMs: number): boolean {
   return expireAtMs !== NO_EXPIRY && dueMs(wall, expireAtMs) < Math.floor(expireAtMs);
 }

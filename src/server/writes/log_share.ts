@@ -28,7 +28,7 @@ export class LogShare {
   /** Whether the next command of the session must wait until more of the others are answered. */
   isTakenBy(session: Session, nowMs: number): boolean {
     const isTaken = session.unansweredBytes >= this.#bytesMax && nowMs < this.#sharedUntilMs;
-    // Half is enough to go on with: the next entry is written while the last one is applied.
+    // Half is enough to continue with: the next entry is written while the last one is applied.
     session.waitForLess(isTaken ? this.#bytesMax / 2 : 0);
     return isTaken;
   }

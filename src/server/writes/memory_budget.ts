@@ -25,8 +25,8 @@ export interface MemoryBudgetOptions {
 }
 
 /**
- * Keeps the cluster's limit for the memory of a command in the log: the configured one, or else what
- * the smallest member can give.
+ * Keeps the cluster's limit for the memory of a command in the log: the configured one, or else
+ * what the smallest member can give.
  */
 export class MemoryBudget {
   /** What this node can give a command; undefined: any amount. */
@@ -69,7 +69,7 @@ export class MemoryBudget {
     this.review();
   }
 
-  /** Has the next turn compute the limit anew, as the members may have changed. */
+  /** Has the next turn compute the limit again, as the members may have changed. */
   review(): void {
     this.#isDue = this.#isLeader;
     if (this.#isDue && this.#wanted() !== undefined) this.#options.schedule();

@@ -106,7 +106,7 @@ export class Pieces {
   }
 
   /** A node was restarted: the remaining pieces of its commands will not come. */
-  startedAnew(node: number): void {
+  restarted(node: number): void {
     this.#table.drop(node);
   }
 

@@ -138,7 +138,7 @@ export class Writes {
   take(pending: Pending): void {
     const bytes = commandBytes(pending.argv);
     const { session } = pending;
-    // Later commands of the connection wait behind a large one, even reads that went to the log.
+    // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
     if (!session.largeUnderWay) return this.#push(pending, bytes);
     this.large.push(pending, bytes);
@@ -298,7 +298,7 @@ export class Writes {
     this.#progressMs = this.#options.clock.monotonicMs();
   }
 
-  /** Answers overdue commands. The error tells whether they may still be carried out. */
+  /** Answers overdue commands. The error says whether they may still be carried out. */
   abandonOverdue(nowMs: number): void {
     // A command is answered after all earlier ones of its connection.
     const waiting = new Set<Session>();
@@ -403,7 +403,7 @@ export class Writes {
     return taken;
   }
 
-  /** Notifies other nodes that an entry is committed, if no next entry tells them at once. */
+  /** Notifies other nodes that an entry is committed, if no next entry does so at once. */
   #noticeLater(): void {
     const { raft, clock, schedule } = this.#options;
     if (!raft.holdsCommitNotice) return;

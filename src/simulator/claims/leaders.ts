@@ -72,11 +72,11 @@ export class LeaderClaims {
   #judge(): void {
     const { id, raft, violate } = this.#options;
     const status = raft.status();
-    const { role, term, configuration, transferTarget, patienceMs } = status;
+    const { role, term, configuration, transferTarget, baseTimeoutMs } = status;
     this.#transferMs = transferTarget === 0 ? Infinity : Math.min(this.#transferMs, this.#nowMs);
     // The leader itself may be the one that is far from the target: its timeout is that for the
     // nearest majority.
-    const limitMs = Math.max(patienceMs, TRANSFER_ROUND_TRIPS * raft.farthestMs);
+    const limitMs = Math.max(baseTimeoutMs, TRANSFER_ROUND_TRIPS * raft.farthestMs);
     if (this.#nowMs - this.#transferMs > 2 * limitMs) {
       violate("a transfer ends", `node ${id} hands term ${term} over to ${transferTarget}`);
     }
@@ -85,7 +85,7 @@ export class LeaderClaims {
     const leadership = `${role} ${term} ${halves.join("/")}`;
     if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
     this.#leadership = leadership;
-    const fromMs = this.#nowMs - TIMEOUTS * patienceMs;
+    const fromMs = this.#nowMs - TIMEOUTS * baseTimeoutMs;
     if (role !== "leader" || this.#sinceMs > fromMs) return;
     const isHeard = (voter: NodeId) => voter === id || (this.#heardMs.get(voter) ?? 0) > fromMs;
     for (const voters of halves) {

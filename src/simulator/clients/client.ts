@@ -205,7 +205,7 @@ class SimSession extends Session {
   #snapshots = 0;
   /** By key, the text that the client read last; and the number of invalidations. */
   readonly #kept = new Map<Bytes, Kept>();
-  #told = 0;
+  #invalidations = 0;
   /** When the oldest request became the oldest. */
   #oldestMs = 0;
   /** A stale read may not be older than this position in the log. */
@@ -301,17 +301,17 @@ class SimSession extends Session {
     const at = Math.max(server?.position.index ?? 0, server?.ops.applied.index ?? 0);
     this.#kept.set(key, { text, at });
     if (kept === undefined || kept === text) return;
-    const told = this.#told;
+    const before = this.#invalidations;
     // A due message may follow the reply.
     this.#world.scheduler.after(50, () => {
-      if (!this.#isServed || this.#told > told) return;
+      if (!this.#isServed || this.#invalidations > before) return;
       const what = `client ${this.id} has ${kept} of ${key}, and reads ${text}`;
       this.#world.truth.violate("a client is told of what changes", what);
     });
   }
 
   #forget(keys: Reply): void {
-    this.#told++;
+    this.#invalidations++;
     if (!Array.isArray(keys)) this.#kept.clear();
     else for (const key of keys) this.#kept.delete(key as Bytes);
   }

@@ -310,12 +310,12 @@ export class SimSocket implements PeerSocket {
     const { other } = this;
     if (other === undefined) return;
     const from = this.#process.host;
-    const tell = () => {
+    const notify = () => {
       const arrivalMs = Math.max(this.arrivalMs, this.#process.sendMs + this.#latencyMs());
       this.#net.scheduler.at(arrivalMs, () => other.#process.enter(() => other.fail("closed")));
     };
-    if (this.#net.isCut(from, this.remoteAddress)) this.#net.whenHealed(tell);
-    else tell();
+    if (this.#net.isCut(from, this.remoteAddress)) this.#net.whenHealed(notify);
+    else notify();
   }
 
   #latencyMs(): number {

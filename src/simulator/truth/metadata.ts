@@ -57,12 +57,14 @@ export class MetadataTruth {
 
   /** The changes that a node reports for an entry must be those that the reference has seen. */
   #compareChanges(id: number, { index, changes }: Pick<EntryChanges, "index" | "changes">): void {
-    const told = new Set(
+    const reported = new Set(
       changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
     );
     const may = this.#reference.changedBy(index);
     for (const key of may) {
-      if (told.has(key) || told.has(Number(key[0])) || !this.#reference.differs(key, index)) {
+      if (
+        reported.has(key) || reported.has(Number(key[0])) || !this.#reference.differs(key, index)
+      ) {
         continue;
       }
       this.#violate("what has changed is told", `node ${id} at ${index}: not ${key}`);

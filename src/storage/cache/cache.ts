@@ -18,7 +18,9 @@ import type { SpillFile } from "./spill_file.ts";
 
 /** The records that the hand may pass in one call of `trim`, however little was added before. */
 const TRIM_STEPS = 64;
-/** Free records are reclaimed when they take this many bytes, and a quarter as many as the others. */
+/**
+ * Free records are reclaimed when they take this many bytes, and a quarter as many as the others.
+ */
 const FREE_BYTES_MIN = 1024 * 1024;
 /** Rebuilding an attachment of this size takes milliseconds, so it stays while it is in use … */
 const LARGE_BYTES = 1024 * 1024;

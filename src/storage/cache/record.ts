@@ -225,10 +225,10 @@ export class CacheRecord {
   }
 
   /** The last insertion number that was assigned. */
-  get lastPlace(): number {
+  get lastInsertion(): number {
     return this.segment.view.getFloat64(this.detailsAt + 40, true);
   }
-  set lastPlace(value: number) {
+  set lastInsertion(value: number) {
     this.segment.view.setFloat64(this.detailsAt + 40, value, true);
   }
 

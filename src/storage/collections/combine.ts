@@ -7,7 +7,7 @@ export type Combination = "union" | "inter" | "diff";
 
 export const EMPTY_INPUT: CombinedInput = {
   size: 0,
-  lastPlace: 0,
+  lastInsertion: 0,
   elements: () => [],
   score: () => undefined,
 };
@@ -67,7 +67,7 @@ function* unite(
   const names = new NameMap<Found>();
   let offset = 0;
   for (const [at, input] of inputs.entries()) {
-    for (const { name, place, score } of input.elements()) {
+    for (const { name, insertion, score } of input.elements()) {
       work.spend(LOOKUP_UNITS);
       const known = names.shardOf(name);
       const before = known.get(name);
@@ -75,11 +75,11 @@ function* unite(
         before.score = rule.next(before.score, at, score);
         continue;
       }
-      const found = { name, place: offset + place, score: rule.first(at, score) };
+      const found = { name, insertion: offset + insertion, score: rule.first(at, score) };
       if (at < inputs.length - 1) known.set(name, found);
       yield found;
     }
-    offset += input.lastPlace;
+    offset += input.lastInsertion;
   }
 }
 
@@ -90,7 +90,7 @@ function* lookUp(
   rule: ScoreRule,
   work: WorkMeter,
 ): Iterable<CombinedElement> {
-  for (const { name, place, score: first } of inputs[0].elements()) {
+  for (const { name, insertion, score: first } of inputs[0].elements()) {
     let score = rule.first(0, first);
     let at = 1;
     for (; at < inputs.length; at++) {
@@ -99,6 +99,6 @@ function* lookUp(
       if (other !== undefined) score = rule.next(score, at, other);
     }
     work.spend(Math.min(at + 1, inputs.length) * LOOKUP_UNITS);
-    if (at === inputs.length) yield { name, place, score };
+    if (at === inputs.length) yield { name, insertion, score };
   }
 }

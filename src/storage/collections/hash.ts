@@ -36,9 +36,9 @@ export class PagedHash extends NamedCollection implements HashOperations {
     const { root } = cursor;
     const oldBytes = isNew ? 0 : name.length + cursor.leaf.valueLength(cursor.index);
     if (isLarge(root.size + Number(isNew), name, value)) root.encoding = "hashtable";
-    const place = isNew ? this.putNew(name, value) : cursor.leaf.tag(cursor.index);
-    if (!isNew) cursor.put(place, value);
-    this.#setExpiry(name, place, expireAtMs);
+    const insertion = isNew ? this.putNew(name, value) : cursor.leaf.tag(cursor.index);
+    if (!isNew) cursor.put(insertion, value);
+    this.#setExpiry(name, insertion, expireAtMs);
     this.elementChanged(Number(isNew), name.length + value.length - oldBytes);
     return isNew;
   }
@@ -46,18 +46,18 @@ export class PagedHash extends NamedCollection implements HashOperations {
   remove(name: Bytes): boolean {
     if (!this.seekName(name)) return false;
     const { leaf, index } = this.cursor;
-    const place = leaf.tag(index);
+    const insertion = leaf.tag(index);
     const bytes = name.length + leaf.valueLength(index);
     this.removeName(name);
-    this.#setExpiry(name, place, NO_EXPIRY);
+    this.#setExpiry(name, insertion, NO_EXPIRY);
     this.elementChanged(-1, -bytes);
     return true;
   }
 
-  #setExpiry(name: Bytes, place: number, expireAtMs: number): void {
+  #setExpiry(name: Bytes, insertion: number, expireAtMs: number): void {
     const before = this.#expiryOf(name);
     if (before === expireAtMs) return;
-    const placed = packNumbers([place]) + name;
+    const placed = packNumbers([insertion]) + name;
     if (before !== NO_EXPIRY) this.delete(BY_EXPIRY, before, placed);
     if (expireAtMs === NO_EXPIRY) this.delete(FIELD_EXPIRIES, keyOfName(name), name);
     else {

@@ -14,7 +14,7 @@ import {
   noteRemoved,
   pageByInsertion,
   scanByInsertion,
-  sortByPlace,
+  sortByInsertion,
 } from "./insertion_order.ts";
 import type { CombinedElement, ElementPage } from "./types.ts";
 
@@ -31,10 +31,10 @@ export function keyOfName(name: Bytes): number {
   return hashOf(name, 0) >>> 0;
 }
 
-/** An element as it is stored. `place` is its insertion number. */
+/** An element as it is stored. */
 export interface NamedElement {
   readonly name: Bytes;
-  readonly place: number;
+  readonly insertion: number;
   readonly value: Bytes;
 }
 
@@ -45,8 +45,8 @@ export abstract class NamedCollection extends PagedValue {
     return this.context.stateVersion < HASH_ORDER_VERSION;
   }
 
-  get lastPlace(): number {
-    return this.record?.lastPlace ?? 0;
+  get lastInsertion(): number {
+    return this.record?.lastInsertion ?? 0;
   }
 
   /** Changes when another collection takes the key, and when the order of the elements changes. */
@@ -61,23 +61,23 @@ export abstract class NamedCollection extends PagedValue {
   }
 
   /**
-   * Adds the element that `seekToEdit` did not find. `place`: its insertion number, if it is not
+   * Adds the element that `seekToEdit` did not find. `insertion`: its number, if it is not
    * the next one. Returns that number.
    */
-  protected putNew(name: Bytes, value: EntryValue, place?: number): number {
+  protected putNew(name: Bytes, value: EntryValue, insertion?: number): number {
     const record = this.edit();
-    place ??= record.lastPlace + 1;
-    record.lastPlace = Math.max(record.lastPlace, place);
-    this.cursor.put(place, value);
-    if (this.#isByInsertion) noteAdded(this, keyOfName(name), name, place);
-    return place;
+    insertion ??= record.lastInsertion + 1;
+    record.lastInsertion = Math.max(record.lastInsertion, insertion);
+    this.cursor.put(insertion, value);
+    if (this.#isByInsertion) noteAdded(this, keyOfName(name), name, insertion);
+    return insertion;
   }
 
   /** Removes the element at the cursor. */
   protected removeName(name: Bytes): void {
-    const place = this.cursor.leaf.tag(this.cursor.index);
+    const insertion = this.cursor.leaf.tag(this.cursor.index);
     this.removeFound();
-    if (this.#isByInsertion) noteRemoved(this, name, place);
+    if (this.#isByInsertion) noteRemoved(this, name, insertion);
   }
 
   /** Reports that an element was added (1), changed (0) or removed (-1). */
@@ -107,9 +107,9 @@ export abstract class NamedCollection extends PagedValue {
     this.work.spend(size * units);
     const elements: NamedElement[] = [];
     for (const walk = this.walk(BY_NAME, 0); elements.length < size && walk.next();) {
-      elements.push({ name: walk.name, place: walk.tag, value: walk.value });
+      elements.push({ name: walk.name, insertion: walk.tag, value: walk.value });
     }
-    return sortByPlace(elements).map(make);
+    return sortByInsertion(elements).map(make);
   }
 
   *#lazily<T>(
@@ -125,7 +125,7 @@ export abstract class NamedCollection extends PagedValue {
 
   *#byHash(): Iterable<NamedElement> {
     for (const walk = this.walk(BY_NAME, 0); walk.next();) {
-      yield { name: walk.name, place: walk.tag, value: walk.value };
+      yield { name: walk.name, insertion: walk.tag, value: walk.value };
     }
   }
 
@@ -166,13 +166,13 @@ export abstract class NamedCollection extends PagedValue {
   /** Gives an empty collection the result of a set operation, by calling `add` for each element. */
   protected assignWith(
     result: readonly CombinedElement[],
-    add: (element: CombinedElement, place: number | undefined) => void,
+    add: (element: CombinedElement, insertion: number | undefined) => void,
   ): void {
     this.work.spend(result.length * STORED_UNITS);
     const keepsPlaces = this.context.stateVersion > 1;
-    for (const element of keepsPlaces ? result : sortByPlace([...result])) {
+    for (const element of keepsPlaces ? result : sortByInsertion([...result])) {
       this.work.memory.keep(element.name.length);
-      add(element, keepsPlaces ? element.place : undefined);
+      add(element, keepsPlaces ? element.insertion : undefined);
     }
   }
 }

@@ -13,11 +13,11 @@ export class PagedSet extends NamedCollection implements SetOperations {
     return this.seekName(name);
   }
 
-  add(name: Bytes, place?: number): boolean {
+  add(name: Bytes, insertion?: number): boolean {
     // Adding a member that is there must not make the key dirty.
     if (this.seekName(name)) return false;
     if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
-    this.putNew(name, "", place);
+    this.putNew(name, "", insertion);
     const { encoding, size } = this.edit();
     if (
       encoding === "intset" &&
@@ -30,7 +30,7 @@ export class PagedSet extends NamedCollection implements SetOperations {
   }
 
   assign(result: readonly CombinedElement[]): void {
-    this.assignWith(result, ({ name }, place) => this.add(name, place));
+    this.assignWith(result, ({ name }, insertion) => this.add(name, insertion));
   }
 
   remove(name: Bytes): boolean {
@@ -45,7 +45,7 @@ export class PagedSet extends NamedCollection implements SetOperations {
   }
 
   elements(): Iterable<CombinedElement> {
-    return this.listed(({ name, place }) => ({ name, place, score: 1 }));
+    return this.listed(({ name, insertion }) => ({ name, insertion, score: 1 }));
   }
 
   score(name: Bytes): number | undefined {

@@ -22,14 +22,14 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     return this.seekName(name) ? this.cursor.leaf.number(this.cursor.index) : undefined;
   }
 
-  set(name: Bytes, score: number, place?: number): boolean {
+  set(name: Bytes, score: number, insertion?: number): boolean {
     // -0 becomes 0, as in Redis's listpack encoding.
     if (score === 0) score = 0;
     const before = this.score(name);
     if (before === score) return false;
     if (before === undefined) {
       if (this.record === undefined) this.seekToEdit(BY_NAME, keyOfName(name), name);
-      this.putNew(name, score, place);
+      this.putNew(name, score, insertion);
       if (isLarge(this.size + 1, name)) this.outgrow("skiplist");
     } else {
       this.edit();
@@ -43,7 +43,7 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
   }
 
   assign(result: readonly CombinedElement[]): void {
-    this.assignWith(result, ({ name, score }, place) => this.set(name, score, place));
+    this.assignWith(result, ({ name, score }, insertion) => this.set(name, score, insertion));
   }
 
   remove(name: Bytes): boolean {
@@ -94,7 +94,11 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
   }
 
   elements(): Iterable<CombinedElement> {
-    return this.listed(({ name, place, value }) => ({ name, place, score: scoreIn(value) }));
+    return this.listed(({ name, insertion, value }) => ({
+      name,
+      insertion,
+      score: scoreIn(value),
+    }));
   }
 
   protected addCopy({ name, value }: NamedElement): void {

@@ -37,10 +37,10 @@ export interface PagedOperations {
   scan(cursor: number, count: number): ElementPage;
 }
 
-/** A member of a set or sorted set. `place` is its insertion number. In a set the score is 1. */
+/** A member of a set or sorted set. In a set the score is 1. */
 export interface CombinedElement {
   readonly name: Bytes;
-  readonly place: number;
+  readonly insertion: number;
   readonly score: number;
 }
 
@@ -48,7 +48,7 @@ export interface CombinedElement {
 export interface CombinedInput {
   readonly size: number;
   /** The last insertion number that was assigned. 0 for an empty input. */
-  readonly lastPlace: number;
+  readonly lastInsertion: number;
   /** Counts the work of the combination. */
   readonly work?: WorkMeter;
   elements(): Iterable<CombinedElement>;

@@ -182,11 +182,11 @@ class Conversion {
     if (root === undefined) return false;
     // The size of a long string was the number of its rows.
     assertStored(type === "string" || totals.size === old.size, "a value has all its elements");
-    const { size, lastPlace } = totals;
+    const { size, lastInsertion } = totals;
     // The memory of a document is counted as before, and only parsing would reveal it.
     const { elementBytes } = type === "ReJSON-RL" ? old : totals;
     this.#record.encoding = old.encoding;
-    setDetails(this.#record, { ...old, size, lastPlace, elementBytes });
+    setDetails(this.#record, { ...old, size, lastInsertion, elementBytes });
     this.#rows.query("UPDATE keys SET value = ?, details = ? WHERE id = ?")
       .run(root, detailsToSql(this.#record), key.id);
     this.#unfinished = undefined;

@@ -23,7 +23,7 @@ import { type Entry, memoryOf } from "./tree_builder.ts";
 export interface Totals {
   size: number;
   elementBytes: number;
-  lastPlace: number;
+  lastInsertion: number;
   /** The numbers of parts of a long string or a JSON text, and of changes of a JSON document. */
   parts: number;
   changes: number;
@@ -34,7 +34,7 @@ export interface Totals {
 }
 
 export function noTotals(): Totals {
-  return { size: 0, elementBytes: 0, lastPlace: 0, parts: 0, changes: 0, rest: "" };
+  return { size: 0, elementBytes: 0, lastInsertion: 0, parts: 0, changes: 0, rest: "" };
 }
 
 /** Turns old rows of one value into the entries of its tree. */
@@ -139,7 +139,7 @@ export class ValueReader {
   #named(name: Bytes, place: number, value: EntryValue): void {
     this.#add(BY_NAME, keyOfName(name), name, place, value);
     this.#count(name.length + (typeof value === "string" ? value.length : 0));
-    this.#totals.lastPlace = Math.max(this.#totals.lastPlace, place);
+    this.#totals.lastInsertion = Math.max(this.#totals.lastInsertion, place);
   }
 
   #field(row: SqlRow): void {
@@ -183,7 +183,7 @@ export class ValueReader {
     const row = this.#rows.query(`SELECT number FROM ${table} ${where}`).get(this.#owner, ...key);
     assertStored(row !== undefined, "a stream has the groups and consumers that it refers to");
     if (row.number !== null) return Number(row.number);
-    const number = ++this.#totals.lastPlace;
+    const number = ++this.#totals.lastInsertion;
     this.#rows.query(`UPDATE ${table} SET number = ? ${where}`).run(number, this.#owner, ...key);
     return number;
   }

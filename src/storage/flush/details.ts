@@ -16,7 +16,7 @@ export interface StoredDetails {
   readonly nextExpiryMs: number;
   readonly turns: number;
   readonly elementBytes: number;
-  readonly lastPlace: number;
+  readonly lastInsertion: number;
 }
 
 /** The details of an empty tree. */
@@ -27,7 +27,7 @@ export const NO_DETAILS: StoredDetails = {
   nextExpiryMs: NO_EXPIRY,
   turns: 0,
   elementBytes: 0,
-  lastPlace: 0,
+  lastInsertion: 0,
 };
 
 /** Sets the details of a record whose value is a tree, except the encoding. */
@@ -37,7 +37,7 @@ export function setDetails(record: CacheRecord, details: StoredDetails): void {
   record.nextExpiryMs = details.nextExpiryMs;
   record.turns = details.turns;
   record.elementBytes = details.elementBytes;
-  record.lastPlace = details.lastPlace;
+  record.lastInsertion = details.lastInsertion;
 }
 
 /** The column `details`, as JSON. The owner has a column of its own. */
@@ -45,11 +45,11 @@ export function detailsToSql(record: CacheRecord): string | null {
   const { encoding } = record;
   // Encodings are plain words. JSON.stringify would take five times as long.
   if (!record.has(TREE)) return encoding === undefined ? null : `{"encoding":"${encoding}"}`;
-  const { size, nextExpiryMs, turns, elementBytes, lastPlace } = record;
+  const { size, nextExpiryMs, turns, elementBytes, lastInsertion } = record;
   const dueMs = timeToSql(nextExpiryMs);
   return `{"encoding":"${encoding}","size":${size}` +
     (dueMs === null ? "" : `,"elements_due_ms":${dueMs}`) + (turns ? `,"turns":${turns}` : "") +
-    `,"data_bytes":${elementBytes},"last_place":${lastPlace}}`;
+    `,"data_bytes":${elementBytes},"last_place":${lastInsertion}}`;
 }
 
 /** Reads the columns `details` and `owner`. */
@@ -62,6 +62,6 @@ export function detailsFromSql(row: SqlRow): StoredDetails {
     nextExpiryMs: stored.elements_due_ms ?? NO_EXPIRY,
     turns: stored.turns ?? 0,
     elementBytes: stored.data_bytes ?? 0,
-    lastPlace: stored.last_place ?? 0,
+    lastInsertion: stored.last_place ?? 0,
   };
 }

@@ -6,57 +6,57 @@ import { heldBytesOf, JsonObject, type JsonValue, nameBytesOf } from "./value.ts
 import { writeJson } from "./write.ts";
 
 /** The way from the root of a document to a value: names of members and indexes of elements. */
-export type JsonPlace = readonly (Bytes | number)[];
+export type JsonLocation = readonly (Bytes | number)[];
 
 /** A change of a part of a document. */
 export type JsonChange =
   /** Replaces a value, or adds a member to an object. */
-  | { readonly kind: "set"; readonly place: JsonPlace; readonly value: JsonValue }
+  | { readonly kind: "set"; readonly location: JsonLocation; readonly value: JsonValue }
   /** Removes a member or an element. */
-  | { readonly kind: "remove"; readonly place: JsonPlace }
+  | { readonly kind: "remove"; readonly location: JsonLocation }
   /** Removes `count` elements of an array from index `at` on, and inserts others there. */
   | {
     readonly kind: "splice";
-    readonly place: JsonPlace;
+    readonly location: JsonLocation;
     readonly at: number;
     readonly count: number;
     readonly values: JsonValue[];
   }
   /** Appends to a string. */
-  | { readonly kind: "append"; readonly place: JsonPlace; readonly text: Bytes };
+  | { readonly kind: "append"; readonly location: JsonLocation; readonly text: Bytes };
 
 /** A change as text adds arrays around the changed value. */
 const CHANGE_DEPTH_MAX = 256;
 
 /** Returns the text that `readChange` reads. */
 export function writeChange(change: JsonChange): Bytes {
-  const place = [...change.place];
+  const location = [...change.location];
   switch (change.kind) {
     case "set":
-      return writeJson(["set", place, change.value]);
+      return writeJson(["set", location, change.value]);
     case "remove":
-      return writeJson(["remove", place]);
+      return writeJson(["remove", location]);
     case "splice":
-      return writeJson(["splice", place, change.at, change.count, change.values]);
+      return writeJson(["splice", location, change.at, change.count, change.values]);
     case "append":
-      return writeJson(["append", place, change.text]);
+      return writeJson(["append", location, change.text]);
   }
 }
 
 export function readChange(text: Bytes): JsonChange {
   const [kind, steps, ...rest] = parseJson(text, CHANGE_DEPTH_MAX) as JsonValue[];
-  const place = steps as (Bytes | number)[];
+  const location = steps as (Bytes | number)[];
   switch (kind) {
     case "set":
-      return { kind, place, value: rest[0] };
+      return { kind, location, value: rest[0] };
     case "remove":
-      return { kind, place };
+      return { kind, location };
     case "splice": {
       const [at, count, values] = rest as [number, number, JsonValue[]];
-      return { kind, place, at, count, values };
+      return { kind, location, at, count, values };
     }
     case "append":
-      return { kind, place, text: rest[0] as Bytes };
+      return { kind, location, text: rest[0] as Bytes };
   }
   throw new Error(`Cannot read a change of a document: ${String(kind)}`);
 }
@@ -66,14 +66,14 @@ export function readChange(text: Bytes): JsonChange {
  * Returns the additional memory in bytes. The document owns the values of the change afterwards.
  */
 export function applyChange(root: JsonValue, change: JsonChange): number {
-  const { place } = change;
+  const { location } = change;
   if (change.kind === "splice") {
-    const array = valueAt(root, place, place.length) as JsonValue[];
+    const array = valueAt(root, location, location.length) as JsonValue[];
     const removed = spliceAll(array, change.at, change.count, change.values);
     return sumOf(change.values) - sumOf(removed);
   }
-  const parent = valueAt(root, place, place.length - 1);
-  const last = place[place.length - 1];
+  const parent = valueAt(root, location, location.length - 1);
+  const last = location[location.length - 1];
   if (change.kind === "remove") return remove(parent, last);
   const before = childOf(parent, last);
   const value = change.kind === "set" ? change.value : before as Bytes + change.text;
@@ -97,11 +97,11 @@ function remove(parent: JsonValue, last: Bytes | number): number {
 }
 
 /** The value after the first `steps` steps of a location. */
-function valueAt(root: JsonValue, place: JsonPlace, steps: number): JsonValue {
+function valueAt(root: JsonValue, location: JsonLocation, steps: number): JsonValue {
   let value = root;
   for (let i = 0; i < steps; i++) {
-    const child = childOf(value, place[i]);
-    assert(child !== undefined, "a place in a document exists");
+    const child = childOf(value, location[i]);
+    assert(child !== undefined, "a location in a document exists");
     value = child;
   }
   return value;

@@ -32,46 +32,46 @@ const SCANNED_NAMES_MAX = 8;
 export class JsonObject {
   readonly names: Bytes[] = [];
   readonly values: JsonValue[] = [];
-  #places: Map<Bytes, number> | undefined;
+  #locations: Map<Bytes, number> | undefined;
 
   get size(): number {
     return this.names.length;
   }
 
   /** The index of a member, or -1. */
-  placeOf(name: Bytes): number {
+  locationOf(name: Bytes): number {
     if (this.names.length <= SCANNED_NAMES_MAX) return this.names.indexOf(name);
-    this.#places ??= new Map(this.names.map((each, at) => [each, at]));
-    return this.#places.get(name) ?? -1;
+    this.#locations ??= new Map(this.names.map((each, at) => [each, at]));
+    return this.#locations.get(name) ?? -1;
   }
 
   get(name: Bytes): JsonValue | undefined {
-    const at = this.placeOf(name);
+    const at = this.locationOf(name);
     return at < 0 ? undefined : this.values[at];
   }
 
   /** Replaces the value of a member, or adds the member at the end. */
   set(name: Bytes, value: JsonValue): void {
-    const at = this.placeOf(name);
+    const at = this.locationOf(name);
     if (at >= 0) {
       this.values[at] = value;
       return;
     }
-    this.#places?.set(name, this.names.length);
+    this.#locations?.set(name, this.names.length);
     this.names.push(name);
     this.values.push(value);
   }
 
   remove(name: Bytes): void {
-    const at = this.placeOf(name);
+    const at = this.locationOf(name);
     if (at < 0) return;
     const lastName = this.names.pop() as Bytes;
     const lastValue = this.values.pop() as JsonValue;
-    this.#places?.delete(name);
+    this.#locations?.delete(name);
     if (at === this.names.length) return;
     this.names[at] = lastName;
     this.values[at] = lastValue;
-    this.#places?.set(lastName, at);
+    this.#locations?.set(lastName, at);
   }
 }
 

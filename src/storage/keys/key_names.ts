@@ -13,7 +13,7 @@ const GAPS_MAX = 4096;
 const FOUND_MAX = 5000;
 
 /** The first name after all that begin with a prefix; undefined if there is none. */
-export function nameBehind(prefix: Bytes): Bytes | undefined {
+export function nameAfter(prefix: Bytes): Bytes | undefined {
   let end = prefix.length;
   while (end > 0 && prefix.charCodeAt(end - 1) === 0xff) end--;
   if (end === 0) return undefined;
@@ -88,7 +88,7 @@ export class KeyNames {
     // It may have stopped in a folder that is among the found.
     const last = sorted.at(-1);
     const isInside = last !== undefined && entryOf(end!) === last;
-    return { next: isInside ? nameBehind(last) : end, found: sorted };
+    return { next: isInside ? nameAfter(last) : end, found: sorted };
   }
 
   /**
@@ -119,7 +119,7 @@ export class KeyNames {
         entries.add(entry);
         if (++found === count) return undefined;
         if (entry === row.key) continue;
-        const next = nameBehind(entry);
+        const next = nameAfter(entry);
         if (next === undefined) return undefined;
         from = next;
       }

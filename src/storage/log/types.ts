@@ -67,7 +67,7 @@ export interface LogWriter {
   /** Called when a job or the writer has ended. */
   onDone: () => void;
   /** Called when the writer was idle for long, and releases its resources until the next job. */
-  onRest?: () => void;
+  onIdle?: () => void;
   /** For the rows of the next job. A writer without it gets rows with memory of their own. */
   readonly memory?: RowMemory;
   begin(database: LogDatabase, job: LogJob): void;

@@ -20,7 +20,9 @@ export interface SideTable {
   readonly dirtyBytes?: number;
   /** The size of the frozen values in bytes. Only tables with large values have it. */
   readonly frozenBytes?: number;
-  /** Whether it has a part of a command whose other parts come soon, and that then needs no rows. */
+  /**
+   * Whether it has a part of a command whose other parts come soon, and that then needs no rows.
+   */
   readonly isUnfinished?: boolean;
   /** Writes a limited part of the frozen changes in the open transaction. True when all are in. */
   writeSome(): boolean;

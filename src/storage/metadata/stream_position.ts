@@ -50,7 +50,7 @@ export class StreamTable {
   }
 
   /** Begins a new stream: what replicas have does not lead to the present data. */
-  beginAnew(): void {
+  restart(): void {
     if (this.state.isOn) this.update({ run: this.state.run + 1, offset: 0, db: -1, syncs: 0 });
   }
 }

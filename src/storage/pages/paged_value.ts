@@ -230,10 +230,11 @@ export abstract class PagedValue {
 
   /** Gives a missing key a copy of this value. */
   copyTo(other: this): void {
-    const { size, elementBytes, lastPlace, nextExpiryMs, encoding } = this.record as CacheRecord;
+    const { size, elementBytes, lastInsertion, nextExpiryMs, encoding } = this
+      .record as CacheRecord;
     copyTree(this.context.pages, () => this.record as CacheRecord, () => other.edit(), this.work);
     const record = other.edit();
-    record.lastPlace = lastPlace;
+    record.lastInsertion = lastInsertion;
     record.encoding = encoding;
     other.host.setNextExpiry(record, nextExpiryMs);
     other.changed(size, elementBytes, this.copyVersions);

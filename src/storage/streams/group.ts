@@ -109,7 +109,7 @@ export class PagedGroup implements StreamGroup {
       : unpackNumbers(before, 2).numbers[1] as number;
     const value = packNumbers([seenAtMs, activeAtMs]);
     if (value === before) return false;
-    stream.put(CONSUMERS, this.#number, name, number ?? ++stream.edit().lastPlace, value);
+    stream.put(CONSUMERS, this.#number, name, number ?? ++stream.edit().lastInsertion, value);
     this.#changed(number === undefined ? GROUP_ITEM_BYTES + name.length : 0);
     return number === undefined;
   }

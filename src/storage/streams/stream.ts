@@ -267,7 +267,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   addGroup(name: Bytes, lastId: StreamId, entriesRead: Int64): void {
-    new PagedGroup(this, name, ++this.edit().lastPlace).setPosition(lastId, entriesRead);
+    new PagedGroup(this, name, ++this.edit().lastInsertion).setPosition(lastId, entriesRead);
   }
 
   removeGroup(name: Bytes): boolean {

@@ -132,7 +132,7 @@ export class PagedVectorSet extends PagedValue {
   /** Adds an element or replaces its vector. Returns whether it is new. */
   set(name: Bytes, { direction, norm, range }: SetVector): boolean {
     const oldId = this.idOf(name);
-    const id = oldId || ++this.edit().lastPlace;
+    const id = oldId || ++this.edit().lastInsertion;
     const bytes = sizeOf(name, direction.length);
     this.work.spend(ELEMENT_UNITS + direction.length / 8);
     this.work.memory.keep(ITEM_BYTES + bytes);
@@ -146,7 +146,9 @@ export class PagedVectorSet extends PagedValue {
     return oldId === 0;
   }
 
-  /** Sets the attribute of an element, or removes it with "". Returns whether the element exists. */
+  /**
+   * Sets the attribute of an element, or removes it with "". Returns whether the element exists.
+   */
   setAttribute(name: Bytes, attribute: Bytes): boolean {
     const before = this.attribute(name);
     if (before === undefined) return false;

@@ -37,7 +37,7 @@ const SHARED_BYTES = 4.25 * 1024 * 1024;
 export class WorkerLogWriter implements LogWriter {
   onDone = (): void => {};
   /** Without it, the worker is never stopped. */
-  onRest: (() => void) | undefined;
+  onIdle: (() => void) | undefined;
   readonly #idle: IdleTimer;
   /** Resolves when the workers that have rested have closed the file. */
   #resting = Promise.resolve();
@@ -60,7 +60,7 @@ export class WorkerLogWriter implements LogWriter {
   begin({ path }: LogDatabase, job: LogJob): void {
     if (this.#error !== undefined) throw this.#error;
     const worker = this.#worker ??= this.#start();
-    if (this.onRest !== undefined) this.#idle.used();
+    if (this.onIdle !== undefined) this.#idle.used();
     this.#outcome.begin();
     this.#sent = (this.#sent + 1) | 0;
     const rows = job.rows.map((row) => row.map((value) => this.#toSent(value)));
@@ -93,7 +93,7 @@ export class WorkerLogWriter implements LogWriter {
     const closed = this.#closeWorker();
     this.#memory = undefined;
     this.#resting = this.#resting.then(() => closed);
-    this.onRest?.();
+    this.onIdle?.();
     // The end of the last job may not have been noticed, and that worker no longer reports it.
     this.onDone();
   }

@@ -3,7 +3,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { parsePath } from "../../../src/commands/json/paths/parse.ts";
 import { PathError } from "../../../src/commands/json/paths/path.ts";
 import { Pattern } from "../../../src/commands/json/paths/pattern.ts";
-import { placeOf, select } from "../../../src/commands/json/paths/select.ts";
+import { locationOf, select } from "../../../src/commands/json/paths/select.ts";
 import { parseJson } from "../../../src/storage/json/parse.ts";
 import { writeJson } from "../../../src/storage/json/write.ts";
 
@@ -101,9 +101,9 @@ describe("paths", () => {
     expect(() => select(parseJson(value), path)).toThrow("matches more than");
   });
 
-  test("the place of a match leads to it", () => {
+  test("the location of a match leads to it", () => {
     const [match] = select(STORE, parsePath("$..material"));
-    expect(placeOf(match)).toEqual(["bikes", 0, "specs", "material"]);
+    expect(locationOf(match)).toEqual(["bikes", 0, "specs", "material"]);
   });
 });
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
-import { s3Place } from "../../../src/node/backups/s3_settings.ts";
+import { s3Location } from "../../../src/node/backups/s3_settings.ts";
 import { S3Store } from "../../../src/node/backups/s3_store.ts";
 import { BUCKET, CREDENTIALS, FakeS3, SLOW_PAUSE_MS } from "./fake_s3.ts";
 
@@ -17,7 +17,7 @@ describe("S3Store", () => {
     const place = `s3://${BUCKET}/${prefix}`;
     return new S3Store({
       place,
-      at: s3Place({ url: place, endpoint: s3.url, region: "here" }, {}),
+      at: s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(credentials),
       clock: SYSTEM_CLOCK,
       timeoutMs,
@@ -80,7 +80,7 @@ describe("S3Store", () => {
     const all = [issued, renewed];
     const store = new S3Store({
       place: "",
-      at: s3Place({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
+      at: s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(all.shift()!),
       clock: SYSTEM_CLOCK,
     });
@@ -101,7 +101,7 @@ describe("S3Store", () => {
 
 describe("the place of a bucket", () => {
   const at = (url: string, more = {}, environment = {}) => {
-    const { bucketUrl, prefix, region } = s3Place({ url, ...more }, {
+    const { bucketUrl, prefix, region } = s3Location({ url, ...more }, {
       AWS_CONFIG_FILE: "/none",
       ...environment,
     });

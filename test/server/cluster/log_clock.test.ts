@@ -166,15 +166,15 @@ test.each([5000, -5000])("log time from a later guess counts, %d ms away", (byMs
   const guessed = { logTimeMs: ownMs + byMs, guessedIn: 4 };
   // The leader has dated entries by its own log time.
   time.heard(guessed, false, true);
-  expect(time.told).toEqual({ logTimeMs: ownMs, guessedIn: 1 });
+  expect(time.reported).toEqual({ logTimeMs: ownMs, guessedIn: 1 });
   time.heard(guessed, false, false);
-  expect(time.told).toEqual(guessed);
+  expect(time.reported).toEqual(guessed);
   // A peer that was away since before the guess changes nothing, also after a restart.
   machine.pass(1000);
   time.tick(false, Infinity);
   const later = machine.create();
   later.heard({ logTimeMs: ownMs + 1000, guessedIn: 3 }, false, false);
-  expect(later.told).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
+  expect(later.reported).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
 });
 
 test("of the peers that tell a restarted machine log time, the fastest message counts", () => {
@@ -200,7 +200,7 @@ test("data that come from another machine do not age by its uptime", () => {
 
 test("a ping that waited while the machine slept does not set log time back", () => {
   const time = machine.start();
-  const told = time.told!;
+  const told = time.reported!;
   machine.pass(HOUR_MS);
   // The ping may be read before the first tick, or after it.
   for (const _ of [1, 2]) {

@@ -11,7 +11,7 @@ const STATUS: Partial<RaftStatus> = {
   configurationIndex: 1,
   id: 1,
   round: 1,
-  patienceMs: 400,
+  baseTimeoutMs: 400,
   peers: [{ id: 2, roundAcked: 2 } as PeerStatus],
 };
 

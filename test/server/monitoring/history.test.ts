@@ -1,15 +1,15 @@
 import { expect, test } from "bun:test";
-import { FIGURES, History } from "../../../src/server/monitoring/history.ts";
+import { History, METRIC_NAMES } from "../../../src/server/monitoring/history.ts";
 
 const rowsOf = (history: History) => JSON.parse(history.json(0)).nodes;
 
 test("rows of releases with fewer or more figures are kept", () => {
   const history = new History();
-  history.received(1, [1000, ...FIGURES.slice(0, -1).map((_, i) => i)]);
-  history.received(2, [1000, ...FIGURES.map((_, i) => i), 77]);
+  history.received(1, [1000, ...METRIC_NAMES.slice(0, -1).map((_, i) => i)]);
+  history.received(2, [1000, ...METRIC_NAMES.map((_, i) => i), 77]);
   expect(rowsOf(history)).toEqual({
-    1: [[1000, ...FIGURES.slice(0, -1).map((_, i) => i), 0]],
-    2: [[1000, ...FIGURES.map((_, i) => i)]],
+    1: [[1000, ...METRIC_NAMES.slice(0, -1).map((_, i) => i), 0]],
+    2: [[1000, ...METRIC_NAMES.map((_, i) => i)]],
   });
 });
 

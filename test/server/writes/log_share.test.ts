@@ -44,12 +44,12 @@ test("it goes on when half of that is answered", () => {
   share.applied(1_000_000, 100);
   fill(many);
   for (let answered = 0; answered < 25; answered++) {
-    expect(many.mayGoOn).toBe(false);
+    expect(many.mayProceed).toBe(false);
     many.loggedEnds();
   }
-  expect(many.mayGoOn).toBe(false);
+  expect(many.mayProceed).toBe(false);
   many.loggedEnds();
-  expect(many.mayGoOn).toBe(true);
+  expect(many.mayProceed).toBe(true);
   expect(fill(many)).toBe(26);
 });
 

@@ -143,7 +143,7 @@ test("those of a node that starts anew, or is no member any more, are dropped", 
   for (const node of [1, 2, 3]) {
     pieces.complete(node, { db: 0, argv: [PIECE_NAME, "0", "100", "x"] });
   }
-  pieces.startedAnew(2);
+  pieces.restarted(2);
   expect(table.nodes).toEqual([1, 3]);
   pieces.keep(new Set([2, 3]));
   expect(table.nodes).toEqual([3]);

@@ -9,7 +9,7 @@ import type { CollectionFuzz, FuzzValues } from "./collections.ts";
 
 interface Step {
   readonly call: "assign" | "set" | "remove" | "splice" | "append";
-  /** Numbers in [0, 1) that choose a place in the document as it is then. */
+  /** Numbers in [0, 1) that choose a location in the document as it is then. */
   readonly way: readonly number[];
   readonly name: Bytes;
   readonly value: Bytes;
@@ -31,16 +31,16 @@ export function randomJson(prng: Prng, name: () => Bytes, depth = 3): Bytes {
 
 /** The array, object or string at the end of a way, and the steps that lead there. */
 function find(root: JsonValue, way: readonly number[]): [(Bytes | number)[], JsonValue] {
-  const place: (Bytes | number)[] = [];
+  const location: (Bytes | number)[] = [];
   let value = root;
   for (const part of way) {
     const inner = value instanceof JsonObject ? value.values : Array.isArray(value) ? value : [];
     if (inner.length === 0) break;
     const at = Math.floor(part * inner.length);
-    place.push(value instanceof JsonObject ? value.names[at] : at);
+    location.push(value instanceof JsonObject ? value.names[at] : at);
     value = inner[at];
   }
-  return [place, value];
+  return [location, value];
 }
 
 export const JSON_FUZZ: CollectionFuzz<JsonOperations, Step> = {
@@ -61,18 +61,20 @@ export const JSON_FUZZ: CollectionFuzz<JsonOperations, Step> = {
       const text = `[${value}, ${value}${isLong ? LONG : ""}]`;
       return json.assign(parseJson(text), isLong ? text : undefined);
     }
-    const [place, found] = find(root, way);
+    const [location, found] = find(root, way);
     if (call === "set") {
-      const target = found instanceof JsonObject ? [...place, name] : place;
-      if (target.length > 0) json.change({ kind: "set", place: target, value: parseJson(value) });
+      const target = found instanceof JsonObject ? [...location, name] : location;
+      if (target.length > 0) {
+        json.change({ kind: "set", location: target, value: parseJson(value) });
+      }
     } else if (call === "remove") {
-      if (place.length > 0) json.change({ kind: "remove", place });
+      if (location.length > 0) json.change({ kind: "remove", location });
     } else if (call === "append" && typeof found === "string") {
-      if (place.length > 0) json.change({ kind: "append", place, text: name });
+      if (location.length > 0) json.change({ kind: "append", location, text: name });
     } else if (call === "splice" && Array.isArray(found)) {
       const at = Math.floor(found.length * (way[0] ?? 0));
       const count = Math.min(found.length - at, way.length);
-      json.change({ kind: "splice", place, at, count, values: [parseJson(value), null] });
+      json.change({ kind: "splice", location, at, count, values: [parseJson(value), null] });
     }
   },
 

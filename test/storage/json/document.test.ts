@@ -82,11 +82,11 @@ test("a small change of a document of 10 MB writes a few pages", async () => {
   expect(text.length).toBeGreaterThan(10_000_000);
   expect(store.write((json) => json.assign(parseJson(text), text))).toBeGreaterThan(text.length);
   for (let n = 1; n <= 3; n++) {
-    const bytes = store.write((json) => json.change({ kind: "set", place: ["n"], value: n }));
+    const bytes = store.write((json) => json.change({ kind: "set", location: ["n"], value: n }));
     expect(bytes).toBeLessThan(40_000);
   }
-  const place = ["items", 50_000];
-  store.write((json) => json.change({ kind: "remove", place }));
+  const location = ["items", 50_000];
+  store.write((json) => json.change({ kind: "remove", location }));
   items.splice(50_000, 1);
   const expected = `{"n":3,"items":[${items.join(",")}]}`;
   expect(store.text === expected).toBe(true);
@@ -102,7 +102,7 @@ test("the text is written anew when the changes have become as long", async () =
   const changes = () => store.rows().filter(({ section }) => section === JSON_CHANGES).length;
   const counts = Array.from({ length: 300 }, (_, n) => {
     store.write((json) => {
-      json.change({ kind: "splice", place: ["list"], at: 0, count: 0, values: [n] });
+      json.change({ kind: "splice", location: ["list"], at: 0, count: 0, values: [n] });
     });
     return changes();
   });
@@ -124,7 +124,7 @@ test("the entries are the same whenever they are flushed", async () => {
     for (const [i, { ops }] of stores.entries()) {
       const json = ops.edit(0, "d", "ReJSON-RL");
       if (whole !== undefined) json.assign(parseJson(whole), whole);
-      else json.change({ kind: "set", place: [`${at % 120}`], value });
+      else json.change({ kind: "set", location: [`${at % 120}`], value });
       if (i === 0 || at % 37 === 0) stores[i].flush();
     }
     if (at % 90 !== 0) continue;

@@ -94,7 +94,7 @@ describe("a log whose appends a worker writes", () => {
     const log = openRaftLog(driver, path, { writer: "worker", makeWriter: () => writer });
     log.append(entriesOf(1, 3), TERM_1);
     for (let index = 4; index < 7; index++) {
-      const rested = new Promise<void>((resolve) => writer.onRest = resolve);
+      const rested = new Promise<void>((resolve) => writer.onIdle = resolve);
       expect(await appended(log, index, index)).toBe("durable");
       await rested;
     }

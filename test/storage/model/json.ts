@@ -34,7 +34,7 @@ export class ModelJson extends ModelCollection implements JsonOperations {
   }
 
   change(change: JsonChange): void {
-    this.assign(changed(this.root as JsonValue, change.place, change));
+    this.assign(changed(this.root as JsonValue, change.location, change));
   }
 
   clone(): ModelJson {

@@ -40,12 +40,12 @@ export class ModelSet extends ModelCollection implements SetOperations {
     return [...this.#members];
   }
 
-  get lastPlace(): number {
+  get lastInsertion(): number {
     return this.size;
   }
 
   elements(): Iterable<CombinedElement> {
-    return this.#members.map((name, at) => ({ name, place: at + 1, score: 1 }));
+    return this.#members.map((name, at) => ({ name, insertion: at + 1, score: 1 }));
   }
 
   score(name: Bytes): number | undefined {
@@ -53,7 +53,7 @@ export class ModelSet extends ModelCollection implements SetOperations {
   }
 
   assign(result: readonly CombinedElement[]): void {
-    for (const { name } of result.toSorted((a, b) => a.place - b.place)) this.add(name);
+    for (const { name } of result.toSorted((a, b) => a.insertion - b.insertion)) this.add(name);
   }
 
   scan(): ElementPage {

@@ -54,16 +54,16 @@ export class ModelSortedSet extends ModelCollection implements SortedSetOperatio
     return reverse ? part.reverse() : part;
   }
 
-  get lastPlace(): number {
+  get lastInsertion(): number {
     return this.size;
   }
 
   elements(): Iterable<CombinedElement> {
-    return [...this.#scores].map(([name, score], at) => ({ name, place: at + 1, score }));
+    return [...this.#scores].map(([name, score], at) => ({ name, insertion: at + 1, score }));
   }
 
   assign(result: readonly CombinedElement[]): void {
-    for (const { name, score } of result.toSorted((a, b) => a.place - b.place)) {
+    for (const { name, score } of result.toSorted((a, b) => a.insertion - b.insertion)) {
       this.set(name, score);
     }
   }

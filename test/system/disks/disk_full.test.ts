@@ -180,7 +180,7 @@ test("a value that the disk has no room for is refused, and nothing else is", as
   const large = client.command("SET", "large", "x".repeat(30 * MIB));
   expect(await other.command("SET", "small", "1")).toBe("OK");
   const reply = await large as RespError;
-  expect(reply.text).toBe("MISCONF The disk has no room for a command of this size.");
+  expect(reply.text).toBe("MISCONF The disk has no space for a command of this size.");
   expect(await client.command("SET", "large", VALUE)).toBe("OK");
   client.close();
   other.close();

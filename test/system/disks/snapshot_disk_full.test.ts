@@ -31,7 +31,7 @@ test("a node without room for the snapshot joins once there is some", async () =
   await fill(founder);
   orThrow(await founder.command("RAFT.SNAPSHOT"));
   const node = await cluster.add([], join(disk, "data"));
-  await until(() => /no room on the disk/.test(founder.output), "the refusal");
+  await until(() => /no space on the disk/.test(founder.output), "the refusal");
   rmSync(filler);
   await node.ready();
   await cluster.converged();

@@ -281,7 +281,7 @@ export class Pattern {
     return (next) => this.#before(next, { kind: "assert", assertion });
   }
 
-  /** Reads `*`, `+`, `?` or `{2,3}` behind a part. Lazy ones match the same texts. */
+  /** Reads `*`, `+`, `?` or `{2,3}` after a part. Lazy ones match the same texts. */
   #repeated(part: Part): Part {
     const [least, most] = this.#bounds();
     if (least === 1 && most === 1) return part;

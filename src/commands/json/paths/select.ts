@@ -1,6 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { STATE_VERSION_NEWEST } from "../../../constants.ts";
-import type { JsonPlace } from "../../../storage/json/change.ts";
+import type { JsonLocation } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { holds } from "./condition.ts";
@@ -37,11 +37,11 @@ export function select(root: JsonValue, path: JsonPath, options: SelectOptions =
   return new Selection(root, options).from(root, path.segments);
 }
 
-/** The place of a match in its document. */
-export function placeOf(match: Match): JsonPlace {
-  const place: (Bytes | number)[] = [];
-  for (let at = match; at.parent !== undefined; at = at.parent) place.push(at.step);
-  return place.reverse();
+/** The location of a match in its document. */
+export function locationOf(match: Match): JsonLocation {
+  const location: (Bytes | number)[] = [];
+  for (let at = match; at.parent !== undefined; at = at.parent) location.push(at.step);
+  return location.reverse();
 }
 
 /** Finds the matches of a path and of the paths in its filters. */

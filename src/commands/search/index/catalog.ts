@@ -79,7 +79,9 @@ export class SearchCatalog implements KeyObserver {
     this.#ops!.indexes.changedBetweenEntries();
   }
 
-  /** Changes the contents of an index. A defect must not stop the node at each replay of the log. */
+  /**
+   * Changes the contents of an index. A defect must not stop the node at each replay of the log.
+   */
   #change(index: SearchIndex, run: () => void): void {
     if (index.progress.defect !== undefined) return;
     try {

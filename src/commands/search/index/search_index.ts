@@ -218,7 +218,9 @@ export class SearchIndex {
     }
   }
 
-  /** Sets an entry unless it has the value, so that its page stays clean. Returns whether it did. */
+  /**
+   * Sets an entry unless it has the value, so that its page stays clean. Returns whether it did.
+   */
   #put(section: number, key: number, name: Bytes, id: number, value: Bytes): boolean {
     if (this.tree.valueAt(section, key, name) === value) return false;
     this.tree.put(section, key, name, id, value);

@@ -1,12 +1,12 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import type { JsonPlace } from "../../../storage/json/change.ts";
+import type { JsonLocation } from "../../../storage/json/change.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
-import { type Match, placeOf } from "./select.ts";
+import { locationOf, type Match } from "./select.ts";
 
-/** The places of matches, as a tree. */
+/** The locations of matches, as a tree. */
 interface Branch {
   readonly inner: Map<Bytes | number, Branch>;
-  /** The indexes of the matches that have this place. */
+  /** The indexes of the matches that have this location. */
   readonly matches: number[];
 }
 
@@ -14,7 +14,7 @@ function treeOf(matches: readonly Match[]): Branch {
   const root: Branch = { inner: new Map(), matches: [] };
   for (const [index, match] of matches.entries()) {
     let branch = root;
-    for (const step of placeOf(match)) {
+    for (const step of locationOf(match)) {
       let next = branch.inner.get(step);
       if (next === undefined) branch.inner.set(step, next = { inner: new Map(), matches: [] });
       branch = next;
@@ -41,44 +41,44 @@ function indexOf(name: Bytes): number | undefined {
 }
 
 /**
- * The places of matches without those inside of others, each once, in an order in which they can be
- * removed.
+ * The locations of matches without those inside of others, each once, in an order in which they can
+ * be removed.
  */
-export function outermost(matches: readonly Match[]): JsonPlace[] {
-  const places: JsonPlace[] = [];
-  const visit = (branch: Branch, place: JsonPlace) => {
-    if (branch.matches.length > 0) places.push(place);
-    else for (const [step, inner] of inOrder(branch)) visit(inner, [...place, step]);
+export function outermost(matches: readonly Match[]): JsonLocation[] {
+  const locations: JsonLocation[] = [];
+  const visit = (branch: Branch, location: JsonLocation) => {
+    if (branch.matches.length > 0) locations.push(location);
+    else for (const [step, inner] of inOrder(branch)) visit(inner, [...location, step]);
   };
   visit(treeOf(matches), []);
-  return places;
+  return locations;
 }
 
 /**
- * Calls `change` once for each place of the matches, inner places first, so that no change moves a
- * place that is still to come. `index` is that of the match. Returns the results in the order of
- * the matches.
+ * Calls `change` once for each location of the matches, inner locations first, so that no change
+ * moves a location that is still to come. `index` is that of the match. Returns the results in the
+ * order of the matches.
  */
 export function changeEach<T>(
   matches: readonly Match[],
-  change: (value: JsonValue, place: JsonPlace, index: number) => T,
+  change: (value: JsonValue, location: JsonLocation, index: number) => T,
 ): T[] {
   const results: T[] = [];
-  const visit = (branch: Branch, place: JsonPlace) => {
-    for (const [step, inner] of inOrder(branch)) visit(inner, [...place, step]);
+  const visit = (branch: Branch, location: JsonLocation) => {
+    for (const [step, inner] of inOrder(branch)) visit(inner, [...location, step]);
     if (branch.matches.length === 0) return;
     const [first] = branch.matches;
-    const result = change(matches[first].value, place, first);
+    const result = change(matches[first].value, location, first);
     for (const index of branch.matches) results[index] = result;
   };
   visit(treeOf(matches), []);
   return results;
 }
 
-/** The value at a place; undefined if there is none. */
-export function valueAt(root: JsonValue, place: JsonPlace): JsonValue | undefined {
+/** The value at a location; undefined if there is none. */
+export function valueAt(root: JsonValue, location: JsonLocation): JsonValue | undefined {
   let value: JsonValue | undefined = root;
-  for (const step of place) {
+  for (const step of location) {
     if (value instanceof JsonObject) value = value.get(step as Bytes);
     else if (Array.isArray(value)) value = value[step as number];
     else return undefined;
