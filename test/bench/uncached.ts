@@ -1,17 +1,8 @@
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import process from "node:process";
-import {
-  freePort,
-  isFree,
-  launch,
-  scratchDirectory,
-  type Server,
-  startBalsa,
-  until,
-} from "../system/harness.ts";
+import { startBalsa } from "../system/harness.ts";
 import { drive, request } from "./driver.ts";
 import { capture, median, parseCsv } from "./load.ts";
+import { type Side, startKvrocks, startOther } from "./other_servers.ts";
 import { table } from "./report.ts";
 
 const CACHE_MB = 16;
@@ -24,8 +15,6 @@ const ROUNDS = 3;
 const KEY = "k:__rand_int__";
 const ROWS = [["GET", KEY], ["SET", KEY, VALUE], ["HGET", "h", KEY], ["HSET", "h", KEY, VALUE]];
 
-type Side = Pick<Server, "port" | "kill9">;
-
 /**
  * Random reads and writes with ten times as much data as cache. Compares Balsa with Kvrocks
  * ($KVROCKS) and with another executable of Balsa ($BALSA_OTHER). Resolves to the table.
@@ -35,7 +24,7 @@ export async function benchUncached(): Promise<string> {
   if (!KVROCKS && !BALSA_OTHER) throw new Error("Set KVROCKS or BALSA_OTHER to an executable");
   const args = ["--cache-mb", String(CACHE_MB)];
   const sides = new Map<string, Side>([["Balsa", await startBalsa({ http: false, args })]]);
-  if (KVROCKS) sides.set("Kvrocks", await startKvrocks(KVROCKS));
+  if (KVROCKS) sides.set("Kvrocks", await startKvrocks(KVROCKS, CACHE_MB));
   if (BALSA_OTHER) sides.set("other", await startOther(BALSA_OTHER, args));
   for (const [name, { port }] of sides) {
     await fill(port, ["MSET"]);
@@ -75,30 +64,4 @@ async function rateOf(port: number, words: readonly string[]): Promise<number> {
   const flags = ["-p", port, "-n", REQUESTS, "-r", KEYS, "--csv"].map(String);
   const text = await capture("redis-benchmark", [...flags, ...words]);
   return parseCsv(text, words[0]).requestsPerSecond;
-}
-
-async function startKvrocks(program: string): Promise<Side> {
-  const [directory, port] = [scratchDirectory(), await freePort()];
-  const file = join(directory, "kvrocks.conf");
-  const settings = [
-    `dir ${directory}`,
-    `port ${port}`,
-    `rocksdb.block_cache_size ${CACHE_MB}`,
-    "rocksdb.write_options.sync yes",
-  ];
-  writeFileSync(file, settings.join("\n") + "\n");
-  return await start([program, "-c", file], port);
-}
-
-async function startOther(program: string, args: readonly string[]): Promise<Side> {
-  const port = await freePort();
-  const ports = ["--port", port, "--peer-port", await freePort(), "--http-port", 0].map(String);
-  const data = join(scratchDirectory(), "data");
-  return await start([program, "serve", "--data", data, ...ports, ...args], port);
-}
-
-async function start(words: readonly string[], port: number): Promise<Side> {
-  const { server } = launch(words, "", {});
-  await until(async () => !await isFree(port), `${words[0]} to listen`);
-  return { port, kill9: () => server.kill9() };
 }
