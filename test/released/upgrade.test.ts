@@ -1,5 +1,6 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
+import { maxOf } from "../../src/base/arrays.ts";
 import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
 import { Generator } from "../compat/generator.ts";
 import {
@@ -66,7 +67,7 @@ async function expectRestored(
   const data = join(scratchDirectory(), "data");
   await run("restore", ...from, "--data", data);
   const restored = await startBalsa({ data, http: false });
-  expect(await viewOf(restored.port)).toEqual(view);
+  expectSameData(await viewOf(restored.port), view);
   await restored.stop();
 }
 
@@ -101,6 +102,27 @@ async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
   return view;
 }
 
+/**
+ * Expects equal views. Expiries were given as durations, so their times of day move when a new
+ * leader, whose log time may be up to half a second off, follows its wall clock.
+ */
+function expectSameData(view: Record<string, Decoded[]>, expected: typeof view): void {
+  const latest = (of: typeof view) =>
+    maxOf((Object.values(of) as unknown[][][][]).flat(3).filter(isTime));
+  const movedMs = latest(view) - latest(expected);
+  expect(Math.abs(movedMs)).toBeLessThan(1000);
+  const movedBack = (reply: Decoded): Decoded =>
+    Array.isArray(reply) ? reply.map(movedBack) : isTime(reply) ? reply - movedMs : reply;
+  for (const [key, replies] of Object.entries(view)) {
+    expect(replies.map(movedBack), key).toEqual(expected[key]);
+  }
+  expect(Object.keys(view).length).toBe(Object.keys(expected).length);
+}
+
+function isTime(reply: unknown): reply is number {
+  return typeof reply === "number" && reply > Date.now();
+}
+
 /** The fields of XINFO STREAM that all streams have from version 6 of the state machine on. */
 const LATER_FIELD = /^(idmp-\w+|[pi]ids-\w+|nacked-count)$/;
 
@@ -119,7 +141,7 @@ async function expectAgreement(cluster: TestCluster): Promise<void> {
   await cluster.converged();
   const views: Record<string, Decoded[]>[] = [];
   for (const { port } of cluster.nodes) views.push(await viewOf(port));
-  for (const view of views) expect(view).toEqual(views[0]);
+  for (const view of views) expectSameData(view, views[0]);
   expect(cluster.output).not.toMatch(/digest|differ/i);
 }
 
@@ -209,7 +231,11 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
     expect(await versionOf(node)).toBe(isLast ? STATE_VERSION_NEWEST : 4);
     expect(await node.command("GET", "committed")).toBe(`${committed}`);
     const index = (await node.info())!.raft_applied;
-    await until(async () => await backedUpIndex(node) >= Number(index), "the backup");
+    await until(async () => {
+      // Only the leader writes the backup, and an election may have moved it to an old node.
+      await lead(cluster, node);
+      return await backedUpIndex(node) >= Number(index);
+    }, "the backup");
     await expectRestored([backups, "--at", index], await viewOf(node.port));
     if (!isLast) load = new Load(cluster.nodes);
   }

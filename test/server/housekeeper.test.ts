@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SYSTEM_CLOCK } from "../../src/base/clock.ts";
+import { SearchCatalog } from "../../src/commands/search/index/catalog.ts";
 import { Housekeeper, type HousekeeperOptions } from "../../src/server/housekeeper.ts";
 import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
@@ -24,7 +25,7 @@ test("memory is given back once nobody has used keys for some time, and after a 
   };
   const log = { endBytes: 0, rest: () => {} };
   const housekeeper = new Housekeeper({
-    storage: { ops, log },
+    storage: { ops, log, metadata: { search: new SearchCatalog(ops) } },
     clock: { ...SYSTEM_CLOCK, after },
     purger: { run: () => Promise.resolve(), isTidy: true },
     users: { diskState: () => "ample" },
