@@ -142,7 +142,7 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     await server.stop();
     server = await start(server.data);
     let client = await RespClient.open(server.port);
-    expect(await limitOf(client)).toBe(16);
+    await until(async () => await limitOf(client) === 16, "the limit of the smaller machine");
     const shown = (argv: readonly string[]) => argv.join(" ").slice(0, 80);
     const answer = async (argv: readonly string[]) => await run(client, ...argv).catch(String);
     for (const argv of REFUSED) {
