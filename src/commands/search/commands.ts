@@ -10,6 +10,9 @@ import { orRefusal } from "./arguments.ts";
 import { ftAliasadd, ftAliasdel, ftAliasupdate, ftAlter, ftCreate, ftDropindex } from "./define.ts";
 import { ftInfo, ftList } from "./info.ts";
 import { ftSearch, ftTagvals } from "./search.ts";
+import { searchAggregate } from "./upstash/aggregate.ts";
+import * as manage from "./upstash/manage.ts";
+import { searchCount, searchQuery } from "./upstash/query.ts";
 
 /** The version of the state machine that introduced indexes. */
 export const SEARCH_SINCE = 6;
@@ -59,6 +62,18 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
   ],
   [indexRead("ft.cursor", -4, ftCursor), "Reads or closes a cursor of FT.AGGREGATE."],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
+  [indexWrite("search.create", -2, manage.create, { denyOom: true }), "Creates an index."],
+  [indexWrite("search.drop", 2, manage.drop), "Deletes an index."],
+  [indexWrite("search.reindex", 2, manage.reindex, { denyOom: true }), "Rebuilds an index."],
+  [indexWrite("search.aliasadd", 3, manage.addAlias), "Adds or moves an alias."],
+  [indexWrite("search.aliasdel", 2, manage.deleteAlias), "Deletes an alias."],
+  [indexRead("search.listaliases", 1, manage.listAliases), "Returns all aliases."],
+  [indexRead("search.listindexes", -1, manage.listIndexes), "Returns all indexes."],
+  [indexRead("search.describe", 2, manage.describe), "Returns the definition of an index."],
+  [indexRead("search.waitindexing", 2, manage.waitIndexing), "Waits until an index is complete."],
+  [indexRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
+  [indexRead("search.count", 3, searchCount), "Counts the keys that match a JSON filter."],
+  [indexRead("search.aggregate", 4, searchAggregate), "Aggregates the matches of a JSON filter."],
   ...[
     indexWrite("ft._createifnx", -2, ignoring("already exists", ftCreate), { denyOom: true }),
     indexWrite("ft._alterifnx", -2, ignoring("Duplicate field", ftAlter), { denyOom: true }),
@@ -68,7 +83,7 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
   ].map((command) => [command, "An internal command of the replication from Redis."] as const),
 ];
 
-/** The commands of RediSearch. */
+/** The commands of RediSearch and of Upstash's search. */
 export const searchCommands: readonly Command[] = ENTRIES.map(([command]) => command);
 
 export const searchDescriptions: Descriptions = Object.fromEntries(
@@ -76,7 +91,7 @@ export const searchDescriptions: Descriptions = Object.fromEntries(
     summary,
     since: "1.0.0",
     group: "module",
-    complexity: /search|aggregate|tagvals|cursor|drop/.test(name) ? "O(N)" : "O(1)",
+    complexity: /search$|query|count|aggregate|tagvals|cursor|drop/.test(name) ? "O(N)" : "O(1)",
     flags: path === "write"
       ? ["module", "noscript"]
       : ["readonly", "module", "noscript", "no_multi"],

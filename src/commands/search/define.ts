@@ -19,7 +19,7 @@ export const INDEX_EXISTS = new ErrorReply("Index already exists");
 export const ALIAS_EXISTS = new ErrorReply("Alias already exists");
 export const NO_ALIAS = new ErrorReply("Alias does not exist");
 
-function catalogOf({ search }: DataContext): SearchCatalog {
+export function catalogOf({ search }: DataContext): SearchCatalog {
   if (search === undefined) throw new SearchError("Indexes cannot be changed here");
   return search;
 }
@@ -81,7 +81,7 @@ export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply
 /** Deletes by prefix and type, since the nodes may have indexed different keys so far. */
 function deleteKeys(context: DataContext, index: SearchIndex): void {
   const { ops, db } = context;
-  const type = index.definition.on === "HASH" ? "hash" : JSON_TYPE;
+  const type = { HASH: "hash", JSON: JSON_TYPE, STRING: "string" }[index.definition.on];
   const keys: Bytes[] = [];
   for (const key of ops.keys(db)) {
     ops.work?.spend(4);

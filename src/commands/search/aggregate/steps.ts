@@ -131,13 +131,13 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
 }
 
 /** A stable merge sort that pauses. */
-function* sorted(
-  rows: Row[],
-  compare: (a: Row, b: Row) => number,
-  context: StepContext,
-): Generator<undefined, Row[]> {
+export function* sorted<T>(
+  rows: T[],
+  compare: (a: T, b: T) => number,
+  context: Pick<StepContext, "isOver">,
+): Generator<undefined, T[]> {
   if (rows.length <= RUN_ROWS) {
-    if (context.isOver(RUN_ROWS)) yield;
+    if (context.isOver(rows.length)) yield;
     return rows.sort(compare);
   }
   const left = yield* sorted(rows.slice(0, rows.length >> 1), compare, context);

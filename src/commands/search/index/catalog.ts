@@ -2,8 +2,19 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { DamagedStateError } from "../../../storage/errors.ts";
 import type { KeyObserver } from "../../../storage/keys/index_store.ts";
 import { SqliteError } from "../../../storage/sqlite/types.ts";
+import { ALIASES, HEAD } from "./layout.ts";
 import type { Definition } from "./schema.ts";
 import { type IndexedOperations, type Progress, SearchIndex } from "./search_index.ts";
+
+/** An alias of an index that does not exist. The index takes it when it is created. */
+export interface DanglingAlias {
+  readonly db: number;
+  readonly alias: Bytes;
+  readonly target: Bytes;
+}
+
+/** The name of the tree with the dangling aliases. It exists only if there are any. */
+const ALIAS_TREE = "aliases";
 
 /**
  * The search indexes of all databases. Their definitions change only by commands of the log. Their
@@ -14,6 +25,7 @@ export class SearchCatalog implements KeyObserver {
   onDefect: (name: Bytes, error: unknown) => void = () => {};
   #ops: IndexedOperations | undefined;
   #indexes: readonly SearchIndex[] = [];
+  #dangling: readonly DanglingAlias[] = [];
   /** The keys that the running entry has changed. */
   readonly #changed = new Map<SearchIndex, Set<Bytes>>();
 
@@ -40,9 +52,36 @@ export class SearchCatalog implements KeyObserver {
     );
   }
 
+  get danglingAliases(): readonly DanglingAlias[] {
+    return this.#dangling;
+  }
+
+  /** Replaces the dangling aliases of all databases. */
+  setDanglingAliases(aliases: readonly DanglingAlias[]): void {
+    const { indexes } = this.#ops!;
+    if (this.#dangling.length > 0) indexes.drop(ALIAS_TREE);
+    if (aliases.length > 0) {
+      indexes.create(ALIAS_TREE).put(HEAD, ALIASES, "", 0, JSON.stringify(aliases));
+    }
+    this.#dangling = aliases;
+  }
+
+  /** Removes the dangling aliases of a database that pass a test, and returns their names. */
+  takeDanglingAliases(db: number, test: (alias: DanglingAlias) => boolean): Bytes[] {
+    const taken = this.#dangling.filter((each) => each.db === db && test(each));
+    if (taken.length > 0) {
+      this.setDanglingAliases(this.#dangling.filter((each) => !taken.includes(each)));
+    }
+    return taken.map(({ alias }) => alias);
+  }
+
   /** Adds an index whose name is not in use. With `scans`, it will index the existing keys. */
   create(definition: Definition, scans: boolean): void {
     const { all } = this;
+    const { db, name, aliases } = definition;
+    this.takeDanglingAliases(db, ({ alias }) => alias === name);
+    const waiting = this.takeDanglingAliases(db, ({ target }) => target === name);
+    definition = { ...definition, aliases: [...aliases, ...waiting] };
     const tree = this.#ops!.indexes.create(treeName(definition));
     const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
     this.#indexes = [...all, SearchIndex.define(this.#ops!, tree, definition, progress)];
@@ -50,6 +89,7 @@ export class SearchCatalog implements KeyObserver {
 
   /** Gives an index other aliases or more fields. With `scans`, it will read all keys again. */
   alter(index: SearchIndex, definition: Definition, scans: boolean): void {
+    this.takeDanglingAliases(definition.db, ({ alias }) => definition.aliases.includes(alias));
     const progress: Progress = { ...index.progress, ...scans && { cursor: 0, scannedKeys: 0 } };
     const altered = SearchIndex.define(this.#ops!, index.tree, definition, progress);
     const changed = this.#changed.get(index);
@@ -118,6 +158,7 @@ export class SearchCatalog implements KeyObserver {
   /** As in Redis, FLUSHDB drops the indexes too. */
   flushed(db: number): void {
     for (const index of this.of(db)) this.drop(index);
+    this.takeDanglingAliases(db, () => true);
   }
 
   /** An index stays with the number of its database, and is built again. */
@@ -131,7 +172,13 @@ export class SearchCatalog implements KeyObserver {
   reopened(): void {
     const ops = this.#ops!;
     for (const index of this.#indexes) this.#close(index);
-    this.#indexes = ops.indexes.trees().map((tree) => new SearchIndex(ops, tree));
+    this.#dangling = [];
+    this.#indexes = ops.indexes.trees().flatMap((tree) => {
+      const aliases = tree.valueAt(HEAD, ALIASES, "");
+      if (aliases === undefined) return [new SearchIndex(ops, tree)];
+      this.#dangling = JSON.parse(aliases);
+      return [];
+    });
   }
 }
 

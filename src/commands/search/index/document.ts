@@ -6,6 +6,7 @@ import { parseDouble } from "../../numbers/double.ts";
 import type { Definition, Field, TagField, VectorField } from "./schema.ts";
 import type { Source } from "./source.ts";
 import { foldCase, wordsOf } from "./text.ts";
+import { typedValues } from "./typed_values.ts";
 
 /**
  * The indexed values of a field. TAG: the tags. NUMERIC: the numbers. GEO: the geohashes. TEXT:
@@ -44,7 +45,7 @@ export function extract(
   key: Bytes,
   source: Source,
 ): Extracted {
-  const isJson = definition.on === "JSON";
+  const isJson = definition.on !== "HASH";
   const vectors = new Map<VectorField, Float32Array[]>();
   let [length, bytes] = [0, 0];
   const values = definition.fields.map((field): FieldValues => {
@@ -60,6 +61,13 @@ export function extract(
     for (const item of items) bytes += typeof item === "string" ? item.length + 1 : 8;
     if (bytes > INDEXED_BYTES_MAX) {
       throw new IndexingError(`the indexed fields have more than ${INDEXED_BYTES_MAX} bytes`);
+    }
+    if (field.valueType !== undefined) {
+      const typed = typedValues(field, items, isJson);
+      if (field.type === "TEXT") {
+        for (const words of typed ?? []) length += (words as []).length;
+      }
+      return typed;
     }
     if (field.type === "NUMERIC") return items.map((item) => numberIn(field, item, isJson));
     if (field.type === "GEO") return items.map((item) => geohashOf(field, stringIn(field, item)));

@@ -12,6 +12,7 @@ import type { Field } from "./schema.ts";
  *   section    key               name                 tag  value
  *   HEAD       DEFINITION        -                    -    JSON
  *              PROGRESS          -                    -    JSON
+ *              ALIASES           -                    -    JSON, in a tree of its own
  *   IDS        hash of the key   key                  id   -
  *   DOCUMENTS  0                 id                   id   JSON
  *   POSTINGS   list              term, 0, id          id   -
@@ -27,6 +28,7 @@ export const CODES = 5;
 
 export const DEFINITION = 0;
 export const PROGRESS = 1;
+export const ALIASES = 2;
 
 const ID_BYTES = 8;
 /** Sorts after each name: ids begin with 0, and terms have no two bytes 0xff in a row. */

@@ -7,8 +7,8 @@ import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { foldCase, parseLanguage } from "./text.ts";
 
-const FIELDS_MAX = 1024;
-const PREFIXES_MAX = 1024;
+export const FIELDS_MAX = 1024;
+export const PREFIXES_MAX = 1024;
 const STOP_WORDS_MAX = 1024;
 
 /** All but SKIPINITIALSCAN only tune the memory of RediSearch. */
@@ -85,7 +85,7 @@ export function withFields(definition: Definition, args: Arguments): Definition 
 
 function parseField(args: Arguments, number: number, on: Definition["on"]): Field {
   const identifier = args.text("SCHEMA");
-  if (on === "JSON") checkPath(identifier);
+  if (on !== "HASH") checkPath(identifier);
   const name = args.accept("AS") ? args.text("AS") : identifier;
   if (args.isEnd) throw new SearchError(`Field ${shown(name)} does not have a type`);
   const type = args.keyword("SCHEMA");
@@ -134,7 +134,8 @@ function parseVector(outer: Arguments): Pick<VectorField, "algorithm" | "dimensi
   return { algorithm, dimensions, metric };
 }
 
-function oneOf<T extends string>(option: string, args: Arguments, choices: readonly T[]): T {
+/** Takes a keyword that is one of the choices. */
+export function oneOf<T extends string>(option: string, args: Arguments, choices: readonly T[]): T {
   const word = args.keyword(option);
   const found = choices.find((choice) => choice === word);
   if (found !== undefined) return found;
@@ -143,7 +144,8 @@ function oneOf<T extends string>(option: string, args: Arguments, choices: reado
   );
 }
 
-function limited(option: string, args: Arguments, max: number): Bytes[] {
+/** Takes a count of at most `max`, and as many arguments. */
+export function limited(option: string, args: Arguments, max: number): Bytes[] {
   const words = args.list(option);
   if (words.length > max) throw new SearchError(`${option} takes at most ${max} arguments`);
   return words;

@@ -1,6 +1,9 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import type { Metric } from "../../../storage/vectors/probe.ts";
 
+/** The types of SEARCH.CREATE. Each is stored as a TEXT, TAG or NUMERIC field. */
+export type ValueType = "TEXT" | "KEYWORD" | "FACET" | "U64" | "I64" | "F64" | "BOOL" | "DATE";
+
 interface FieldBase {
   /** A field of the hash, or a JSONPath. */
   readonly identifier: Bytes;
@@ -10,6 +13,10 @@ interface FieldBase {
   readonly number: number;
   /** The given options without a value, in upper case: SORTABLE, NOINDEX and so on. */
   readonly flags: readonly string[];
+  /** The type in SEARCH.CREATE, which decides how values are read: see typed_values.ts. */
+  readonly valueType?: ValueType;
+  /** The FROM option of SEARCH.CREATE. */
+  readonly from?: Bytes;
 }
 
 export interface TextField extends FieldBase {
@@ -38,12 +45,13 @@ export type Field =
   | FieldBase & { readonly type: "NUMERIC" }
   | FieldBase & { readonly type: "GEO" };
 
-/** An index as FT.CREATE defines it. It is replicated state, and is stored as JSON. */
+/** The definition of an index. It is replicated state, and is stored as JSON. */
 export interface Definition {
   readonly db: number;
   readonly name: Bytes;
   readonly aliases: readonly Bytes[];
-  readonly on: "HASH" | "JSON";
+  /** STRING: strings that hold a JSON object. */
+  readonly on: "HASH" | "JSON" | "STRING";
   readonly prefixes: readonly Bytes[];
   readonly language: string;
   /** The factor for the scores of a document, unless its `scoreField` has one. */

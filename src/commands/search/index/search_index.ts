@@ -165,8 +165,8 @@ export class SearchIndex {
   }
 
   #extract(key: Bytes): Extracted | undefined {
-    const source = this.source(key);
     try {
+      const source = this.source(key);
       return source && extract(this.definition, this.stopWords, key, source);
     } catch (error) {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;

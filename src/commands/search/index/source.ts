@@ -1,10 +1,12 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import type { JsonValue } from "../../../storage/json/value.ts";
+import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
+import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
-import { JSON_TYPE } from "../../json/documents.ts";
+import { isUtf8, JSON_TYPE } from "../../json/documents.ts";
 import { parsePath } from "../../json/paths/parse.ts";
 import type { JsonPath } from "../../json/paths/path.ts";
 import { select } from "../../json/paths/select.ts";
+import { IndexingError } from "./document.ts";
 import type { Definition } from "./schema.ts";
 
 /** The value of a key that an index covers: a hash, or a JSON document. */
@@ -15,17 +17,22 @@ export interface Source {
   entries(): Iterable<readonly [Bytes, JsonValue]>;
 }
 
+/** The limit for a string that holds JSON. It is parsed after each write. */
+const STRING_BYTES_MAX = 1024 * 1024;
 const PATHS_MAX = 4096;
 const paths = new Map<Bytes, JsonPath>();
 
-/** Returns the value of a key; undefined unless it has the type of the index. */
+/**
+ * Returns the value of a key; undefined unless it has the type of the index. Throws IndexingError
+ * for a string that cannot be indexed.
+ */
 export function sourceOf(
   ops: RedisOperations,
   { db, on }: Definition,
   key: Bytes,
 ): Source | undefined {
-  if (on === "JSON") {
-    const root = ops.collection(db, key, JSON_TYPE)?.root;
+  if (on !== "HASH") {
+    const root = on === "JSON" ? ops.collection(db, key, JSON_TYPE)?.root : objectIn(ops, db, key);
     return root === undefined ? undefined : {
       valuesAt: (path) => select(root, pathOf(path)).map(({ value }) => value),
       entries: () => [["$", root]],
@@ -41,6 +48,22 @@ export function sourceOf(
       for (const [name, { value }] of hash.entries()) yield [name, value];
     },
   };
+}
+
+function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | undefined {
+  const record = ops.findWithoutUse(db, key);
+  if (record?.type !== "string") return undefined;
+  if ((record.long ?? record.value).length > STRING_BYTES_MAX) {
+    throw new IndexingError(`the string has more than ${STRING_BYTES_MAX} bytes`);
+  }
+  const { value } = record;
+  try {
+    const root = isUtf8(value) ? parseJson(value) : undefined;
+    if (root instanceof JsonObject) return root;
+  } catch (error) {
+    if (!(error instanceof JsonSyntaxError)) throw error;
+  }
+  throw new IndexingError("the string is not a JSON object");
 }
 
 function pathOf(text: Bytes): JsonPath {

@@ -54,8 +54,11 @@ function boundOf(text: Bytes, inward: 1 | -1): number {
   const isExcluded = text.startsWith("(");
   const parsed = parseDouble(isExcluded ? text.slice(1) : text);
   if (parsed === undefined) throw new SearchError(`Syntax error: ${shown(text)} is not a number`);
-  const number = finite(parsed);
-  if (!isExcluded) return number;
+  return isExcluded ? adjacent(finite(parsed), inward) : finite(parsed);
+}
+
+/** The next double above a finite number (1), or below it (-1). */
+export function adjacent(number: number, inward: 1 | -1): number {
   if (number === 0) return inward * Number.MIN_VALUE;
   DOUBLE[0] = number;
   BITS[0] += number * inward > 0 ? 1n : -1n;

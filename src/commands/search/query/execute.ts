@@ -19,7 +19,10 @@ export interface SearchRequest<Row> extends Selection {
   readonly offset: number;
   readonly count: number;
   /** By default, matches are sorted by their distance, or else by their score. */
-  readonly sort?: { readonly isDescending: boolean; keyOf(candidate: Candidate): SortKey };
+  readonly sort?: {
+    readonly isDescending: boolean;
+    keyOf(candidate: Candidate, score: number): SortKey;
+  };
   /** Reads a match of the page. It is called again if the key changes before the query ends. */
   load(candidate: Candidate, score: number): Row;
 }
@@ -97,8 +100,8 @@ class SearchRun<Row> implements Scanner {
     this.#index = index;
     this.#request = request;
     this.#plan = planOf(index, query);
-    const hasWords = [...partsOf(query)].some(({ kind }) => kind === "word");
-    this.#scorer = hasWords ? new Scorer(index) : undefined;
+    const isScored = [...partsOf(query)].some(({ kind }) => kind === "word" || kind === "constant");
+    this.#scorer = isScored ? new Scorer(index) : undefined;
     this.#top = nearest === undefined
       ? new Top(count === 0 ? 0 : offset + count, spare, this.#inOrder)
       : new Top(nearest.count, spare, (a, b) => a.distance - b.distance || a.id - b.id);
@@ -142,7 +145,7 @@ class SearchRun<Row> implements Scanner {
     this.#matched.add(id);
     if (count === 0 && nearest === undefined) return;
     const score = this.#scorer?.score(candidate, query) ?? 0;
-    const sortKey = sort?.keyOf(candidate) ?? null;
+    const sortKey = sort?.keyOf(candidate, score) ?? null;
     if (sort !== undefined || nearest !== undefined || this.#scorer !== undefined) {
       this.#steps += 16;
     }

@@ -59,6 +59,7 @@ export class Candidate {
       case "not":
         return !this.matches(query.part);
       case "weighted":
+      case "constant":
         return this.matches(query.part);
       case "word":
         return query.fields.some((field) =>

@@ -41,9 +41,9 @@ export interface QueryOptions {
 
 /** The most results of a query that are sorted at a time. */
 export const RESULTS_MAX = 10_000;
-const QUERY_BYTES_MAX = 256 * 1024;
-const DEPTH_MAX = 64;
-const TERMS_MAX = 4096;
+export const QUERY_BYTES_MAX = 256 * 1024;
+export const DEPTH_MAX = 64;
+export const TERMS_MAX = 4096;
 /** Shorter prefixes, suffixes and infixes match nothing, as in RediSearch. */
 const AFFIX_LENGTH_MIN = 2;
 

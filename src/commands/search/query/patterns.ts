@@ -29,23 +29,38 @@ export function wildcardPattern(text: Bytes): TermPattern {
   return { kind: "expanded", prefix, test: (term) => globMatches(glob, term) };
 }
 
+/** Variants of the Levenshtein distance. */
+export interface FuzzyOptions {
+  /** Whether swapping two adjacent characters is one edit. */
+  readonly transposes?: boolean;
+  /** Whether a term only has to begin with a similar text. */
+  readonly isPrefix?: boolean;
+}
+
 /** The terms within a Levenshtein distance of a word, counted in characters. */
-export function fuzzyPattern(word: Bytes, distanceMax: number): TermPattern {
-  const characters = charactersOf(word);
+export function fuzzyPattern(
+  word: Bytes,
+  distanceMax: number,
+  { transposes = false, isPrefix = false }: FuzzyOptions = {},
+): TermPattern {
+  const a = charactersOf(word);
+  const bytesMax = word.length + 4 * distanceMax;
+  function isWithin(b: ArrayLike<string>, max: number, i: number, j: number): boolean {
+    const surplus = a.length - i - (b.length - j);
+    if (surplus > max || (!isPrefix && -surplus > max)) return false;
+    while (i < a.length && a[i] === b[j]) [i, j] = [i + 1, j + 1];
+    if (i === a.length || j === b.length) return true;
+    if (max-- === 0) return false;
+    const isSwapped = transposes && a[i] === b[j + 1] && a[i + 1] === b[j];
+    return isWithin(b, max, i + 1, j + 1) || isWithin(b, max, i + 1, j) ||
+      isWithin(b, max, i, j + 1) || (isSwapped && isWithin(b, max, i + 2, j + 2));
+  }
   const test = (term: Bytes) =>
-    term.length <= word.length + 4 * distanceMax &&
-    isWithin(characters, charactersOf(term), distanceMax);
+    (isPrefix || term.length <= bytesMax) &&
+    isWithin(charactersOf(term.slice(0, bytesMax)), distanceMax, 0, 0);
   return { kind: "expanded", prefix: "", test };
 }
 
 function charactersOf(text: Bytes): ArrayLike<string> {
   return isAscii(text) ? text : [...utf8Decode(text)];
-}
-
-function isWithin(a: ArrayLike<string>, b: ArrayLike<string>, max: number, i = 0, j = 0): boolean {
-  if (Math.abs(a.length - i - (b.length - j)) > max) return false;
-  while (i < a.length && a[i] === b[j]) [i, j] = [i + 1, j + 1];
-  if (i === a.length || j === b.length) return true;
-  return max > 0 && (isWithin(a, b, max - 1, i + 1, j + 1) || isWithin(a, b, max - 1, i + 1, j) ||
-    isWithin(a, b, max - 1, i, j + 1));
 }

@@ -53,6 +53,7 @@ export function planOf(index: SearchIndex, query: Query): Plan {
     case "keys":
       return of([{ range: ALL_DOCUMENTS }], false);
     case "weighted":
+    case "constant":
       return planOf(index, query.part);
     case "and":
     case "phrase": {

@@ -41,7 +41,8 @@ export type Query =
   | { readonly kind: "and" | "or"; readonly parts: readonly Query[] }
   /** An optional part matches all documents, and adds to the score of those that it matches. */
   | { readonly kind: "not" | "optional"; readonly part: Query }
-  | { readonly kind: "weighted"; readonly part: Query; readonly weight: number }
+  /** "weighted" multiplies the score of its part by the weight, and "constant" replaces it. */
+  | { readonly kind: "weighted" | "constant"; readonly part: Query; readonly weight: number }
   | WordQuery
   | PhraseQuery
   | { readonly kind: "tag"; readonly field: TagField; readonly pattern: TermPattern }

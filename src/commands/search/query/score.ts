@@ -41,6 +41,8 @@ export class Scorer {
         return candidate.matches(query.part) ? this.#sum(candidate, query.part) : 0;
       case "weighted":
         return query.weight * this.#sum(candidate, query.part);
+      case "constant":
+        return query.weight;
       case "word":
         return this.#ofWord(candidate, query);
       default:

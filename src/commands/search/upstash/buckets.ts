@@ -1,0 +1,272 @@
+/** The aggregations that group documents by the values of a field. */
+
+import type { Bytes } from "../../../base/bytes.ts";
+import { MapReply, type Reply } from "../../../resp/reply.ts";
+import { sorted } from "../aggregate/steps.ts";
+import type { Document } from "../index/document.ts";
+import { compareKeys } from "../query/execute.ts";
+import type { Task } from "../task.ts";
+import {
+  type Aggregator,
+  Bucket,
+  BUCKETS_MAX,
+  type Named,
+  type Operand,
+  type Scalar,
+} from "./aggregator.ts";
+import { Members } from "./json_arguments.ts";
+import { SINGLE_METRICS } from "./metrics.ts";
+import { numberReply } from "./read.ts";
+import { NUMBER_TYPES, SCALAR_TYPES } from "./schema.ts";
+
+const RANGES_MAX = 1024;
+const ORDERED_TYPES = [...NUMBER_TYPES, "DATE"];
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+
+type Entries = (readonly [Bytes, Reply])[];
+
+/** The buckets of one collector. */
+class Buckets<Key extends Scalar> {
+  readonly byKey = new Map<Key, Bucket>();
+  readonly #operand: Operand;
+  readonly #inner: readonly Named[];
+
+  constructor(operand: Operand, inner: readonly Named[]) {
+    this.#operand = operand;
+    this.#inner = inner;
+  }
+
+  /** Creates the bucket if necessary. */
+  at(key: Key): Bucket {
+    let bucket = this.byKey.get(key);
+    if (bucket !== undefined) return bucket;
+    this.#operand.holdItems(1 + this.#inner.length, typeof key === "string" ? key.length : 0);
+    this.byKey.set(key, bucket = new Bucket(this.#inner));
+    return bucket;
+  }
+
+  /** Adds a document once to each bucket that `keysOf` returns for one of its values. */
+  *add(
+    document: Document,
+    values: readonly Scalar[],
+    keysOf: (value: Scalar) => readonly Key[],
+  ): Task<void> {
+    const seen = new Set<Key>();
+    for (const value of values) {
+      for (const key of keysOf(value)) {
+        if (!seen.has(key)) yield* this.at(key).add(document);
+        seen.add(key);
+      }
+      if (this.#operand.context.isOver(2)) yield;
+    }
+  }
+
+  /** The replies of some buckets. With `nameOf`, they form a map. */
+  *reply(
+    keys: readonly Key[],
+    headOf: (key: Key, count: number) => Entries,
+    nameOf?: (key: Key) => Bytes,
+  ): Task<Reply> {
+    this.#operand.returnBuckets(keys.length);
+    const replies: Reply[] = [];
+    for (const key of keys) {
+      const bucket = this.at(key);
+      replies.push(new MapReply([...headOf(key, bucket.count), ...yield* bucket.entries()]));
+      if (this.#operand.context.isOver(4)) yield;
+    }
+    return nameOf ? new MapReply(keys.map((key, at) => [nameOf(key), replies[at]])) : replies;
+  }
+}
+
+/** A value of the field under a name. A date or boolean is also given as a string. */
+function described({ field: { valueType } }: Operand, name: Bytes, value: Scalar): Entries {
+  if (typeof value === "string") return [[name, value]];
+  const text = valueType === "DATE"
+    ? new Date(value).toJSON()?.replace(".000Z", "Z")
+    : valueType === "BOOL"
+    ? String(value !== 0)
+    : undefined;
+  return [[name, numberReply(value)], ...text ? [[`${name}AsString`, text] as const] : []];
+}
+
+function terms(operand: Operand, inner: readonly Named[]): Aggregator {
+  const { options, context } = operand.ofTypes(SCALAR_TYPES);
+  const valuesOf = operand.valuesWithMissing();
+  const size = options.integer("size", 1) ?? 10;
+  const countMin = options.integer("minDocCount", 1) ?? 1;
+  // The counts are exact, so there is no accuracy to tune.
+  options.integer("segmentSize", 1);
+  const error: Entries = [["docCountErrorUpperBound", 0]];
+  const bucketError = options.boolean("showTermDocCountError") ? error : [];
+  const [includes, excludes] = [termTest(operand, "include"), termTest(operand, "exclude")];
+  const keysOf = (value: Scalar) => includes?.(value) === false || excludes?.(value) ? [] : [value];
+  const metrics = inner.filter(({ operator }) => SINGLE_METRICS.has(operator));
+  const [by, direction] = operand.order(["count", "key", ...metrics.map(({ name }) => name)]);
+  const metric = inner.findIndex(({ name }) => name === by);
+  const rankOf = (key: Scalar, { count, collectors }: Bucket) => {
+    if (by === "count" || by === "key") return by === "key" ? key : count;
+    const value = collectors[metric].value!();
+    // A bucket without a result comes last.
+    return Number.isFinite(value) ? value : direction * Infinity;
+  };
+  return () => {
+    const buckets = new Buckets<Scalar>(operand, inner);
+    return {
+      add: (document) => buckets.add(document, valuesOf(document), keysOf),
+      *reply() {
+        let others = 0;
+        const ranked: (readonly [rank: Scalar, key: Scalar])[] = [];
+        for (const [key, bucket] of buckets.byKey) {
+          others += bucket.count;
+          if (bucket.count >= countMin) ranked.push([rankOf(key, bucket), key]);
+          if (context.isOver()) yield;
+        }
+        const ordered = yield* sorted(
+          ranked,
+          (a, b) => direction * compareKeys(a[0], b[0]) || compareKeys(a[1], b[1]),
+          context,
+        );
+        const keys = ordered.slice(0, size).map(([, key]) => key);
+        const list = yield* buckets.reply(keys, (key, count) => {
+          others -= count;
+          return [...described(operand, "key", key), ["docCount", count], ...bucketError];
+        });
+        return new MapReply([["buckets", list], ["sumOtherDocCount", others], ...error]);
+      },
+    };
+  };
+}
+
+/** Takes an option with a regular expression or a list of values. */
+function termTest(operand: Operand, name: Bytes): ((value: Scalar) => boolean) | undefined {
+  const given = operand.options.take(name);
+  if (given === undefined) return undefined;
+  if (typeof given === "string") {
+    const test = operand.regexes.compile(given, false);
+    return (value) => test(String(value));
+  }
+  if (!Array.isArray(given)) throw operand.options.invalid(name, "a string or an array");
+  const values = new Set(given.map((each) => operand.scalar(each)));
+  return (value) => values.has(value);
+}
+
+function range(operand: Operand, inner: readonly Named[]): Aggregator {
+  const { options } = operand.ofTypes(ORDERED_TYPES);
+  const ranges = (options.list("ranges", RANGES_MAX) ?? options.missing("ranges")).map((each) => {
+    const members = new Members(`A range of ${options.what}`, each);
+    const [from, to] = [members.take("from"), members.take("to")].map((bound) =>
+      bound === undefined ? undefined : operand.scalar(bound) as number
+    );
+    const key = members.text("key") ?? `${from ?? "*"}-${to ?? "*"}`;
+    members.end();
+    return { key, from, to };
+  });
+  const all = ranges.map((_, at) => at);
+  const keysOf = (value: Scalar) =>
+    all.filter((at) => {
+      const { from = -Infinity, to = Infinity } = ranges[at];
+      return Number(value) >= from && Number(value) < to;
+    });
+  const headOf = (at: number, count: number): Entries => {
+    const { key, from, to } = ranges[at];
+    const bound = (name: Bytes, value?: number) =>
+      value === undefined ? [] : described(operand, name, value);
+    return [["key", key], ["docCount", count], ...bound("from", from), ...bound("to", to)];
+  };
+  const nameOf = options.boolean("keyed") ? (at: number) => ranges[at].key : undefined;
+  return () => {
+    const buckets = new Buckets<number>(operand, inner);
+    return {
+      add: (document) => buckets.add(document, operand.valuesOf(document), keysOf),
+      *reply() {
+        return new MapReply([["buckets", yield* buckets.reply(all, headOf, nameOf)]]);
+      },
+    };
+  };
+}
+
+/** The key of a bucket is the number of its interval. Empty buckets between others are returned. */
+function histogram(
+  operand: Operand,
+  inner: readonly Named[],
+  interval: number,
+  offset = 0,
+): Aggregator {
+  const { options, context } = operand;
+  if (interval <= 0) throw options.invalid("interval", "above 0");
+  const countMin = options.integer("minDocCount", 0) ?? 0;
+  const [min, max] = boundsOf(operand, "hardBounds") ?? [-Infinity, Infinity];
+  const extended = boundsOf(operand, "extendedBounds") ?? [];
+  const keyOf = (value: number) => Math.floor((value - offset) / interval) + 0;
+  const keysOf = (value: Scalar) =>
+    Number(value) >= min && Number(value) <= max ? [keyOf(Number(value))] : [];
+  const startOf = (key: number) => key * interval + offset;
+  const headOf = (key: number, count: number): Entries => [
+    ...described(operand, "key", startOf(key)),
+    ["docCount", count],
+  ];
+  const nameOf = options.boolean("keyed") ? (key: number) => String(startOf(key)) : undefined;
+  return () => {
+    const buckets = new Buckets<number>(operand, inner);
+    return {
+      add: (document) => buckets.add(document, operand.valuesOf(document), keysOf),
+      *reply() {
+        let keys = [...buckets.byKey].flatMap(([key, { count }]) => count >= countMin ? [key] : []);
+        if (countMin === 0) {
+          for (const bound of extended) keys.push(keyOf(Math.min(max, Math.max(min, bound))));
+        }
+        keys = yield* sorted(keys, compareKeys, context);
+        if (countMin === 0 && keys.length > 0) {
+          const [first] = keys;
+          // One more than the limit is enough for the error. The difference of infinities is NaN.
+          const length = Math.min(1 + (keys.at(-1)! - first || 0), BUCKETS_MAX + 1);
+          keys = Array.from({ length }, (_, at) => first + at);
+        }
+        return new MapReply([["buckets", yield* buckets.reply(keys, headOf, nameOf)]]);
+      },
+    };
+  };
+}
+
+function boundsOf(operand: Operand, name: Bytes): readonly [number, number] | undefined {
+  const members = operand.options.object(name);
+  if (members === undefined) return undefined;
+  const [min, max] = ["min", "max"].map((bound) =>
+    operand.scalar(members.take(bound) ?? members.missing(bound)) as number
+  );
+  members.end();
+  if (min > max) throw members.invalid("min", "at most 'max'");
+  return [min, max];
+}
+
+/** Takes a duration such as "30m", and returns its milliseconds. */
+function duration(options: Members, name: Bytes): number | undefined {
+  const text = options.text(name);
+  if (text === undefined) return undefined;
+  const found = /^([+-]?\d{1,15})(ms|s|m|h|d)$/.exec(text);
+  if (found === null) throw options.invalid(name, 'a duration such as "30m", in ms, s, m, h or d');
+  return Number(found[1]) * UNIT_MS[found[2]];
+}
+
+function numberHistogram(operand: Operand, inner: readonly Named[]): Aggregator {
+  const { options } = operand.ofTypes(ORDERED_TYPES);
+  const interval = options.number("interval") ?? options.missing("interval");
+  return histogram(operand, inner, interval, options.number("offset"));
+}
+
+function dateHistogram(operand: Operand, inner: readonly Named[]): Aggregator {
+  const { options } = operand.ofTypes(["DATE"]);
+  const interval = duration(options, "fixedInterval") ?? options.missing("fixedInterval");
+  return histogram(operand, inner, interval, duration(options, "offset"));
+}
+
+/** The operators that may have `$aggs`. */
+export const GROUPINGS: ReadonlyMap<
+  Bytes,
+  (operand: Operand, inner: readonly Named[]) => Aggregator
+> = new Map([
+  ["$terms", terms],
+  ["$range", range],
+  ["$histogram", numberHistogram],
+  ["$dateHistogram", dateHistogram],
+]);

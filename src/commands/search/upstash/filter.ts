@@ -1,0 +1,193 @@
+/** Translates a JSON filter into the query tree. */
+
+import type { Bytes } from "../../../base/bytes.ts";
+import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
+import { SearchError, shown } from "../arguments.ts";
+import { normalTag } from "../index/document.ts";
+import type { Field, TagField, TextField, ValueType } from "../index/schema.ts";
+import type { SearchIndex } from "../index/search_index.ts";
+import { typedNumber } from "../index/typed_values.ts";
+import { adjacent } from "../query/conditions.ts";
+import { TERMS_MAX } from "../query/parse_query.ts";
+import { ALL, joined, NOTHING, partsOf, type Query } from "../query/query.ts";
+import { Members, parseArgument } from "./json_arguments.ts";
+import type { Regexes } from "./regex.ts";
+import { ALL_TYPES, fieldFor, NUMBER_TYPES, typeOf } from "./schema.ts";
+import { boosted, constant, type FilterContext, TextConditions } from "./text_conditions.ts";
+
+const RANGE_OPERATORS = ["$gt", "$gte", "$lt", "$lte"];
+const RANGE_TYPES = [...NUMBER_TYPES, "DATE", "KEYWORD"];
+
+/** A parsed filter. */
+export interface Filter {
+  readonly query: Query;
+  /** The score of all matches, if it is the same. The search then need not read each match. */
+  readonly score: number | undefined;
+}
+
+/** A bound of a range. */
+type Bound = readonly [operator: Bytes, value: JsonValue];
+
+/** Throws SearchError. */
+export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): Filter {
+  let terms = 0;
+  const count = (more: number) => {
+    if ((terms += more) <= TERMS_MAX) return;
+    throw new SearchError(`The filter has more than ${TERMS_MAX} terms`);
+  };
+  const query = filterOf({ index, regexes, count }, parseArgument("The filter", text));
+  return query.kind === "constant" && ![...partsOf(query)].some(({ kind }) => kind === "word")
+    ? { query: query.part, score: query.weight }
+    : { query, score: undefined };
+}
+
+function filterOf(context: FilterContext, value: JsonValue): Query {
+  const members = new Members("A filter", value);
+  const boost = members.number("$boost");
+  const required: Query[] = [];
+  let [preferred, excluded]: (Query | undefined)[] = [];
+  for (const [name, operand] of members.rest()) {
+    if (name === "$must" || name === "$and") {
+      for (const each of Array.isArray(operand) ? operand : [operand]) {
+        required.push(filterOf(context, each));
+      }
+    } else if (name === "$or") required.push(anyOf(context, operand));
+    else if (name === "$should") preferred = anyOf(context, operand);
+    else if (name === "$mustNot") excluded = anyOf(context, operand);
+    else if (name.startsWith("$")) {
+      throw new SearchError(
+        `Unknown operator ${shown(name)}: use $must, $should, $mustNot, $and, $or or $boost`,
+      );
+    } else required.push(conditionOf(context, name, operand));
+  }
+  if (preferred !== undefined) {
+    required.push(required.length === 0 ? preferred : { kind: "optional", part: preferred });
+  }
+  if (required.length === 0) {
+    context.count(1);
+    // As in Upstash, $mustNot only removes the matches of other conditions.
+    return excluded === undefined ? boosted(constant(ALL), boost) : NOTHING;
+  }
+  if (excluded !== undefined) required.push({ kind: "not", part: excluded });
+  return boosted(joined("and", required), boost);
+}
+
+/** Any of the filters in an array, or any of the fields in an object. */
+function anyOf(context: FilterContext, value: JsonValue): Query {
+  if (Array.isArray(value)) return joined("or", value.map((each) => filterOf(context, each)));
+  const members = new Members("A filter", value);
+  const boost = members.number("$boost");
+  const rest = members.rest();
+  if (rest.some(([name]) => name.startsWith("$"))) return filterOf(context, value);
+  const parts = rest.map(([name, operand]) => conditionOf(context, name, operand));
+  return boosted(joined("or", parts), boost);
+}
+
+/** A value, or an object with operators that must all hold. */
+function conditionOf(context: FilterContext, name: Bytes, value: JsonValue): Query {
+  if (!(value instanceof JsonObject)) return operatorOf(context, name, "$smart", value);
+  const members = new Members(`The condition on ${shown(name)}`, value);
+  const boost = members.number("$boost");
+  const parts: Query[] = [];
+  const bounds: Bound[] = [];
+  for (const [operator, operand] of members.rest()) {
+    if (RANGE_OPERATORS.includes(operator)) bounds.push([operator, operand]);
+    else parts.push(operatorOf(context, name, operator, operand));
+  }
+  if (bounds.length > 0) {
+    context.count(1);
+    const field = fieldFor(bounds[0][0], context.index, name, RANGE_TYPES);
+    parts.push(constant(field.type === "TAG" ? tagRange(field, bounds) : range(field, bounds)));
+  }
+  if (parts.length === 0) throw new SearchError(`${members.what} needs an operator, such as $eq`);
+  return boosted(joined("and", parts), boost);
+}
+
+function operatorOf(context: FilterContext, name: Bytes, operator: Bytes, value: JsonValue): Query {
+  const field = fieldFor("A filter", context.index, name, ALL_TYPES);
+  const text = () =>
+    new TextConditions(context, fieldFor(operator, context.index, name, ["TEXT"]) as TextField);
+  const anyEqual = (values: readonly JsonValue[]) => {
+    if (field.type === "TEXT") return joined("or", values.map((each) => text().equal(each)));
+    context.count(values.length);
+    return constant(joined("or", values.map((each) => equal(field, each))));
+  };
+  switch (operator) {
+    case "$eq":
+      return anyEqual([value]);
+    case "$in":
+      if (Array.isArray(value)) return anyEqual(value);
+      throw new SearchError("$in takes an array of values");
+    case "$smart":
+      return field.type === "TEXT" ? text().smart(value) : anyEqual([value]);
+    case "$phrase":
+      return text().phrase(value);
+    case "$fuzzy":
+      return text().fuzzy(value);
+    case "$regex":
+      return text().regex(value);
+  }
+  throw new SearchError(
+    `Unknown field operator: ${operator.slice(0, 128)}; use $eq, $in, $gt, $gte, $lt, $lte, ` +
+      "$smart, $phrase, $fuzzy or $regex",
+  );
+}
+
+function equal(field: Field, value: JsonValue): Query {
+  if (field.type !== "TAG") return range(field, [["$gte", value], ["$lte", value]]);
+  const term = tagIn(field, value);
+  const exact: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
+  if (field.valueType !== "FACET") return exact;
+  // A facet includes those below it.
+  const prefix = term.endsWith("/") ? term : term + "/";
+  return joined("or", [exact, { kind: "tag", field, pattern: { kind: "expanded", prefix } }]);
+}
+
+function range(field: Field, bounds: readonly Bound[]): Query {
+  let [min, max] = [-Number.MAX_VALUE, Number.MAX_VALUE];
+  for (const [operator, value] of bounds) {
+    const number = numberIn(field, value);
+    if (operator === "$gte") min = Math.max(min, number);
+    else if (operator === "$lte") max = Math.min(max, number);
+    else if (operator === "$gt") min = Math.max(min, adjacent(number, 1));
+    else max = Math.min(max, adjacent(number, -1));
+  }
+  return { kind: "range", field, min, max };
+}
+
+function tagRange(field: TagField, bounds: readonly Bound[]): Query {
+  const tests = bounds.map(([operator, value]) => {
+    const bound = tagIn(field, value);
+    return (term: Bytes) =>
+      term === bound ? operator.endsWith("e") : term > bound === operator.startsWith("$g");
+  });
+  const test = (term: Bytes) => tests.every((each) => each(term));
+  return { kind: "tag", field, pattern: { kind: "expanded", prefix: "", test } };
+}
+
+function tagIn(field: TagField, value: JsonValue): Bytes {
+  const isFacet = field.valueType === "FACET";
+  if (typeof value === "string" && (!isFacet || value.startsWith("/"))) {
+    return normalTag(field, value);
+  }
+  throw invalidValue(field, isFacet ? "a path that begins with /" : "a string");
+}
+
+/** The number by which a value is indexed. Throws SearchError. */
+export function numberIn(field: Field, value: JsonValue): number {
+  const type = typeOf(field) as ValueType;
+  const isInteger = type === "U64" || type === "I64";
+  const number = typedNumber(isInteger ? "F64" : type, value, true);
+  if (number === undefined) {
+    const date = "a date such as 2025-01-31T12:00:00Z";
+    throw invalidValue(field, type === "DATE" ? date : type === "BOOL" ? "a boolean" : "a number");
+  }
+  if (!isInteger || Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
+  throw invalidValue(field, "below 2^53: index larger integers as strings in a KEYWORD field");
+}
+
+function invalidValue(field: Field, expected: string): SearchError {
+  return new SearchError(
+    `A value for the ${typeOf(field)} field ${shown(field.name)} must be ${expected}`,
+  );
+}

@@ -1,0 +1,105 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
+import { JsonObject, type JsonValue, numberOf } from "../../../storage/json/value.ts";
+import { isUtf8 } from "../../json/documents.ts";
+import { SearchError, shown } from "../arguments.ts";
+import { DEPTH_MAX, QUERY_BYTES_MAX } from "../query/parse_query.ts";
+
+/** Parses an argument that holds JSON. `what` names it in errors. Throws SearchError. */
+export function parseArgument(what: string, text: Bytes): JsonValue {
+  if (text.length > QUERY_BYTES_MAX) {
+    throw new SearchError(`${what} is longer than ${QUERY_BYTES_MAX} bytes`);
+  }
+  if (!isUtf8(text)) throw new SearchError(`${what} is not UTF-8`);
+  try {
+    return parseJson(text, DEPTH_MAX);
+  } catch (error) {
+    if (!(error instanceof JsonSyntaxError)) throw error;
+    throw new SearchError(
+      `${what} must be JSON that is nested at most ${DEPTH_MAX} deep: ${error.message}`,
+    );
+  }
+}
+
+/** Reads the members of a JSON object, each once. All methods throw SearchError. */
+export class Members {
+  /** Names the object in errors. */
+  readonly what: Bytes;
+  readonly #left: Map<Bytes, JsonValue>;
+
+  constructor(what: Bytes, value: JsonValue) {
+    if (!(value instanceof JsonObject)) throw new SearchError(`${what} must be a JSON object`);
+    this.what = what;
+    this.#left = new Map(value.names.map((name, at) => [name, value.values[at]]));
+  }
+
+  /** Takes a member; undefined if there is none. */
+  take(name: Bytes): JsonValue | undefined {
+    const value = this.#left.get(name);
+    this.#left.delete(name);
+    return value;
+  }
+
+  /** Takes all remaining members. */
+  rest(): [Bytes, JsonValue][] {
+    const rest = [...this.#left];
+    this.#left.clear();
+    return rest;
+  }
+
+  text(name: Bytes): Bytes | undefined {
+    const value = this.take(name);
+    if (value === undefined || typeof value === "string") return value;
+    throw this.invalid(name, "a string");
+  }
+
+  boolean(name: Bytes): boolean | undefined {
+    const value = this.take(name);
+    if (value === undefined || typeof value === "boolean") return value;
+    throw this.invalid(name, "true or false");
+  }
+
+  number(name: Bytes): number | undefined {
+    const value = this.take(name);
+    if (value === undefined) return undefined;
+    const number = Number(numberOf(value));
+    if (Number.isFinite(number)) return number;
+    throw this.invalid(name, "a number");
+  }
+
+  integer(name: Bytes, min: number, max = Number.MAX_SAFE_INTEGER): number | undefined {
+    const number = this.number(name);
+    if (number === undefined || (Number.isInteger(number) && number >= min && number <= max)) {
+      return number;
+    }
+    throw this.invalid(name, `an integer from ${min} to ${max}`);
+  }
+
+  list(name: Bytes, lengthMax: number): readonly JsonValue[] | undefined {
+    const value = this.take(name);
+    if (value === undefined) return undefined;
+    if (Array.isArray(value) && value.length > 0 && value.length <= lengthMax) return value;
+    throw this.invalid(name, `an array of 1 to ${lengthMax} items`);
+  }
+
+  object(name: Bytes): Members | undefined {
+    const value = this.take(name);
+    return value === undefined ? undefined : new Members(`'${name}' of ${this.what}`, value);
+  }
+
+  /** Throws the error for a required member. */
+  missing(name: Bytes): never {
+    throw new SearchError(`${this.what} is missing required '${name}' property`);
+  }
+
+  invalid(name: Bytes, expected: string): SearchError {
+    return new SearchError(`'${name}' of ${this.what} must be ${expected}`);
+  }
+
+  /** Throws if a member was not taken. */
+  end(): void {
+    for (const name of this.#left.keys()) {
+      throw new SearchError(`${this.what} has the unknown property ${shown(name)}`);
+    }
+  }
+}

@@ -1,0 +1,157 @@
+/** The SEARCH.* commands that define and list indexes and aliases. */
+
+import type { Bytes } from "../../../base/bytes.ts";
+import { ErrorReply, MapReply, type Reply } from "../../../resp/reply.ts";
+import type { DataContext } from "../../data_context.ts";
+import { globMatches } from "../../glob.ts";
+import { quoted } from "../../help.ts";
+import type { LocalContext } from "../../local_context.ts";
+import { Arguments, SearchError, shown } from "../arguments.ts";
+import { catalogOf, createIndex, ftAliasdel, ftAliasupdate } from "../define.ts";
+import type { DanglingAlias, SearchCatalog } from "../index/catalog.ts";
+import type { Definition, Field } from "../index/schema.ts";
+import { readCatalog } from "../info.ts";
+import { readIndexOr } from "./read.ts";
+import { FIELD_OPTIONS, parseCreate, typeOf } from "./schema.ts";
+
+const DANGLING_ALIASES_MAX = 256;
+const DANGLING_BYTES_MAX = 256 * 1024;
+
+/** SEARCH.CREATE index ON type PREFIX count prefix … [option …] SCHEMA field type [option …] … */
+export function create(context: DataContext, argv: readonly Bytes[]): Reply {
+  const { definition, mayExist } = parseCreate(context.db, argv[1], new Arguments(argv, 2));
+  const existing = catalogOf(context).find(context.db, argv[1])?.definition;
+  if (existing === undefined) {
+    createIndex(context, definition);
+    return 1;
+  }
+  if (mayExist && essenceOf(existing) === essenceOf(definition)) return 0;
+  const reason = mayExist ? " with another definition: drop it first" : "";
+  throw new SearchError(`Index ${quoted(argv[1], 128)} already exists${reason}`);
+}
+
+/** What EXISTSOK compares. The order of prefixes and fields does not count. */
+function essenceOf({ on, prefixes, language, fields }: Definition): string {
+  const described = fields.map((field) => JSON.stringify(fieldReply(field)));
+  return JSON.stringify([on, language, prefixes.toSorted(), described.sort()]);
+}
+
+/** SEARCH.DROP index. Its aliases stay. */
+export function drop(context: DataContext, [, name]: readonly Bytes[]): Reply {
+  const { db } = context;
+  const catalog = catalogOf(context);
+  const index = catalog.find(db, name);
+  if (index?.definition.name !== name) return 0;
+  const left = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
+  if (left.length > 0) setDangling(catalog, [...catalog.danglingAliases, ...left]);
+  catalog.drop(index);
+  return 1;
+}
+
+/** SEARCH.REINDEX index */
+export function reindex(context: DataContext, [, name]: readonly Bytes[]): Reply {
+  const catalog = catalogOf(context);
+  const index = catalog.find(context.db, name);
+  if (index === undefined) return 0;
+  catalog.drop(index);
+  catalog.create(index.definition, true);
+  return 1;
+}
+
+/** SEARCH.ALIASADD alias index. The index need not exist. Returns 2 if the alias existed. */
+export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [{ db }, [, alias, target]] = [context, argv];
+  const catalog = catalogOf(context);
+  const present = catalog.find(db, alias);
+  if (alias === target || present?.definition.name === alias) {
+    throw new SearchError(`${shown(alias)} is the name of an index: choose another alias`);
+  }
+  const others = catalog.danglingAliases.filter((each) => each.db !== db || each.alias !== alias);
+  const existed = present !== undefined || others.length < catalog.danglingAliases.length;
+  if (catalog.find(db, target) !== undefined) ftAliasupdate(context, argv);
+  else {
+    setDangling(catalog, [...others, { db, alias, target }]);
+    ftAliasdel(context, argv);
+  }
+  return existed ? 2 : 1;
+}
+
+function setDangling(catalog: SearchCatalog, aliases: readonly DanglingAlias[]): void {
+  const bytes = aliases.reduce((sum, { alias, target }) => sum + alias.length + target.length, 0);
+  if (aliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
+    throw new SearchError(
+      `At most ${DANGLING_ALIASES_MAX} aliases, of ${DANGLING_BYTES_MAX} bytes together, may ` +
+        "have no index: delete some with SEARCH.ALIASDEL",
+    );
+  }
+  catalog.setDanglingAliases(aliases);
+}
+
+/** SEARCH.ALIASDEL alias */
+export function deleteAlias(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (!(ftAliasdel(context, argv) instanceof ErrorReply)) return 1;
+  return catalogOf(context).takeDanglingAliases(context.db, ({ alias }) => alias === argv[1])
+    .length;
+}
+
+/** SEARCH.LISTALIASES */
+export function listAliases(local: LocalContext): Promise<Reply> {
+  const { client: { db }, node: { search: { catalog } } } = local;
+  return readCatalog(local, () => [
+    ...catalog.of(db).flatMap(({ definition: { name, aliases } }) =>
+      aliases.map((alias) => [alias, name])
+    ),
+    ...catalog.danglingAliases.flatMap((each) => each.db === db ? [[each.alias, each.target]] : []),
+  ]);
+}
+
+/** SEARCH.LISTINDEXES [MATCH pattern] [LIMIT count] [OFFSET offset] */
+export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const { client: { db }, node: { search: { catalog } } } = local;
+  let [pattern, count, offset] = ["*", Infinity, 0];
+  for (const args = new Arguments(argv, 1); !args.isEnd;) {
+    if (args.accept("MATCH")) pattern = args.text("MATCH");
+    else if (args.accept("LIMIT")) count = args.integer("LIMIT") || Infinity;
+    else if (args.accept("OFFSET")) offset = args.integer("OFFSET");
+    else throw args.unknown();
+  }
+  return readCatalog(local, () =>
+    catalog.of(db).map(({ definition }) => definition)
+      .filter(({ name }) => globMatches(pattern, name))
+      .sort((a, b) => a.name < b.name ? -1 : 1)
+      .slice(offset, offset + count)
+      .map(({ name, on }) => new MapReply([["name", name], ["type", on]])));
+}
+
+/** SEARCH.DESCRIBE index */
+export function describe(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  const { client: { db }, node: { search: { catalog } } } = local;
+  return readCatalog(local, () => {
+    const index = catalog.find(db, argv[1]);
+    if (index === undefined) return null;
+    const { name, on, prefixes, language, fields } = index.definition;
+    const unscanned = Math.max(1, index.ops.size(db) - index.progress.scannedKeys);
+    return new MapReply([
+      ["name", name],
+      ["type", on],
+      ["prefixes", prefixes],
+      ["language", language],
+      ["pendingUpdates", index.isScanning ? unscanned : 0],
+      ["schema", fields.map(fieldReply)],
+    ]);
+  });
+}
+
+function fieldReply(field: Field): Bytes[] {
+  const options = field.flags.filter((flag) => FIELD_OPTIONS.includes(flag));
+  const from = field.from === undefined ? [] : ["FROM", field.from];
+  return [field.name, typeOf(field), ...options, ...from];
+}
+
+/** SEARCH.WAITINDEXING index. Only the keys that existed before the index can be outstanding. */
+export function waitIndexing(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  // deno-lint-ignore require-yield -- it takes one slice.
+  return readIndexOr(0, local, argv[1], function* () {
+    return 1;
+  });
+}

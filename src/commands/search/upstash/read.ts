@@ -1,0 +1,20 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { DoubleReply, ErrorReply, type Reply } from "../../../resp/reply.ts";
+import type { LocalContext } from "../../local_context.ts";
+import { type IndexRead, noSuchIndex, readIndex } from "../lookup.ts";
+
+/** Like `readIndex`, but replies with `missing` if the index does not exist. */
+export async function readIndexOr(
+  missing: Reply,
+  local: LocalContext,
+  name: Bytes,
+  read: IndexRead,
+): Promise<Reply> {
+  const reply = await readIndex(local, name, read);
+  return reply instanceof ErrorReply && reply.text === noSuchIndex(name).text ? missing : reply;
+}
+
+/** A number in the form that the SDK converts back. Null unless it is finite. */
+export function numberReply(number: number): Reply {
+  return Number.isFinite(number) ? new DoubleReply(String(number)) : null;
+}

@@ -1,0 +1,79 @@
+import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
+import { Pattern } from "../../json/paths/pattern.ts";
+import { SearchError, shown } from "../arguments.ts";
+import type { TaskContext } from "../task.ts";
+
+const PATTERN_BYTES_MAX = 1024;
+const PATTERNS_MAX = 32;
+/** The most states that a Pattern has. */
+const STATES_MAX = 2000;
+/** The limit for the work on one key, in steps of at most about 1 µs. */
+const STEPS_MAX = 250_000;
+const KNOWN_TERMS_MAX = 4096;
+const KNOWN_BYTES_MAX = 64;
+
+/**
+ * The regular expressions of one command. They do not backtrack, so their cost is known before a
+ * match. It counts for the slice, and is limited between two checks of the time.
+ */
+export class Regexes {
+  /** The context for the task that uses them. */
+  readonly context: TaskContext;
+  #steps = 0;
+  #count = 0;
+
+  constructor(context: TaskContext) {
+    const isOver = (steps = 1) => {
+      steps += this.#steps;
+      this.#steps = 0;
+      return context.isOver(steps);
+    };
+    this.context = { ...context, isOver };
+  }
+
+  /** Returns a test of whether a whole term matches. Both throw SearchError. */
+  compile(source: Bytes, ignoresCase: boolean): (term: Bytes) => boolean {
+    if (source.length > PATTERN_BYTES_MAX || ++this.#count > PATTERNS_MAX) {
+      throw new SearchError(
+        `A command may have ${PATTERNS_MAX} regular expressions of ${PATTERN_BYTES_MAX} bytes each`,
+      );
+    }
+    const text = utf8Decode(source);
+    // The first check keeps an unbalanced parenthesis from closing the group.
+    const pattern = Pattern.of(text) && Pattern.of(`^(?${ignoresCase ? "i" : ""}:${text})$`);
+    if (pattern === undefined) {
+      throw new SearchError(
+        `The regular expression ${shown(source)} is invalid or repeats too much; lookaround, ` +
+          "backreferences and \\p are not supported",
+      );
+    }
+    const stepsPerByte = 0.25 + statesOf(source) / 50;
+    const known = new Map<Bytes, boolean>();
+    return (term) => {
+      let matches = known.get(term);
+      if (matches !== undefined) return matches;
+      if ((this.#steps += 1 + term.length * stepsPerByte) > STEPS_MAX) {
+        throw new SearchError(
+          `The regular expression ${shown(source)} takes too long for the text of one key: ` +
+            "simplify it, or begin it with literal characters",
+        );
+      }
+      matches = pattern.isIn(utf8Decode(term));
+      if (known.size === KNOWN_TERMS_MAX) known.clear();
+      if (term.length <= KNOWN_BYTES_MAX) known.set(term, matches);
+      return matches;
+    };
+  }
+}
+
+/** An upper estimate of the states of a pattern. `+` and `{n,m}` copy what they repeat. */
+function statesOf(source: Bytes): number {
+  let states = source.length + (source.match(/\+/g)?.length ?? 0);
+  for (const [, count] of source.matchAll(/(\d+),?\}|[)+*?}]\+/g)) states *= 1 + Number(count ?? 1);
+  return Math.min(states, STATES_MAX);
+}
+
+/** The letters and digits with which each match begins, in lower case. */
+export function literalPrefix(source: Bytes): Bytes {
+  return source.includes("|") ? "" : /^(?:[a-z\d](?![*?{+]))*/i.exec(source)![0].toLowerCase();
+}

@@ -1,0 +1,151 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { JsonValue } from "../../../storage/json/value.ts";
+import { SearchError, shown } from "../arguments.ts";
+import type { TextField } from "../index/schema.ts";
+import type { SearchIndex } from "../index/search_index.ts";
+import { wordsOf } from "../index/text.ts";
+import { tokensOf } from "../index/typed_values.ts";
+import { type FuzzyOptions, fuzzyPattern, selects } from "../query/patterns.ts";
+import { joined, NOTHING, type Query, type TermPattern, type WordQuery } from "../query/query.ts";
+import { Members } from "./json_arguments.ts";
+import { literalPrefix, type Regexes } from "./regex.ts";
+
+/** The factors by which `$smart` prefers better matches. A fuzzy match scores 1. */
+const PHRASE_BOOST = 10;
+const NEAR_BOOST = 5;
+const WORD_BOOST = 5;
+const NEAR_SLOP = 3;
+/** `$smart` allows no typo in shorter words, which are one edit away from too many others. */
+const FUZZY_BYTES_MIN = 3;
+
+/** What the conditions of one filter share. */
+export interface FilterContext {
+  readonly index: SearchIndex;
+  readonly regexes: Regexes;
+  /** Counts terms for the limit. Throws SearchError. */
+  count(terms: number): void;
+}
+
+/** A condition whose matches all score 1. */
+export function constant(part: Query): Query {
+  return { kind: "constant", part, weight: 1 };
+}
+
+/** Multiplies the score of a condition. */
+export function boosted(part: Query, weight = 1): Query {
+  if (weight === 1) return part;
+  return part.kind === "constant"
+    ? { ...part, weight: part.weight * weight }
+    : { kind: "weighted", part, weight };
+}
+
+/** Translates the operators on one TEXT field. All methods throw SearchError. */
+export class TextConditions {
+  readonly #context: FilterContext;
+  readonly #field: TextField;
+  readonly #isStemmed: boolean;
+
+  constructor(context: FilterContext, field: TextField) {
+    this.#context = context;
+    this.#field = field;
+    this.#isStemmed = !field.flags.includes("NOSTEM") && !field.flags.includes("NOTOKENIZE");
+  }
+
+  /** A word, or several as a phrase. */
+  equal(value: JsonValue): Query {
+    return this.#phrase(this.#words(value), 0);
+  }
+
+  phrase(value: JsonValue): Query {
+    if (typeof value === "string") return this.equal(value);
+    const options = new Members("$phrase", value);
+    const words = this.#words(options.text("value") ?? options.missing("value"));
+    const [slop, isPrefix] = [options.integer("slop", 0), options.boolean("prefix")];
+    options.end();
+    return this.#phrase(words, slop ?? 0, isPrefix);
+  }
+
+  fuzzy(value: JsonValue): Query {
+    if (typeof value === "string") return this.#allSimilar(this.#words(value), 1, {});
+    const options = new Members("$fuzzy", value);
+    const words = this.#words(options.text("value") ?? options.missing("value"));
+    const distance = options.integer("distance", 0, 2) ?? 1;
+    const transposes = options.boolean("transpositionCostOne");
+    const isPrefix = options.boolean("prefix");
+    options.end();
+    return this.#allSimilar(words, distance, { transposes, isPrefix });
+  }
+
+  regex(value: JsonValue): Query {
+    const source = this.#text(value);
+    const test = this.#context.regexes.compile(source, true);
+    return constant(this.#word({ kind: "expanded", prefix: literalPrefix(source), test }));
+  }
+
+  /** Any of the words, or similar ones for all. Phrases score highest. In quotes, only the phrase. */
+  smart(value: JsonValue): Query {
+    const text = this.#text(value);
+    if (/^"[^]+"$/.test(text)) return this.equal(text.slice(1, -1));
+    const words = this.#words(text);
+    if (words.length === 0) return NOTHING;
+    const similar = words.map((word, at) =>
+      this.#similar(word, word.length < FUZZY_BYTES_MIN ? 0 : 1, {
+        isPrefix: at === words.length - 1,
+      })
+    );
+    const parts = words.map((word) => boosted(this.#exact(word), WORD_BOOST));
+    if (words.length > 1) {
+      parts.push(boosted(this.#phrase(words, 0), PHRASE_BOOST));
+      parts.push(boosted(this.#phrase(words, NEAR_SLOP), NEAR_BOOST));
+    }
+    return joined("or", [...parts, constant(joined("and", similar))]);
+  }
+
+  #text(value: JsonValue): Bytes {
+    if (typeof value === "string") return value;
+    throw new SearchError(`A value for the TEXT field ${shown(this.#field.name)} must be a string`);
+  }
+
+  #words(value: JsonValue): Bytes[] {
+    const text = this.#text(value);
+    return this.#field.valueType === undefined
+      ? wordsOf(text, this.#context.index.stopWords)
+      : tokensOf(this.#field, text);
+  }
+
+  #word(pattern: TermPattern): WordQuery {
+    this.#context.count(1);
+    return { kind: "word", fields: [this.#field], pattern };
+  }
+
+  #exact(term: Bytes): WordQuery {
+    const { stem } = this.#context.index;
+    return this.#word(
+      this.#isStemmed ? { kind: "stemmed", term, stem: stem(term) } : { kind: "exact", term },
+    );
+  }
+
+  #phrase(words: readonly Bytes[], slop: number, endsWithPrefix = false): Query {
+    if (words.length === 0) return NOTHING;
+    const parts = words.map((word) => [this.#exact(word)]);
+    if (endsWithPrefix) parts.at(-1)!.push(this.#word({ kind: "expanded", prefix: words.at(-1)! }));
+    return parts.length === 1
+      ? joined("or", parts[0])
+      : { kind: "phrase", parts, slop, inOrder: true };
+  }
+
+  #allSimilar(words: readonly Bytes[], distance: number, options: FuzzyOptions): Query {
+    if (words.length === 0) return NOTHING;
+    return constant(joined("and", words.map((word) => this.#similar(word, distance, options))));
+  }
+
+  /** The words that are similar, or whose stems are. */
+  #similar(word: Bytes, distance: number, { transposes = true, isPrefix }: FuzzyOptions): Query {
+    const { stem } = this.#context.index;
+    const written = fuzzyPattern(word, distance, { transposes, isPrefix });
+    if (!this.#isStemmed || isPrefix) return this.#word(written);
+    const stems = fuzzyPattern(stem(word), distance, { transposes });
+    const test = (term: Bytes) => selects(written, term) || selects(stems, stem(term));
+    return this.#word({ kind: "expanded", prefix: "", test });
+  }
+}
