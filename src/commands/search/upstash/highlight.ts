@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
+import { isUtf8 } from "../../json/documents.ts";
 import { type Arguments, SearchError, shown } from "../arguments.ts";
 import { FIELDS_MAX, limited } from "../index/parse_schema.ts";
 import type { TextField } from "../index/schema.ts";
@@ -52,7 +53,7 @@ export class Highlight {
         return copy;
       }
       const found = marks.get(path);
-      if (found === undefined || typeof value !== "string") return value;
+      if (found === undefined || typeof value !== "string" || !isUtf8(value)) return value;
       return replaceTokens(found.field, value, (written, word) => {
         if (!found.tests.some((test) => test(word))) return written;
         context.hold(open.length + close.length);
