@@ -115,7 +115,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "node:sqlite": ["storage"],
 };
 
-const IMPORT = /(?:(?<!-)\bfrom|\bimport)\s*\(?\s*"([^"]+)"/g;
+const IMPORT = /(?:(?<![-"])\bfrom|\bimport)\s*\(?\s*"([^"]+)"/g;
 
 function importsOf(path: string): string[] {
   return [...read(path).matchAll(IMPORT)].map((match) => match[1]);

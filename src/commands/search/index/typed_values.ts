@@ -1,6 +1,7 @@
 /** Reads the values of the fields that SEARCH.CREATE defines. */
 
 import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { parseTimestamp } from "../../../base/rfc3339.ts";
 import { type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import type { FieldValues } from "./document.ts";
@@ -8,8 +9,6 @@ import type { Field, ValueType } from "./schema.ts";
 import { foldCase } from "./text.ts";
 
 const TOKEN = /[\p{L}\p{M}\p{N}]+/gu;
-/** RFC 3339. Without a time, it is midnight in UTC. */
-const DATE = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(\.\d{1,9})?(?:Z|([+-])(\d\d):(\d\d)))?$/i;
 
 /** The values that fit the type of a field. The others are left out, and the key is indexed. */
 export function typedValues(
@@ -35,7 +34,7 @@ export function typedNumber(
   value: JsonValue,
   readsText: boolean,
 ): number | undefined {
-  if (type === "DATE") return typeof value === "string" ? parseDate(value) : undefined;
+  if (type === "DATE") return typeof value === "string" ? parseTimestamp(value) : undefined;
   const text = readsText && typeof value === "string" ? value : undefined;
   if (type === "BOOL") {
     if (value === true || text === "true" || text === "1") return 1;
@@ -46,17 +45,6 @@ export function typedNumber(
     ? Number.isFinite(number)
     : Number.isInteger(number) && (type === "I64" || number >= 0);
   return fits ? number + 0 : undefined;
-}
-
-function parseDate(text: Bytes): number | undefined {
-  const found = DATE.exec(text);
-  if (found === null) return undefined;
-  const [, day, time = "00:00:00", fraction = "0", sign, hours = "0", minutes = "0"] = found;
-  const ms = Date.parse(`${day}T${time}Z`);
-  // Runtimes differ in what they make of a day such as February 30.
-  if (Number.isNaN(ms) || !new Date(ms).toISOString().startsWith(day)) return undefined;
-  const offsetMs = (sign === "-" ? -1 : 1) * (60 * Number(hours) + Number(minutes)) * 60_000;
-  return ms - offsetMs + Number(`${fraction}e3`);
 }
 
 /** The words of a text in lower case: its runs of letters and digits, or with NOTOKENIZE all of it. */

@@ -136,8 +136,9 @@ class SearchRun<Row> implements Scanner {
     // A changed document is examined at the end.
     if (isStale && this.#changed.has(id)) return;
     if (!this.#isExact) {
-      this.#steps += 8;
-      if (!candidate.exists || !candidate.matches(query)) return;
+      const isMatch = candidate.exists && candidate.matches(query);
+      this.#steps += 8 + candidate.comparisons;
+      if (!isMatch) return;
     }
     if (!context.seesAll && !context.isVisible(candidate.document.key)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
@@ -147,7 +148,7 @@ class SearchRun<Row> implements Scanner {
     const score = this.#scorer?.score(candidate, query) ?? 0;
     const sortKey = sort?.keyOf(candidate, score) ?? null;
     if (sort !== undefined || nearest !== undefined || this.#scorer !== undefined) {
-      this.#steps += 16;
+      this.#steps += 16 + candidate.comparisons;
     }
     this.#steps += this.#top.add({ id, score, distance, sortKey, row: undefined });
   }

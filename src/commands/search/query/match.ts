@@ -12,6 +12,8 @@ import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
 export class Candidate {
   readonly index: SearchIndex;
   readonly id: number;
+  /** The number of conditions and words that were compared, as a measure of the work. */
+  comparisons = 0;
   #document: Document | undefined;
 
   constructor(index: SearchIndex, id: number) {
@@ -43,11 +45,13 @@ export class Candidate {
 
   /** Whether a word of a field is one that the query asks for. */
   isWord(query: WordQuery, field: TextField, word: Bytes): boolean {
+    this.comparisons++;
     const isStemmed = query.pattern.kind === "stemmed" && !field.flags.includes("NOSTEM");
     return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
   }
 
   matches(query: Query): boolean {
+    this.comparisons++;
     switch (query.kind) {
       case "all":
       case "optional":

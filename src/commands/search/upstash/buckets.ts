@@ -1,6 +1,7 @@
 /** The aggregations that group documents by the values of a field. */
 
 import type { Bytes } from "../../../base/bytes.ts";
+import { formatTimestamp } from "../../../base/rfc3339.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
 import { sorted } from "../aggregate/steps.ts";
 import type { Document } from "../index/document.ts";
@@ -82,7 +83,7 @@ class Buckets<Key extends Scalar> {
 function described({ field: { valueType } }: Operand, name: Bytes, value: Scalar): Entries {
   if (typeof value === "string") return [[name, value]];
   const text = valueType === "DATE"
-    ? new Date(value).toJSON()?.replace(".000Z", "Z")
+    ? formatTimestamp(value)
     : valueType === "BOOL"
     ? String(value !== 0)
     : undefined;

@@ -1,0 +1,22 @@
+/** Converts between the timestamps of RFC 3339 and Unix time in milliseconds. It reads no clock. */
+
+const TIMESTAMP =
+  /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(\.\d{1,9})?(?:Z|([+-])(\d\d):(\d\d)))?$/i;
+
+/** Returns undefined for an invalid text. A date without a time is midnight in UTC. */
+export function parseTimestamp(text: string): number | undefined {
+  const found = TIMESTAMP.exec(text);
+  if (found === null) return undefined;
+  const [, day, time = "00:00:00", fraction = "0", sign, hours = "0", minutes = "0"] = found;
+  const ms = Date.parse(`${day}T${time}Z`);
+  // Runtimes differ in what they make of a day such as February 30.
+  if (formatTimestamp(ms) !== `${day}T${time}Z`) return undefined;
+  const offsetMs = (sign === "-" ? -1 : 1) * (60 * Number(hours) + Number(minutes)) * 60_000;
+  return ms - offsetMs + Number(`${fraction}e3`);
+}
+
+/** In UTC, without a fraction of 0. Undefined beyond the range of Date. */
+export function formatTimestamp(ms: number): string | undefined {
+  const date = new Date(ms);
+  return Number.isNaN(date.getTime()) ? undefined : date.toISOString().replace(".000Z", "Z");
+}
