@@ -11,5 +11,7 @@ test("ACL CAT has Redis's categories except that of arrays, and those of the bui
   await redis.stop();
   const node = new FakeNode();
   const actual = words(await node.runRaw(node.connect(), ["ACL", "CAT"]));
-  expect(actual.toSorted()).toEqual([...expected, "json", "bloom"].toSorted());
+  expect(actual.toSorted()).toEqual(
+    [...expected, "json", "bloom", "search", "vectorset"].toSorted(),
+  );
 });

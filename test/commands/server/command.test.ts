@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Command } from "../../../src/commands/command.ts";
-import { MODULE_TYPES } from "../../../src/commands/module_types.ts";
+import { MODULE_DESCRIPTIONS } from "../../../src/commands/module_types.ts";
 import { loadMetadata, statusesOf } from "../../../src/commands/command_docs/metadata.ts";
 import { changedCommands, newerCommands } from "../../../src/commands/command_docs/newer.ts";
 import { ownCommands } from "../../../src/commands/command_docs/own.ts";
@@ -10,8 +10,6 @@ import { encodeReply } from "../../../src/resp/encoder.ts";
 import { decodeReply } from "../../compat/decode_reply.ts";
 import { type RawClient, RealRedis, replyEnd } from "../../compat/real_redis.ts";
 import { type FakeClient, FakeNode } from "../fake_views.ts";
-
-const moduleCommands = Object.assign({}, ...MODULE_TYPES.map((type) => type.descriptions));
 
 let redis: RealRedis;
 /** Debian's redis-server 7.0, from which the descriptions of commands are made. */
@@ -35,7 +33,7 @@ async function sharedCommands(): Promise<readonly Command[]> {
   const metadata = await loadMetadata(commands);
   const changed = changedCommands(metadata);
   return everyCommand().filter(({ name }) =>
-    name in metadata && !(name in newerCommands) && !(name in moduleCommands) &&
+    name in metadata && !(name in newerCommands) && !(name in MODULE_DESCRIPTIONS) &&
     !(name in changed) &&
     !(name in ownCommands)
   );
@@ -113,7 +111,8 @@ test("COMMAND INFO has the arity, keys and flags on data of Redis 8.8", async ()
   const essentials = (raw: Bytes) => {
     const [name, arity, flags, ...keys] = childrenOf(childrenOf(raw)[0]);
     const kept = childrenOf(flags).filter((flag) => /^\+(write|readonly|denyoom)\r/.test(flag));
-    return [name, arity, ...kept, ...keys.slice(0, 3)].join("");
+    // Redis has the names of the commands on vector sets in upper case.
+    return [name.toLowerCase(), arity, ...kept, ...keys.slice(0, 3)].join("");
   };
   const differences: unknown[] = [];
   for (const { name, denyOom = false } of everyCommand()) {
@@ -121,6 +120,8 @@ test("COMMAND INFO has the arity, keys and flags on data of Redis 8.8", async ()
     if (theirs === "*1\r\n$-1\r\n") continue;
     // Subscriptions take memory of the process, and maxmemory limits the data alone.
     if (/^[ps]?subscribe$/.test(name)) continue;
+    // It adds data, so Balsa refuses it above maxmemory.
+    if (name === "vsetattr") continue;
     const [actual, expected] = [ours, theirs].map(essentials);
     const isAsFlagged = denyOom === expected.includes("+denyoom");
     if (actual !== expected || !isAsFlagged) differences.push({ actual, expected, denyOom });
@@ -240,7 +241,7 @@ test("COMMAND LIST FILTERBY keeps what Redis keeps", async () => {
 
 test("each description belongs to a command", () => {
   const names = new Set(everyCommand().map(({ name }) => name));
-  const described = Object.keys({ ...newerCommands, ...moduleCommands, ...ownCommands });
+  const described = Object.keys({ ...newerCommands, ...MODULE_DESCRIPTIONS, ...ownCommands });
   expect(described.filter((name) => !names.has(name))).toEqual([]);
 });
 
