@@ -1,4 +1,4 @@
-/** SEARCH.* through @upstash/redis: at a follower, after kills, and from a backup. */
+/** SEARCH.* through @upstash/redis: at a follower, after kills and backups, and during writes. */
 
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
@@ -91,5 +91,24 @@ test("indexes and aliases survive a kill, and are restored from a backup", async
   expect(await runToEnd(restore)).toMatchObject({ code: 0 });
   server = await startBalsa({ data });
   for (const name of ["idx", "live"]) await check(sdk(server.httpPort), name, 2500);
+  await server.stop();
+}, 120_000);
+
+test("reads in many slices are right while a client writes and rebuilds the index", async () => {
+  const server = await startBalsa({ args: ["--request-timeout", "60s"] });
+  const writer = await RespClient.open(server.port);
+  const [count, redis] = [5000, sdk(server.httpPort)];
+  await writer.pipeline([create("idx"), ...writes(0, count)]);
+  for (let round = 0; round < 3; round++) {
+    let isDone = false;
+    const checking = check(redis, "idx", count).finally(() => isDone = true);
+    // The writes change no value, and each round rebuilds the index at another moment.
+    for (let at = 0; !isDone; at++) {
+      const first = 50 * at % count;
+      await writer.pipeline(writes(first, first + 50));
+      if (at === 4 * round) expect(await writer.command("SEARCH.REINDEX", "idx")).toBe(1);
+    }
+    await checking;
+  }
   await server.stop();
 }, 120_000);
