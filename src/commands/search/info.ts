@@ -6,15 +6,18 @@ import type { Field } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
 import { statusMap } from "./search.ts";
-import type { Task } from "./task.ts";
+import type { Task, TaskContext } from "./task.ts";
 
 type Entries = (readonly [string, Reply])[];
 
 /** Runs a short read of the definitions, which does not wait for an index to be complete. */
-export function readCatalog({ client, node }: LocalContext, read: () => Reply): Promise<Reply> {
+export function readCatalog(
+  { client, node }: LocalContext,
+  read: (context: TaskContext) => Reply,
+): Promise<Reply> {
   // deno-lint-ignore require-yield -- it takes one slice.
-  function* run(): Task<Reply> {
-    return read();
+  function* run(context: TaskContext): Task<Reply> {
+    return read(context);
   }
   return node.search.run(client, { covers: () => false, run });
 }
@@ -31,9 +34,9 @@ export function ftList(local: LocalContext): Promise<Reply> {
 /** FT.INFO index */
 export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const { client: { db }, node: { search } } = local;
-  return readCatalog(local, () => {
+  return readCatalog(local, (context) => {
     const index = search.catalog.find(db, argv[1]);
-    return index === undefined ? UNKNOWN_INDEX : infoOf(index);
+    return index === undefined ? UNKNOWN_INDEX : infoOf(index, context);
   });
 }
 
@@ -42,11 +45,12 @@ function zeros(names: string): Entries {
   return names.split(" ").map((name) => [name, 0]);
 }
 
-function infoOf(index: SearchIndex): Reply {
+function infoOf(index: SearchIndex, context: TaskContext): Reply {
   const { definition, progress, tree, isScanning } = index;
   const { scoreField, stopWords } = definition;
   const share = progress.scannedKeys / Math.max(1, index.ops.size(definition.db));
-  const [failedKey = "N/A", failure = "N/A"] = progress.lastFailure ?? [];
+  const last = progress.lastFailure;
+  const [failedKey, failure] = last && context.isVisible(last[0]) ? last : ["N/A", "N/A"];
   const optional = (name: string, value: Reply | undefined): Entries =>
     value === undefined ? [] : [[name, value]];
   return statusMap([

@@ -119,13 +119,16 @@ test("expired keys and fields leave the index", async () => {
 });
 
 test("a user gets only the keys that it may read, and cannot delete others", async () => {
-  await run("FT.CREATE idx SCHEMA a TAG");
+  await run("FT.CREATE idx SCHEMA a TAG n NUMERIC");
+  await run("HSET theirs:2 n secret");
   await client.pipeline(["mine:1", "write:1", "theirs:1"].map((key) => ["HSET", key, "a", key]));
   await run("ACL SETUSER app on >pw ~mine:* %W~write:* +@all");
   const app = await RespClient.open(server.port);
   await app.command("AUTH", "app", "pw");
   expect(await app.command("FT.SEARCH", "idx", "*", "NOCONTENT")).toEqual([1, "mine:1"]);
   expect(await app.command("FT.TAGVALS", "idx", "a")).toEqual(["mine:1"]);
+  expect(String(await run("FT.INFO idx"))).toInclude("theirs:2");
+  expect(String(await app.command("FT.INFO", "idx"))).not.toMatch(/theirs|secret/);
   expect(textOf(await app.command("FT.DROPINDEX", "idx", "DD"))).toStartWith("NOPERM");
   app.close();
 });
