@@ -12,6 +12,7 @@ import { Data } from "./pages/data.tsx";
 import { Diagnostics } from "./pages/diagnostics.tsx";
 import { Metrics } from "./pages/metrics.tsx";
 import { Prompt } from "./pages/prompt.tsx";
+import { Search } from "./pages/search.tsx";
 import { Settings } from "./pages/settings.tsx";
 import { Storage } from "./pages/storage.tsx";
 import { Users } from "./pages/users.tsx";
@@ -26,6 +27,7 @@ const PAGES: readonly (readonly [path: string, title: string, page: ComponentTyp
   ["/metrics", "Metrics", Metrics],
   ["/live", "Diagnostics", Diagnostics],
   ["/data", "Data", Data],
+  ["/search", "Search", Search],
   ["/storage", "Storage", Storage],
   ["/prompt", "Prompt", Prompt],
   ["/backups", "Backups", Backups],

@@ -43,10 +43,10 @@ export function shown(bytes: Bytes): string {
 const SHORT_BYTES = 2000;
 
 /** As `shown`, for the beginning of a long value. */
-export function shortened(bytes: Bytes): string {
-  if (bytes.length <= SHORT_BYTES) return shown(bytes);
+export function shortened(bytes: Bytes, bytesMax = SHORT_BYTES): string {
+  if (bytes.length <= bytesMax) return shown(bytes);
   // The cut may be within a character.
-  const start = bytes.slice(0, SHORT_BYTES).replace(/[\xc0-\xff][\x80-\xbf]*$/, "");
+  const start = bytes.slice(0, bytesMax).replace(/[\xc0-\xff][\x80-\xbf]*$/, "");
   return `${shown(start)} … (${bytes.length.toLocaleString("en")} bytes)`;
 }
 

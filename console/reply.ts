@@ -18,7 +18,10 @@ export type Reply = null | number | Bytes | Status | ReplyError | readonly Reply
 export function fieldsOf(reply: Reply | undefined): ReadonlyMap<Bytes, Reply> {
   const fields = new Map<Bytes, Reply>();
   if (!Array.isArray(reply)) return fields;
-  for (let at = 0; at + 1 < reply.length; at += 2) fields.set(String(reply[at]), reply[at + 1]);
+  for (let at = 0; at + 1 < reply.length; at += 2) {
+    const name = reply[at];
+    fields.set(name instanceof Status ? name.text : String(name), reply[at + 1]);
+  }
   return fields;
 }
 

@@ -19,8 +19,8 @@ export function typeName(type: string): string {
   return moduleType(type)?.label.toLowerCase() ?? type;
 }
 
-/** The CSS class that gives a type its colour. Module types have two colours in turn. */
+/** The CSS class that gives a type its colour. Module types have three colours in turn. */
 export function typeClass(type: string): string {
   const index = keyTypes().indexOf(type) - CORE_TYPES.length;
-  return index < 0 ? `of-${type}` : `of-module-${index % 2}`;
+  return index < 0 ? `of-${type}` : `of-module-${index % 3}`;
 }
