@@ -1,4 +1,8 @@
-import type { Argv } from "../src/listeners/console/api_types.ts";
+import type {
+  Argv,
+  ConfigureRequest,
+  VersionsRequest,
+} from "../src/listeners/console/api_types.ts";
 import { type Bytes, bytesOf, encode, textOf } from "./bytes.ts";
 import { parseReplies, type Reply, ReplyError } from "./reply.ts";
 import { Shared } from "./shared.ts";
@@ -144,6 +148,20 @@ export async function run(argv: Argv, db?: number): Promise<Reply> {
 export async function transaction(commands: readonly Argv[], db: number): Promise<Reply> {
   const replies = await call("commands", { commands, isAtomic: true }, db);
   return replies.length === 1 && replies[0] instanceof ReplyError ? replies[0] : replies;
+}
+
+/** The versions that a write compares. Read them before the values that the page shows. */
+export async function versionsOf(request: VersionsRequest, db?: number): Promise<number[]> {
+  const [reply] = await call("versions", request, db);
+  if (reply instanceof ReplyError) throw reply;
+  return reply as number[];
+}
+
+/** Changes a user or a setting. Returns null if it has another version. Throws its error. */
+export async function configure(request: ConfigureRequest): Promise<Reply> {
+  const [reply] = await call("configure", request);
+  if (reply instanceof ReplyError) throw reply;
+  return reply;
 }
 
 /** Each member's reply; undefined for one that did not answer. */

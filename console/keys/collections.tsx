@@ -108,7 +108,6 @@ function listItem(key: Bytes, values: readonly Bytes[], at: number): Item {
   return {
     id: `${at}`,
     cells: [`${at}`, old],
-    seen: is(["LRANGE", key, `${at}`, `${at}`], [old]),
     change: () => ({ fields: [valueField(old)], edit }),
     remove,
   };
@@ -245,7 +244,6 @@ function hashItem(key: Bytes, field: Bytes, old: Bytes, expireAtMs: number | und
     id: field,
     cells: [field, old],
     note: expireAtMs !== undefined && expireAtMs > 0 ? `expires ${dateAndTime(expireAtMs)}` : "",
-    seen,
     change: () => ({ fields: [nameField("Field", field), valueField(old)], edit }),
     remove,
   };
@@ -265,7 +263,7 @@ export function SetView(props: ViewProps) {
         writes: ({ lostExpiry }) => [["SADD", key, member], ...lostExpiry],
       },
     });
-    return { id: member, cells: [member], seen, remove };
+    return { id: member, cells: [member], remove };
   };
   const read = async (wanted: Wanted): Promise<Items> => {
     const { rows, isWhole } = await scan(props, ["SSCAN", "SISMEMBER"], wanted);
@@ -373,7 +371,6 @@ function scoredItem(key: Bytes, member: Bytes, old: Bytes, rank: number): Item {
   return {
     id: member,
     cells: [`${rank}`, old, member],
-    seen,
     change: () => ({ fields, check: checkScore, edit }),
     remove: () => ({
       ...common,

@@ -22,7 +22,7 @@ interface EarlierValuesProps {
   readonly name: Bytes;
   readonly db: number;
   /** Undefined while the key's present value is being read. */
-  readonly restore: ((type: string, payload: Bytes) => Promise<boolean>) | undefined;
+  readonly restore: ((payload: Bytes) => Promise<boolean>) | undefined;
 }
 
 /** The values that a key had, from the continuous backup. */
@@ -114,7 +114,7 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
       confirm: "Restore",
       isDangerous: true,
     });
-    if (answer !== undefined) await restore?.(type, payload!);
+    if (answer !== undefined) await restore?.(payload!);
   };
   const facts = [
     type === "string" || type === JSON_TYPE

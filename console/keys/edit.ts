@@ -55,15 +55,3 @@ function canonical(reply: Reply): Bytes {
   if (reply instanceof Error) throw reply;
   return `*${reply.length}:${reply.map(canonical).join("")}`;
 }
-
-/** Conditions go through the log, so their size is limited. */
-const COMPARED_BYTES_MAX = 2 * 1024 * 1024;
-const CONDITIONS_MAX = 2000;
-
-/** The first conditions, as many as fit into one edit. */
-export function bounded(conditions: readonly Condition[]): Condition[] {
-  let bytes = 0;
-  return conditions.slice(0, CONDITIONS_MAX).filter(({ read, reply }) =>
-    (bytes += read.join("").length + reply.length) <= COMPARED_BYTES_MAX
-  );
-}

@@ -6,7 +6,7 @@ import { count } from "../format.ts";
 import { ActionsHeading, Pending, ShowMore } from "../parts.tsx";
 import { type Argv, run } from "../server.ts";
 import { commit, unchanged } from "./commit.tsx";
-import { type Condition, type Edit, is } from "./edit.ts";
+import type { Edit } from "./edit.ts";
 import type { ViewProps } from "./key_view.tsx";
 import { useContent } from "./use_content.ts";
 
@@ -25,7 +25,6 @@ export interface Item {
   readonly cells: readonly Bytes[];
   /** A remark beside the last cell. */
   readonly note?: string;
-  readonly seen: Condition;
   readonly change?: () => Form;
   readonly remove: () => Edit;
 }
@@ -78,8 +77,7 @@ export function Elements(props: ElementsProps) {
   }, [typed]);
   const { value, error, isReading } = useContent(props, async () => {
     const [total, found] = await Promise.all([run(length, db), read({ limit, search, signal })]);
-    const seen = [is(length, total), ...found.items.map((item) => item.seen)];
-    return { ...found, total: Number(total), isSearch: search !== "", seen };
+    return { ...found, total: Number(total), isSearch: search !== "" };
   }, [limit, signal, order]);
   const fillIn = async (title: string, confirm: string, { fields, check, edit }: Form) => {
     const answer = await askUser({ title, confirm, fields, check });

@@ -1,21 +1,21 @@
+import { KEY_VERSION } from "../../src/listeners/console/api_types.ts";
 import type { Bytes } from "../bytes.ts";
 import type { Argv } from "../server.ts";
-import { type Condition, type Edit, type Inverse, is } from "./edit.ts";
-import { moduleType } from "./key_types.ts";
+import { type Edit, type Inverse, is } from "./edit.ts";
 
 /** A key as the page shows it. */
 export interface Seen {
   readonly key: Bytes;
   readonly type: string;
-  /** Its expiry, its length and the elements on the page. */
-  readonly conditions: readonly Condition[];
+  /** Changes with each write to the key. */
+  readonly version: number;
   /** Whether Undo can bring the whole value back. */
   readonly isCopied: boolean;
 }
 
 /** An edit of the whole key. After a conflict, the user may apply it to the present value. */
 function ofWholeKey(
-  { key, type, conditions }: Seen,
+  { key, type, version }: Seen,
   action: string,
   edit: Pick<Edit, "done" | "writes" | "undo"> & Partial<Edit>,
 ): Edit {
@@ -24,22 +24,17 @@ function ofWholeKey(
   const text = "If the key changes all the time, you can apply the change to its present value.";
   return {
     ...anyway,
-    conditions: [...always, ...conditions],
+    conditions: [...always, is([KEY_VERSION, key], version)],
     fallback: { label: `${action} anyway`, text, edit: anyway },
   };
 }
 
-/** The reads of what was seen, for a key of this name. */
-function readsOf({ conditions }: Seen, key: Bytes): Argv[] {
-  return conditions.map(({ read: [name, , ...more] }) => [name, key, ...more]);
-}
-
 /** Brings the whole value back. The payload of DUMP is only kept, and never compared. */
-function restoring({ key, isCopied }: Seen, guards: readonly Argv[]): Inverse | undefined {
+function restoring({ key, isCopied }: Seen): Inverse | undefined {
   if (!isCopied) return undefined;
   return {
     saves: [["DUMP", key]],
-    guards,
+    guards: [[KEY_VERSION, key]],
     writes: ({ saved: [payload], expiry }) =>
       typeof payload === "string"
         ? [["RESTORE", key, "0", payload, "REPLACE"], ...expiry]
@@ -49,7 +44,7 @@ function restoring({ key, isCopied }: Seen, guards: readonly Argv[]): Inverse | 
 
 export function deletion(seen: Seen): Edit {
   const writes = [["UNLINK", seen.key]];
-  return ofWholeKey(seen, "Delete", { done: "Deleted", writes, undo: restoring(seen, []) });
+  return ofWholeKey(seen, "Delete", { done: "Deleted", writes, undo: restoring(seen) });
 }
 
 export function renaming(seen: Seen, to: Bytes, onUndone: () => void): Edit {
@@ -60,7 +55,7 @@ export function renaming(seen: Seen, to: Bytes, onUndone: () => void): Edit {
     conflict: "A client has changed the key since this page read it, or has taken the new name.",
     writes: [["RENAMENX", key, to]],
     undo: {
-      guards: [["TYPE", to], ...readsOf(seen, to)],
+      guards: [[KEY_VERSION, to]],
       writes: () => [["RENAMENX", to, key]],
       onUndone,
     },
@@ -74,53 +69,33 @@ export function expiring(seen: Seen, seconds: number | undefined): Edit {
     done: seconds === undefined ? "Removed the TTL of" : "Set the TTL of",
     writes: [seconds === undefined ? ["PERSIST", key] : ["EXPIRE", key, `${seconds}`]],
     undo: {
-      guards: readsOf(seen, key),
+      guards: [[KEY_VERSION, key]],
       writes: ({ expiry }) => expiry.length > 0 ? expiry : [["PERSIST", key]],
     },
   });
 }
 
-/** A read whose reply changes with the value of a small key. */
-function wholeRead(key: Bytes, type: string): Argv | undefined {
-  const reads: Readonly<Record<string, Argv>> = {
-    "string": ["GETRANGE", key, "0", "-1"],
-    "list": ["LRANGE", key, "0", "-1"],
-    "zset": ["ZRANGE", key, "0", "-1", "WITHSCORES"],
-    "stream": ["XRANGE", key, "-", "+"],
-  };
-  const module = moduleType(type);
-  return module === undefined ? reads[type] : [module.summaryCommand, key];
-}
-
 /** Replaces the value by an earlier one. The key keeps its present TTL. */
-export function reverting(seen: Seen, type: string, payload: Bytes, expireAtMs: number): Edit {
+export function reverting(seen: Seen, payload: Bytes, expireAtMs: number): Edit {
   const { key } = seen;
-  const whole = wholeRead(key, type);
   const expiry = expireAtMs > 0 ? [["PEXPIREAT", key, `${expireAtMs}`]] : [];
-  return {
-    key,
+  return ofWholeKey(seen, "Restore", {
     done: "Restored",
-    conditions: [is(["TYPE", key], seen.type), ...seen.conditions],
+    conditions: [is(["PEXPIRETIME", key], expireAtMs)],
     writes: [["RESTORE", key, "0", payload, "REPLACE"], ...expiry],
-    // Hashes and sets have no read with a fixed order, so a later change could go unnoticed.
-    undo: whole && restoring(seen, [["PEXPIRETIME", key], whole]),
-  };
+    undo: restoring(seen),
+  });
 }
 
-/** For each type, the write that creates a key and the reads that see all of it. */
-const CREATIONS: Readonly<
-  Record<string, (key: Bytes, value: Bytes, field: Bytes) => readonly [Argv, ...Argv[]]>
-> = {
-  string: (key, value) => [["SET", key, value], ["GETRANGE", key, "0", "-1"]],
-  list: (key, value) => [["RPUSH", key, value], ["LRANGE", key, "0", "1"]],
-  set: (key, value) => [["SADD", key, value], ["SCARD", key], ["SISMEMBER", key, value]],
-  hash: (key, value, field) => [["HSET", key, field, value], ["HLEN", key], ["HGET", key, field]],
-  zset: (key, value) => [["ZADD", key, "0", value], ["ZCARD", key], ["ZSCORE", key, value]],
-  stream: (key, value, field) => [
-    ["XADD", key, "*", field, value],
-    ["XRANGE", key, "-", "+", "COUNT", "2"],
-  ],
-  json: (key, value) => [["JSON.SET", key, "$", value], ["JSON.GET", key]],
+/** For each type, the write that creates a key. */
+const CREATIONS: Readonly<Record<string, (key: Bytes, value: Bytes, field: Bytes) => Argv>> = {
+  string: (key, value) => ["SET", key, value],
+  list: (key, value) => ["RPUSH", key, value],
+  set: (key, value) => ["SADD", key, value],
+  hash: (key, value, field) => ["HSET", key, field, value],
+  zset: (key, value) => ["ZADD", key, "0", value],
+  stream: (key, value, field) => ["XADD", key, "*", field, value],
+  json: (key, value) => ["JSON.SET", key, "$", value],
 };
 export const NEW_TYPES = Object.keys(CREATIONS);
 
@@ -128,7 +103,7 @@ export const NEW_TYPES = Object.keys(CREATIONS);
 export function creation(key: Bytes, type: string, first: Bytes): Edit {
   const at = type === "hash" || type === "stream" ? first.indexOf("=") : -1;
   const field = at < 0 ? "value" : first.slice(0, at);
-  const [write, ...guards] = CREATIONS[type](key, first.slice(at + 1), field);
+  const write = CREATIONS[type](key, first.slice(at + 1), field);
   return {
     key,
     done: "Created",
@@ -136,6 +111,6 @@ export function creation(key: Bytes, type: string, first: Bytes): Edit {
     conflict: "A key of this name exists.",
     draft: first,
     writes: [write],
-    undo: { guards: [["PEXPIRETIME", key], ...guards], writes: () => [["UNLINK", key]] },
+    undo: { guards: [[KEY_VERSION, key]], writes: () => [["UNLINK", key]] },
   };
 }

@@ -6,13 +6,12 @@ import { duration, secondsOf, size } from "../format.ts";
 import { useRead } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { ReplyError, Status } from "../reply.ts";
-import { pipeline } from "../server.ts";
+import { pipeline, versionsOf } from "../server.ts";
 import { refusalsOf, writesTo } from "../session.ts";
 import { useShared } from "../shared.ts";
 import { HashView, ListView, SetView, SortedSetView } from "./collections.tsx";
 import { commit, keysVersion, readAgain, unchanged } from "./commit.tsx";
 import { EarlierValues } from "./earlier_values.tsx";
-import { bounded, type Condition, is } from "./edit.ts";
 import { JsonView } from "./json_view.tsx";
 import { deletion, expiring, renaming, reverting, type Seen } from "./key_edits.ts";
 import { JSON_TYPE, moduleType } from "./key_types.ts";
@@ -20,6 +19,7 @@ import { StreamView } from "./stream_view.tsx";
 import { StringView } from "./string_view.tsx";
 import { SummaryView } from "./summary_view.tsx";
 import { Type } from "./tree.tsx";
+import { VectorSetView } from "./vector_set_view.tsx";
 
 /** What the views of the types share. */
 export interface ViewProps {
@@ -29,12 +29,14 @@ export interface ViewProps {
   /** Grows with each change, so that a view reads again. */
   readonly version: number;
   readonly isWritable: boolean;
-  /** Called after each read with what the view shows. A delete, rename or TTL compares that. */
-  readonly saw: (conditions: readonly Condition[]) => void;
+  /** Called after each read. */
+  readonly onRead: () => void;
 }
 
 interface Facts {
   readonly version: number;
+  /** The version of the key, from before anything else was read. */
+  readonly keyVersion: number;
   readonly type: string;
   /** These are undefined if the user may not ask. */
   readonly ttlMs: number | undefined;
@@ -55,6 +57,7 @@ const VIEWS: Readonly<Record<string, ComponentType<ViewProps> | undefined>> = {
   set: SetView,
   zset: SortedSetView,
   stream: StreamView,
+  vectorset: VectorSetView,
   [JSON_TYPE]: JsonView,
 };
 
@@ -68,14 +71,12 @@ interface KeyViewProps {
 export function KeyView({ name, db, choose }: KeyViewProps) {
   const version = useShared(keysVersion);
   const { value: facts, error } = useRead(() => factsOf(name, db, version), [version]);
-  const [content, setContent] = useState({ version: -1, conditions: [] as readonly Condition[] });
+  const [shownVersion, setShownVersion] = useState(-1);
   const [showsEarlier, setShowsEarlier] = useState(false);
   const View = facts && (VIEWS[facts.type] ?? (moduleType(facts.type) && SummaryView));
   const isBusy = error === "" &&
-    (View === undefined ? facts?.version : content.version) !== version;
-  const seen = facts === undefined || isBusy || error !== ""
-    ? undefined
-    : seenOf(name, facts, View === undefined ? [] : content.conditions);
+    (View === undefined ? facts?.version : shownVersion) !== version;
+  const seen = facts === undefined || isBusy || error !== "" ? undefined : seenOf(name, facts);
   const action = (label: string, act: (seen: Seen) => Promise<void>, kind = "quiet") => (
     <button
       type="button"
@@ -122,8 +123,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
           name={name}
           db={db}
           restore={seen &&
-            ((type, payload) =>
-              commit(reverting(seen, type, payload, facts?.expireAtMs ?? -1), db))}
+            ((payload) => commit(reverting(seen, payload, facts?.expireAtMs ?? -1), db))}
         />
       )}
       {facts !== undefined && View !== undefined && (
@@ -133,7 +133,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
           type={facts.type}
           version={facts.version}
           isWritable={facts.isWritable}
-          saw={(conditions) => setContent({ version: facts.version, conditions })}
+          onRead={() => setShownVersion(facts.version)}
         />
       )}
     </div>
@@ -153,11 +153,9 @@ function Summary({ facts: { type, encoding, bytes, ttlMs } }: { readonly facts: 
   );
 }
 
-function seenOf(key: Bytes, facts: Facts, content: readonly Condition[]): Seen {
-  const { type, expireAtMs, bytes, mayCopy } = facts;
-  const expiry = expireAtMs === undefined ? [] : [is(["PEXPIRETIME", key], expireAtMs)];
+function seenOf(key: Bytes, { keyVersion, type, bytes, mayCopy }: Facts): Seen {
   const isSmall = type === "none" || (bytes ?? Infinity) <= COPIED_BYTES_MAX;
-  return { key, type, conditions: bounded([...expiry, ...content]), isCopied: mayCopy && isSmall };
+  return { key, type, version: keyVersion, isCopied: mayCopy && isSmall };
 }
 
 async function rename(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
@@ -211,6 +209,7 @@ async function remove(seen: Seen, db: number, choose: KeyViewProps["choose"]): P
 }
 
 async function factsOf(name: Bytes, db: number, version: number): Promise<Facts> {
+  const [keyVersion] = await versionsOf({ kind: "key", names: [name] }, db);
   const [[type, ttl, expireAt, bytes, encoding], [dump, restore, ...writes]] = await Promise.all([
     pipeline([
       ["TYPE", name],
@@ -227,6 +226,7 @@ async function factsOf(name: Bytes, db: number, version: number): Promise<Facts>
   );
   return {
     version,
+    keyVersion,
     type: type instanceof Status ? type.text : String(type),
     ttlMs,
     expireAtMs,

@@ -20,9 +20,8 @@ export function StreamView(props: ViewProps) {
   const [limit, setLimit] = useState(PAGE);
   const { value, error } = useContent(props, async () => {
     const reads = [["XLEN", key], ["XREVRANGE", key, "+", "-", "COUNT", `${limit}`]];
-    const replies = await runAll(reads, db);
-    const [total, entries] = replies as [number, Entry[]];
-    return { total, entries, seen: reads.map((read, i) => is(read, replies[i])) };
+    const [total, entries] = await runAll(reads, db) as [number, Entry[]];
+    return { total, entries };
   }, [limit]);
   if (value === undefined || error !== "") return <Pending error={error} />;
   const { total, entries } = value;

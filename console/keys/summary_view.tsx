@@ -3,7 +3,6 @@ import { count } from "../format.ts";
 import { Pending } from "../parts.tsx";
 import { type Reply, Status } from "../reply.ts";
 import { run } from "../server.ts";
-import { is } from "./edit.ts";
 import { moduleType } from "./key_types.ts";
 import type { ViewProps } from "./key_view.tsx";
 import { useContent } from "./use_content.ts";
@@ -14,14 +13,13 @@ export function SummaryView(props: ViewProps) {
     const read = [moduleType(props.type)!.summaryCommand, props.name];
     const reply = await run(read, props.db);
     const parts = Array.isArray(reply) ? reply as readonly Reply[] : ["Value", reply];
-    const rows = parts.flatMap((name, at) => at % 2 === 0 ? [[name, parts[at + 1]]] : []);
-    return { rows, seen: [is(read, reply)] };
+    return parts.flatMap((name, at) => at % 2 === 0 ? [[name, parts[at + 1]]] : []);
   });
   if (value === undefined || error !== "") return <Pending error={error} />;
   return (
     <table aria-label="Summary">
       <tbody>
-        {value.rows.map(([name, content]) => (
+        {value.map(([name, content]) => (
           <tr key={textOf(name)}>
             <th scope="row">{textOf(name)}</th>
             <td>{textOf(content)}</td>

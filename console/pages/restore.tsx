@@ -51,7 +51,7 @@ export function Restore({ clusterId }: { readonly clusterId: string }) {
         )}
       </div>
       {error !== "" && <p class="error" role="alert">{error}</p>}
-      {list === undefined && error === "" && <p class="dim">Reading the place …</p>}
+      {list === undefined && error === "" && <p class="dim">Reading the backup location …</p>}
       {list !== undefined && backup === undefined && (
         <p class="dim">This cluster has no snapshot in the backup yet.</p>
       )}

@@ -1,4 +1,4 @@
-import type { RestoreState } from "../../src/listeners/console/restore_state.ts";
+import type { Existing, RestoreState } from "../../src/listeners/console/restore_state.ts";
 import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
@@ -17,6 +17,10 @@ export interface Choice {
 }
 
 const PATH = "/backups/restore";
+const IF_CHANGED: Readonly<Record<string, Existing>> = {
+  "Keep it, and report the conflict": "unchanged",
+  "Replace it anyway": "replace",
+};
 const ACTIVE = ["reading", "found", "writing"];
 
 /**
@@ -72,7 +76,7 @@ export function Restoring({ choice }: { readonly choice: Choice | undefined }) {
 
 interface ProgressProps {
   readonly state: RestoreState;
-  readonly write: (existing: "keep" | "replace") => void;
+  readonly write: (existing: Existing) => void;
   readonly cancel: () => void;
 }
 
@@ -117,12 +121,15 @@ function Progress({ state, write, cancel }: ProgressProps) {
   );
 }
 
-function Headline({ state: { phase, found, written } }: { readonly state: RestoreState }) {
+function Headline({ state }: { readonly state: RestoreState }) {
+  const { phase, found, written, existing } = state;
   const back = `${keys(written?.keys ?? 0)} brought back`;
   const { kept = 0, refused = 0 } = written ?? {};
   const others = [
     kept === 0
       ? ""
+      : existing === "unchanged"
+      ? `; ${count(kept)} in conflict and not written`
       : kept === 1
       ? "; 1 exists and was kept"
       : `; ${count(kept)} exist and were kept`,
@@ -190,12 +197,16 @@ function Decision({ state: { found }, write, cancel }: ProgressProps) {
   const replace = async () => {
     const answer = await askUser({
       title: `Replace ${keys(existing)}?`,
-      text: "They get the values of the backup. Their present values are lost, with whatever " +
-        "clients write to them until then. This cannot be undone.",
+      text: "The values of the backup replace the present ones. This cannot be undone.",
+      fields: [{
+        name: "changed",
+        label: "If a client has changed a key since this preview",
+        options: Object.keys(IF_CHANGED),
+      }],
       confirm: "Replace",
       isDangerous: true,
     });
-    if (answer !== undefined) write("replace");
+    if (answer !== undefined) write(IF_CHANGED[answer.changed]);
   };
   return (
     <>

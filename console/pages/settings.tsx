@@ -8,7 +8,7 @@ import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { ActionsHeading, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf } from "../reply.ts";
-import { pipeline, run } from "../server.ts";
+import { configure, pipeline, run, versionsOf } from "../server.ts";
 import { may } from "../session.ts";
 
 /** What is shown before a search. */
@@ -28,15 +28,24 @@ const SIZES = /^maxmemory(-clients)?$|-limit$|-size$|bulk-len$/;
 
 type Config = ReadonlyMap<string, Bytes>;
 
-async function readConfig(): Promise<Config> {
-  return fieldsOf(await run(["CONFIG", "GET", "*"])) as Config;
+interface Seen {
+  readonly config: Config;
+  readonly versions: ReadonlyMap<string, number>;
+}
+
+async function readConfig(): Promise<Seen> {
+  const names = CONFIG_PARAMETERS.map(({ name }) => name);
+  const versions = await versionsOf({ kind: "setting", names });
+  const config = fieldsOf(await run(["CONFIG", "GET", "*"])) as Config;
+  return { config, versions: new Map(names.map((name, i) => [name, versions[i]])) };
 }
 
 /** The parameters of CONFIG GET and CONFIG SET. */
 export function Settings() {
-  const { value: config, error, again } = usePolled(readConfig, 10_000);
+  const { value: seen, error, again } = usePolled(readConfig, 10_000);
   const [search, setSearch] = useState("");
-  if (config === undefined) return <PendingPage title="Settings" error={error} />;
+  if (seen === undefined) return <PendingPage title="Settings" error={error} />;
+  const { config } = seen;
   const found = CONFIG_PARAMETERS.filter(({ name }) =>
     config.has(name) && name.includes(search.trim().toLowerCase())
   );
@@ -47,7 +56,7 @@ export function Settings() {
     <Parameters
       parameters={parameters}
       config={config}
-      edit={(each) => void reporting("Nothing was changed", () => change(each, config)).then(again)}
+      edit={(each) => void reporting("The change has failed", () => change(each, seen)).then(again)}
     />
   );
   return (
@@ -147,7 +156,7 @@ function optionsOf({ type }: ConfigParameter): string[] | undefined {
   return /one of the following: (.*)/.exec(error)?.[1].split(", ");
 }
 
-async function change(parameter: ConfigParameter, config: Config): Promise<void> {
+async function change(parameter: ConfigParameter, { config, versions }: Seen): Promise<void> {
   const { name, type } = parameter;
   const old = config.get(name)!;
   const isSecret = SECRETS.includes(name);
@@ -173,12 +182,17 @@ async function change(parameter: ConfigParameter, config: Config): Promise<void>
   const text = await warningFor(parameter, new Map([...config, [name, value]]));
   const title = `Set ${name} to ${shownValue(name, value)}?`;
   if (text && !await askUser({ title, text, confirm: "Set it", isDangerous: true })) return;
-  const present = (await readConfig()).get(name)!;
-  if (present !== old) {
-    throw new Error(`Somebody has set ${name} to ${shownValue(name, present)} meanwhile.`);
-  }
-  await run(["CONFIG", "SET", name, value]);
-  notify(`Set ${name} to ${shownValue(name, value)}`);
+  const reply = await configure({
+    command: ["CONFIG", "SET", name, value],
+    version: versions.get(name)!,
+  });
+  if (reply !== null) return notify(`Set ${name} to ${shownValue(name, value)}`);
+  const present = (await readConfig()).config.get(name)!;
+  const change = isSecret ? `changed ${name}` : `set ${name} to ${shownValue(name, present)}`;
+  await askUser({
+    title: "Conflict",
+    text: `Nothing was written. Somebody has ${change} meanwhile.`,
+  });
 }
 
 /** What the user must know before the configuration becomes `next`. */

@@ -4,7 +4,7 @@ import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { ActionsHeading, Copyable, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf, type Reply } from "../reply.ts";
-import { run, runAll } from "../server.ts";
+import { type Argv, configure, run, runAll, versionsOf } from "../server.ts";
 import { may, session } from "../session.ts";
 import { splitLine } from "../split_line.ts";
 
@@ -23,8 +23,8 @@ interface User {
   readonly channels: Bytes;
   readonly databases: Bytes;
   readonly selectors: readonly Bytes[];
-  /** The whole reply of ACL GETUSER, for comparison. */
-  readonly seen: string;
+  /** Changes with the rules and the passwords. */
+  readonly version: number;
 }
 
 /** The ACL users of the cluster. */
@@ -46,7 +46,7 @@ export function Users() {
     <>
       <header>
         <h1>Users</h1>
-        {button("New user", create, "")}
+        {button("New user", () => create(users), "")}
       </header>
       {error !== "" && <Pending error={error} />}
       {isOpen && (
@@ -110,11 +110,14 @@ function Rules({ rules }: { readonly rules: Bytes }) {
 
 async function readUsers(): Promise<User[]> {
   const names = await run(["ACL", "USERS"]) as Bytes[];
+  const versions = await versionsOf({ kind: "user", names });
   const replies = await runAll(names.map((name) => ["ACL", "GETUSER", name]));
-  return names.flatMap((name, i) => replies[i] === null ? [] : [userOf(name, replies[i])]);
+  return names.flatMap((name, i) =>
+    replies[i] === null ? [] : [userOf(name, versions[i], replies[i])]
+  );
 }
 
-function userOf(name: Bytes, reply: Reply): User {
+function userOf(name: Bytes, version: number, reply: Reply): User {
   const fields = fieldsOf(reply);
   const flags = fields.get("flags") as Bytes[];
   const selectors = (fields.get("selectors") as Reply[]).map((each) =>
@@ -130,22 +133,28 @@ function userOf(name: Bytes, reply: Reply): User {
     databases: String(fields.get("databases") ?? "alldbs")
       .replace("alldbs", "all").replace("resetdbs", "none").replace("db=", ""),
     selectors,
-    seen: JSON.stringify(reply),
+    version,
   };
 }
 
-/** Throws unless the user is as the page showed it. `seen` is "null" for a new user. */
-async function checkUnchanged({ name, seen }: Pick<User, "name" | "seen">): Promise<void> {
-  if (JSON.stringify(await run(["ACL", "GETUSER", name])) === seen) return;
-  const why = seen === "null" ? "exists" : "has been changed since this page read it";
-  throw new Error(`Nothing was written: the user ${shown(name)} ${why}.`);
+/**
+ * Runs a command if its user has the version, and else shows the conflict and returns null. With a
+ * password, it returns the token.
+ */
+async function change(command: Argv, version: number, password?: Bytes): Promise<Reply> {
+  const reply = await configure({ command, version, password });
+  if (reply !== null) return reply;
+  const text = `Nothing was written. The user ${shown(command[2])} has been created or changed ` +
+    "since this page read the users.";
+  await askUser({ title: "Conflict", text });
+  return null;
 }
 
 function ownWarning(name: Bytes): string {
   return session.value?.user === name ? " You are signed in as this user." : "";
 }
 
-async function create(): Promise<void> {
+async function create(users: readonly User[]): Promise<void> {
   const answer = await askUser({
     title: "New user",
     text:
@@ -165,6 +174,8 @@ async function create(): Promise<void> {
     check: ({ name, databases }) =>
       /\s/.test(name)
         ? "A name cannot contain spaces."
+        : users.some((user) => user.name === encode(name))
+        ? "A user of this name exists."
         : /^(\d+(,\d+)*)?$/.test(databases.replaceAll(" ", ""))
         ? undefined
         : "Enter database numbers such as 1,2, or nothing for all.",
@@ -174,8 +185,7 @@ async function create(): Promise<void> {
   const keys = answer.keys.split(" ").filter(Boolean).map((pattern) => `~${encode(pattern)}`);
   const numbers = answer.databases.replaceAll(" ", "");
   const databases = numbers === "" ? [] : [`db=${numbers}`];
-  await checkUnchanged({ name, seen: "null" });
-  await setPassword(name, ["on", ...keys, ...databases, ...ROLES[answer.role]]);
+  await setPassword(name, 0, ["on", ...keys, ...databases, ...ROLES[answer.role]]);
 }
 
 async function renew(user: User): Promise<void> {
@@ -186,17 +196,13 @@ async function renew(user: User): Promise<void> {
     isDangerous: true,
   });
   if (answer === undefined) return;
-  await checkUnchanged(user);
-  await setPassword(user.name, ["resetpass"]);
+  await setPassword(user.name, user.version, ["resetpass"]);
 }
 
-async function setPassword(name: Bytes, rules: readonly Bytes[]): Promise<void> {
+async function setPassword(name: Bytes, version: number, rules: readonly Bytes[]): Promise<void> {
   const password = randomName() + randomName();
-  // One request, as the first command may end the validity of this page's own token.
-  const [, token] = await runAll([
-    ["ACL", "SETUSER", name, ...rules, `>${password}`],
-    ["ACL", "RESTTOKEN", name, password],
-  ]);
+  const token = await change(["ACL", "SETUSER", name, ...rules, `>${password}`], version, password);
+  if (token === null) return;
   void askUser({
     title: `Credentials of ${shown(name)}`,
     text: "Copy them now. They are not shown again.",
@@ -221,8 +227,8 @@ async function addRules(user: User): Promise<void> {
     check: ({ rules }) => splitLine(encode(rules)) ? undefined : "A quote is not closed.",
   });
   if (answer === undefined) return;
-  await checkUnchanged(user);
-  await run(["ACL", "SETUSER", user.name, ...splitLine(encode(answer.rules))!]);
+  const command = ["ACL", "SETUSER", user.name, ...splitLine(encode(answer.rules))!];
+  if (await change(command, user.version) === null) return;
   notify(`Changed the user ${shown(user.name)}`);
 }
 
@@ -234,7 +240,6 @@ async function remove(user: User): Promise<void> {
     isDangerous: true,
   });
   if (answer === undefined) return;
-  await checkUnchanged(user);
-  await run(["ACL", "DELUSER", user.name]);
+  if (await change(["ACL", "DELUSER", user.name], user.version) === null) return;
   notify(`Deleted the user ${shown(user.name)}`);
 }

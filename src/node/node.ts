@@ -37,6 +37,7 @@ import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
 import { DescriptorBudget } from "./descriptor_budget.ts";
 import { HeavyEntry } from "./heavy_entry.ts";
+import { configurationOf } from "./gateway/configuration.ts";
 import { executeOn, readiness } from "./gateway/executor.ts";
 import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
@@ -293,6 +294,7 @@ export class Node implements RunningServer {
       turns: this.#turns,
       history: this.#history,
       peers: () => this.#peerCommands,
+      configuration: configurationOf(this.#core, this.#storage.metadata.users, this.#settings),
       connections: this.#descriptors.forHttp(),
     }, httpPorts);
   }

@@ -355,6 +355,11 @@ export class Server {
     return this.#admission.admit(session, command, argv);
   }
 
+  /** As `execute`, for a command that is not in the table of commands. */
+  executeInternal(session: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
+    return this.#admission.admit(session, command, argv);
+  }
+
   /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */
   async runStep(command: DataCommand, argv: readonly Bytes[]): Promise<Reply> {
     const submit: Submit = (...request) => this.#submit(...request);

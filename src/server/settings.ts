@@ -4,11 +4,20 @@ import { CHANGE_SETTINGS, PASSWORD, SETTINGS_NAME } from "../commands/config/cha
 import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
-import { err, ErrorReply } from "../resp/reply.ts";
+import { tooEarly } from "../commands/since.ts";
+import { err, ErrorReply, OK, type Reply, TransactionReply } from "../resp/reply.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
+import {
+  METADATA_WATCH_SINCE,
+  SETTINGS,
+  settingVersion,
+  USERS,
+  userVersion,
+} from "./clients/versions.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
 import type { Server } from "./server.ts";
+import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
 
 const NO_FILE = err("The server is running without a config file");
 const DEFAULT = "default";
@@ -119,6 +128,35 @@ export class Settings {
     const error = this.#keep(ownValues(changes));
     if (error === undefined) config.apply(changes);
     return error;
+  }
+
+  /** The version of a parameter, which changes with its value. Does not accept aliases. */
+  versionOf(name: Bytes): number {
+    const { config, storage: { metadata: { users, settings } } } = this.#options;
+    if (name === PASSWORD) return userVersion(users.find(DEFAULT));
+    return settingVersion(config.isOfNode(name) ? this.#own.values.get(name) : settings.find(name));
+  }
+
+  /** CONFIG SET for a parameter that must still have `version`. Resolves to null if it has not. */
+  async setIfUnchanged(server: Server, name: Bytes, value: Bytes, version: number): Promise<Reply> {
+    const changes = this.#options.config.check([[name, value]]);
+    if (changes instanceof ErrorReply) return changes;
+    const [{ parameter, value: parsed }] = changes;
+    if (parameter.isOfNode || parameter.immutable) {
+      if (this.versionOf(parameter.name) !== version) return null;
+      return await this.set(server, [[name, value]]) ?? OK;
+    }
+    if (server.group.versions.current < METADATA_WATCH_SINCE) return tooEarly(METADATA_WATCH_SINCE);
+    const isPassword = parameter.name === PASSWORD;
+    const watched = isPassword
+      ? { db: USERS, key: DEFAULT }
+      : { db: SETTINGS, key: parameter.name };
+    const write = { db: 0, argv: [SETTINGS_NAME, ...loggedWords(changes[0])] };
+    const words = encodeTransaction("write", [{ ...watched, version }], [write]);
+    const reply = await server.runStep(EXEC_STEP, words);
+    if (!(reply instanceof TransactionReply)) return reply instanceof ErrorReply ? reply : null;
+    if (isPassword) this.#password = parsed;
+    return reply.replies[0];
   }
 
   async #setForAll(

@@ -86,6 +86,26 @@ test("above maxmemory an edit can delete, and cannot add", async () => {
   expect(await run("EXISTS full")).toBe(0);
 });
 
+test("a user replaces its own password and gets the new token; requirepass is set", async () => {
+  const versionOf = async (kind: string, name: string) =>
+    Number(/:(\d+)/.exec(await post("versions", { kind, names: [name] }))![1]);
+  await run("ACL SETUSER root on >old ~* +@all");
+  const old = String(await run("ACL RESTTOKEN root old"));
+  const command = ["ACL", "SETUSER", "root", "resetpass", ">new"];
+  const version = await versionOf("user", "root");
+  const [, token] = (await post("configure", { command, version, password: "new" }, old)).split(
+    "\r\n",
+  );
+  expect(await post("session", { commands: [] }, old)).toContain("WRONGPASS");
+  expect(await post("session", { commands: [] }, token)).toContain('"user":"root"');
+  for (const value of ["secret", ""]) {
+    const command = ["CONFIG", "SET", "requirepass", value];
+    const version = await versionOf("setting", "requirepass");
+    expect(await post("configure", { command, version })).toBe("+OK\r\n");
+    expect(await run("CONFIG GET requirepass")).toEqual(["requirepass", value]);
+  }
+});
+
 test("the session names who is signed in, and what is refused", async () => {
   const commands = [["SET", "app:1", ""], ["GET", "other"]];
   const sessionOf = async (token: string) => JSON.parse(await post("session", { commands }, token));

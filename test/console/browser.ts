@@ -56,7 +56,7 @@ export function useBrowser(): OpenPage {
 
 /** The port of a node that was started with `--http-port auto`. */
 export function httpPortOf(node: ClusterNode): number {
-  return Number(/http:\/\/127\.0\.0\.1:(\d+)/i.exec(node.output)?.[1]);
+  return Number([...node.output.matchAll(/http:\/\/127\.0\.0\.1:(\d+)/gi)].at(-1)?.[1]);
 }
 
 /** Clicks the button of this name: in the open dialog, or in the row that has a text. */

@@ -404,6 +404,34 @@ describeWith("chromium")("edits in the console", () => {
     expect(await run("BF.MEXISTS seen a d e")).toEqual([1, 1, 0]);
   });
 
+  test("a vector set lists its elements, and a delete notices one that is not shown", async () => {
+    for (let i = 100; i < 220; i++) {
+      await run(`VADD movies VALUES 2 ${i} 1 m${i} SETATTR {"n":${i}}`);
+    }
+    const page = await openKey("movies");
+    await page.getByRole("row", { name: 'm100 {"n":100}' }).waitFor();
+    expect(await page.locator(".facts dd").allInnerTexts()).toEqual(["120", "2", "int8"]);
+    await run('VSETATTR movies m219 {"n":0}');
+    await press(page, "Delete");
+    await conflict(page);
+    await press(page, "Show more");
+    await page.getByRole("row", { name: 'm219 {"n":0}' }).waitFor();
+  });
+
+  test("a user that was changed while the dialog was open is not written", async () => {
+    await run("ACL SETUSER intern on ~a");
+    const page = await open(server.httpPort, "/users", { token: TOKEN });
+    await press(page, "Delete", "intern");
+    await run("ACL SETUSER intern ~b");
+    await press(page, "Delete");
+    await conflict(page);
+    await page.reload();
+    await press(page, "Delete", "~a ~b");
+    await press(page, "Delete");
+    await done(page, "Deleted the user");
+    expect(await run("ACL GETUSER intern")).toBeNull();
+  });
+
   test("a user with one database works in it, and is told of the others", async () => {
     await run("ACL SETUSER shop on >secret db=3 ~* +@all -@dangerous");
     const token = String(await run("ACL RESTTOKEN shop secret"));

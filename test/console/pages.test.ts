@@ -210,8 +210,11 @@ describeWith("chromium")("the console", () => {
     await next.getByText(BROUGHT).waitFor();
     await page.getByRole("button", { name: "Find keys" }).click();
     await next.getByRole("button", { name: "Replace 2 keys" }).click();
+    await node.command("HSET", "user:1", "name", "Bob");
     await next.getByRole("button", { name: "Replace", exact: true }).click();
-    await page.getByText("2 keys brought back").waitFor();
+    await page.getByText("1 key brought back; 1 in conflict and not written").waitFor();
+    await page.getByText("user:1: changed since the preview").waitFor();
+    expect(await node.command("HGET", "user:1", "name")).toBe("Bob");
     expect(await node.command("GET", "user:2")).toBe("old");
 
     await node.command("DEL", "user:1");

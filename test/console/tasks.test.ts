@@ -78,6 +78,13 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await press(page, "Undo");
     await page.getByText("Undone").waitFor();
     expect(await run("HGETALL plan")).toEqual(["tier", "enterprise"]);
+
+    await page.getByRole("cell", { name: "enterprise" }).waitFor();
+    await run("HSET plan seats 5");
+    await restore();
+    await press(page, "Restore anyway");
+    await page.getByText(/^Restored plan/).waitFor();
+    expect(await run("GET plan")).toBe("free");
   });
 
   test("a deleted key's earlier values are found by its name", async () => {
@@ -174,7 +181,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await page.getByRole("link", { name: "Diagnostics" }).click();
     await page.getByRole("link", { name: "Pub/Sub" }).waitFor();
     const tabs = await page.getByRole("navigation").getByRole("link").all();
-    expect(tabs.length).toBe(16);
+    expect(tabs.length).toBe(17);
     for (const tab of tabs) {
       const { x, width } = (await tab.boundingBox())!;
       expect([await tab.innerText(), x >= 0 && x + width <= 360]).toEqual([

@@ -6,7 +6,8 @@ import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import type { HttpResponse } from "../http/protocol/response.ts";
-import type { ErrorReply } from "../../resp/reply.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
 import { type Access, type Authorizer, bearerToken } from "../http/auth.ts";
 import type { HttpCommands, Sender } from "../http/commands.ts";
@@ -14,11 +15,26 @@ import { boundsProblem } from "../http/json.ts";
 import { noPermission, refusedToReaders } from "../http/permissions.ts";
 import type { HttpResponses } from "../http/response.ts";
 import { type HttpExecutor, HttpProblem } from "../http/types.ts";
-import type { Argv, EarlierValuesRequest, EarlierValuesState, SessionInfo } from "./api_types.ts";
+import type {
+  Argv,
+  EarlierValuesRequest,
+  EarlierValuesState,
+  SessionInfo,
+  VersionsRequest,
+} from "./api_types.ts";
+import { type Configuration, configure } from "./configure.ts";
 import { edit } from "./edit.ts";
 
 const PREFIX = "/console/api/";
-export const API_PAGES = ["commands", "edit", "session", "nodes", "earlier-values"]
+export const API_PAGES = [
+  "commands",
+  "versions",
+  "edit",
+  "configure",
+  "session",
+  "nodes",
+  "earlier-values",
+]
   .map((name) => PREFIX + name);
 
 const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test(text)));
@@ -43,6 +59,15 @@ const EditSchema = v.strictObject({
   before: v.array(KeyArgvSchema),
   after: v.array(KeyArgvSchema),
 });
+const VersionsSchema = v.strictObject({
+  kind: v.picklist(["key", "user", "setting"]),
+  names: v.array(BytesSchema),
+});
+const ConfigureSchema = v.strictObject({
+  command: v.pipe(v.array(BytesSchema), v.minLength(3)),
+  version: index,
+  password: v.optional(BytesSchema),
+});
 const NodesSchema = v.strictObject({
   command: v.pipe(ArgvSchema, v.check((argv) => isDiagnostic(argv))),
 });
@@ -63,6 +88,7 @@ export interface EarlierValues {
 export interface ConsoleServices {
   /** Undefined while this node is in no cluster. */
   readonly peers: () => Pick<PeerCommands, "runOnAll"> | undefined;
+  readonly configuration: Configuration;
   /** Absent without backups. */
   readonly earlierValues?: EarlierValues;
 }
@@ -90,7 +116,7 @@ export class ConsoleApi {
     sender: Sender,
     authorization: string | null,
   ): Promise<HttpResponse> {
-    const { executor, commands, responses } = this.#options;
+    const { executor: { execute }, commands, responses, services } = this.#options;
     const { access, requestOptions: { db } } = sender;
     const refusal = (argv: Argv) => this.#refusal(access, argv, db);
     const parsed = <Schema extends v.GenericSchema>(
@@ -109,9 +135,19 @@ export class ConsoleApi {
               ? commands.transaction(request.commands, sender, "resp2")
               : commands.pipeline(request.commands, sender),
         );
+      case "versions":
+        return await parsed(
+          VersionsSchema,
+          async (request) => responses.reply(await this.#versions(request, sender), "resp2"),
+        );
+      case "configure":
+        return await parsed(ConfigureSchema, async (request) => {
+          const reply = await configure(request, { execute, db, refusal }, services.configuration);
+          return responses.reply(reply, "resp2");
+        });
       case "edit":
         return await parsed(EditSchema, async (request) => {
-          const reply = await edit(request, { execute: executor.execute, db, refusal });
+          const reply = await edit(request, { execute, db, refusal });
           return responses.reply(reply, "resp2");
         });
       case "session":
@@ -136,6 +172,19 @@ export class ConsoleApi {
     if (access === "none") return noPermission(argv[0]);
     if (access === "read") return refusedToReaders(argv);
     return this.#options.executor.users.refusal(access, argv, db);
+  }
+
+  async #versions({ kind, names }: VersionsRequest, sender: Sender): Promise<Reply> {
+    const { executor, services: { configuration } } = this.#options;
+    const { access, requestOptions: { db } } = sender;
+    for (const name of names) {
+      const refused = this.#refusal(access, [...READS_OF_KIND[kind], name], db);
+      if (refused !== undefined) return refused;
+    }
+    if (kind !== "key") return names.map((name) => configuration.versionOf(kind, name));
+    const reads = names.map((key) => [VERSION_NAME, key]);
+    const { replies } = await executor.execute(reads, { db, readsVersions: true });
+    return replies.find((reply) => reply instanceof ErrorReply) ?? replies;
   }
 
   #identity(access: Access, authorization: string | null): Pick<SessionInfo, "kind" | "user"> {
@@ -185,6 +234,8 @@ function jsonOf(body: Buffer): unknown {
   }
 }
 
+/** The commands whose permission the read of a version needs. */
+const READS_OF_KIND = { key: ["TYPE"], user: ["ACL", "GETUSER"], setting: ["CONFIG", "GET"] };
 const DEFAULT_USER: Bytes = "default";
 const MALFORMED = new HttpProblem(400, "ERR malformed request: reload the console");
 const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");

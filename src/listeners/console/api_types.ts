@@ -2,6 +2,9 @@
 
 export type Argv = readonly string[];
 
+/** In an edit, `KEY_VERSION key` reads a number that changes with each write to the key; 0: none. */
+export const KEY_VERSION = "VERSION";
+
 /** A read whose reply must be the expected one. */
 export interface Condition {
   readonly read: Argv;
@@ -26,6 +29,28 @@ export interface EditRequest {
   /** Reads around the writes. One that the user may not run gets an error as its reply. */
   readonly before: readonly Argv[];
   readonly after: readonly Argv[];
+}
+
+/**
+ * The body of POST /console/api/versions. The answer is an error, or an array with the version of
+ * each name. A page reads versions before the values that it shows.
+ */
+export interface VersionsRequest {
+  readonly kind: "key" | "user" | "setting";
+  readonly names: readonly string[];
+}
+
+/**
+ * The body of POST /console/api/configure. The answer is an error, nil for a conflict, or else the
+ * reply of the command.
+ */
+export interface ConfigureRequest {
+  /** ACL SETUSER, ACL DELUSER or CONFIG SET, for one user or parameter. */
+  readonly command: Argv;
+  /** The version that it must have; 0 for a new user. */
+  readonly version: number;
+  /** A password that the command gives to the user. The answer then is the token for it. */
+  readonly password?: string;
 }
 
 /** The answer of POST /console/api/session. */

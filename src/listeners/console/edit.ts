@@ -1,15 +1,17 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
-import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { VERSION_NAME } from "../../server/clients/versions.ts";
+import { runIfUnchanged } from "../http/transaction.ts";
 import type { HttpExecutor } from "../http/types.ts";
-import type { Argv, EditRequest } from "./api_types.ts";
+import { type Argv, type Condition, type EditRequest, KEY_VERSION } from "./api_types.ts";
 
 /** The script runs without ACL rules, so it takes only commands whose arguments name their keys. */
 const READS: ReadonlySet<Bytes> = new Set(
   ("TYPE EXISTS PTTL PEXPIRETIME DUMP STRLEN GETRANGE LLEN LRANGE LPOS HLEN HGET " +
     "HEXISTS HPEXPIRETIME SCARD SISMEMBER ZCARD ZSCORE ZRANGE XLEN XRANGE XREVRANGE XPENDING")
-    .split(" ").concat(MODULE_TYPES.map((type) => type.summaryCommand)),
+    .split(" ").concat(KEY_VERSION, MODULE_TYPES.map((type) => type.summaryCommand)),
 );
 const WRITES: ReadonlySet<Bytes> = new Set(
   ("UNLINK RENAMENX RESTORE EXPIRE PEXPIREAT PERSIST SET JSON.SET LPUSH RPUSH LPOP RPOP LSET " +
@@ -78,27 +80,38 @@ export async function edit(
     writes.find(([name]) => !WRITES.has(name));
   if (foreign !== undefined) return err("an edit cannot have this command");
   for (const argv of [...writes, ...compared]) {
-    const refused = refusal(argv);
+    const refused = refusal(asChecked(argv));
     if (refused !== undefined) return refused;
   }
+  // EXEC compares the versions, and the script everything else.
+  const watched = conditions.filter(isOfVersion)
+    .map(({ read: [, key], reply }) => ({ db, key, version: Number(reply.slice(1, -1)) }));
+  const script = scriptOf(conditions.filter((each) => !isOfVersion(each)), writes);
   // Reads in a transaction run on this node alone. So their replies, such as DUMP's, need not be
   // the same on all nodes, as those of a script must be.
-  const steps = [...before, scriptOf(request), ...after];
-  const refusals = steps.map((argv, i) => i === before.length ? undefined : refusal(argv));
-  const allowed = steps.filter((_, i) => refusals[i] === undefined);
-  const { replies } = await execute([["MULTI"], ...allowed, ["EXEC"]], { db });
-  const executed = replies[replies.length - 1];
-  if (!(executed instanceof TransactionReply)) {
-    return replies.find((reply) => reply instanceof ErrorReply) ?? executed;
-  }
+  const steps = [...before, script, ...after];
+  const refusals = steps.map((argv) => argv === script ? undefined : refusal(asChecked(argv)));
+  const allowed = steps.filter((_, i) => refusals[i] === undefined)
+    .map((argv) => argv[0] === KEY_VERSION ? [VERSION_NAME, argv[1]] : argv);
+  const replies = await runIfUnchanged(execute, allowed, { db, watched });
+  if (replies === null || replies instanceof ErrorReply) return replies;
   let next = 0;
-  const all = refusals.map((refused) => refused ?? executed.replies[next++]);
+  const all = refusals.map((refused) => refused ?? replies[next++]);
   const written = all[before.length];
   if (!Array.isArray(written)) return written;
   return [all.slice(0, before.length), written, all.slice(before.length + 1)];
 }
 
-function scriptOf({ conditions, writes }: EditRequest): Argv {
+function isOfVersion({ read }: Condition): boolean {
+  return read[0] === KEY_VERSION;
+}
+
+/** The command whose permission a step needs. */
+function asChecked(argv: Argv): Argv {
+  return argv[0] === KEY_VERSION ? ["TYPE", argv[1]] : argv;
+}
+
+function scriptOf(conditions: readonly Condition[], writes: readonly Argv[]): Argv {
   const words = ["EVAL", COMPARE_AND_SET, "1", writes[0][1], `${conditions.length}`];
   const addList = (list: Argv) => pushAll(words, [`${list.length}`, ...list]);
   for (const { read, path = [], reply, isNegated } of conditions) {

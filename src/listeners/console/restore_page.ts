@@ -65,7 +65,9 @@ function ask(
     if (id === undefined) return NO_ID;
     if (page === CANCEL) return restores.cancel(id);
     const existing = textOf("existing") ?? "keep";
-    if (existing !== "keep" && existing !== "replace") return WRONG_EXISTING;
+    if (existing !== "keep" && existing !== "replace" && existing !== "unchanged") {
+      return WRONG_EXISTING;
+    }
     return restores.write(id, existing, access);
   }
   const key = given.get("key") ?? "";
@@ -107,7 +109,7 @@ function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes>
 const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
 const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore returns it");
 const NO_KEY = new HttpProblem(400, "ERR key is missing: a pattern, as for KEYS");
-const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace");
+const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace, or unchanged");
 const WRONG_DB = new HttpProblem(400, `ERR db is a number from 0 to ${DATABASE_COUNT - 1}`);
 const WRONG_CHAIN = new HttpProblem(400, "ERR chain is a number, as GET /backups shows it");
 const WRONG_CLUSTER = new HttpProblem(400, "ERR cluster is the beginning of a cluster's id");

@@ -7,6 +7,9 @@ export interface FoundKey {
   readonly exists: boolean;
 }
 
+/** Which keys that exist are replaced: none, all, or those that are as they were when found. */
+export type Existing = "keep" | "replace" | "unchanged";
+
 /** How far a restore of keys is, as GET /backups/restore reports it. Times are in ISO 8601. */
 export interface RestoreState {
   /** Names the restore; "" if this node has had none since its start. */
@@ -32,13 +35,13 @@ export interface RestoreState {
     readonly first: readonly FoundKey[];
   };
   /** What becomes of keys that exist. */
-  readonly existing?: "keep" | "replace";
+  readonly existing?: Existing;
   readonly written?: {
     readonly keys: number;
     readonly kept: number;
     readonly refused: number;
   };
-  /** Why the first of the refused keys were refused. */
+  /** The first keys that were refused or had changed, each with the reason. */
   readonly problems?: readonly string[];
   /** Why it has failed, or who cancelled it. */
   readonly error?: string;

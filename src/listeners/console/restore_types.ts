@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Access } from "../http/auth.ts";
 import type { HttpProblem } from "../http/types.ts";
-import type { RestoreState } from "./restore_state.ts";
+import type { Existing, RestoreState } from "./restore_state.ts";
 
 /** Which keys are to be restored. */
 export interface KeyChoice {
@@ -20,7 +20,7 @@ export interface KeyRestores {
   /** Begins to look for keys, and changes nothing. */
   find(choice: KeyChoice, access: () => Access): HttpProblem | undefined;
   /** Writes the keys that were found. */
-  write(id: string, existing: "keep" | "replace", access: () => Access): HttpProblem | undefined;
+  write(id: string, existing: Existing, access: () => Access): HttpProblem | undefined;
   /** Ends a restore. Keys that are written stay. */
   cancel(id: string): HttpProblem | undefined;
 }

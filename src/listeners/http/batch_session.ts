@@ -4,7 +4,9 @@ import type { Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import { type HeldReply, NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
-import type { Outcome, Position } from "./types.ts";
+import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
+import { Watches } from "../../server/clients/watches.ts";
+import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
 
 /** Longer replies are held one by one, so that a value that several clients read counts once. */
@@ -15,14 +17,7 @@ const READ_BYTES_PER_MS = 256 * 1024;
 
 const START: Position = { index: 0, position: 0 };
 
-export interface BatchOptions extends SessionOptions {
-  /** The user who runs the commands; when absent, everything is allowed. */
-  readonly user?: Bytes;
-  /** Asked without `user` when users change: the user whose rules apply from then on. */
-  readonly userNow?: () => Bytes | undefined;
-  /** The database of the commands; 0 when absent. */
-  readonly db?: number;
-}
+export type BatchOptions = SessionOptions & Omit<ExecuteOptions, "consistency">;
 
 /** A session without a connection. It runs a list of commands in order and collects the replies. */
 export class BatchSession extends Session {
@@ -36,6 +31,7 @@ export class BatchSession extends Session {
   readonly #commands: readonly (readonly Bytes[])[];
   readonly #replies: Reply[] = [];
   readonly #onUsersChanged: () => void;
+  readonly #readsVersions: boolean;
   #next = 0;
   /** The long replies so far, and the total size of the short ones. */
   #held: HeldReply[] = [];
@@ -57,6 +53,11 @@ export class BatchSession extends Session {
     this.#onUsersChanged = () => this.#runAs(user ??= options.userNow?.());
     this.protocol = 3;
     this.db = options.db ?? 0;
+    this.#readsVersions = options.readsVersions ?? false;
+    if (options.watched !== undefined && options.watched.length > 0) {
+      this.watches = new Watches(server.connections.transactions.watchers);
+      this.watches.add(options.watched);
+    }
   }
 
   #runAs(user: Bytes | undefined): void {
@@ -136,12 +137,18 @@ export class BatchSession extends Session {
   #work(): void {
     // Checked before each command, as this function is called again after the refusal.
     while (this.#next < this.#commands.length && !this.#isRefusedTransaction()) {
-      if (this.outputBlocked || !this.#server.execute(this, this.#commands[this.#next])) return;
+      if (this.outputBlocked || !this.#execute(this.#commands[this.#next])) return;
       this.#next++;
     }
     if (this.#commands.length > 0 && !this.#isRefusedTransaction()) return;
     this.#position = this.#server.position;
     this.#end();
+  }
+
+  #execute(argv: readonly Bytes[]): boolean {
+    return this.#readsVersions && argv[0] === VERSION_NAME
+      ? this.#server.executeInternal(this, READ_VERSION, argv)
+      : this.#server.execute(this, argv);
   }
 
   /** Whether the user may not run MULTI. Then no command of the transaction may run. */
@@ -150,6 +157,7 @@ export class BatchSession extends Session {
   }
 
   #end(): void {
+    this.watches?.clear();
     this.#server.connections.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.

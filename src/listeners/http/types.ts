@@ -6,6 +6,7 @@ import type { Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
+import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 
@@ -19,6 +20,10 @@ export interface ExecuteOptions {
   readonly user?: Bytes;
   /** Asked without `user` when users change: the sender's user, if rules limit it by now. */
   readonly userNow?: () => Bytes | undefined;
+  /** The first EXEC compares these, as if WATCH had read them. */
+  readonly watched?: readonly WatchedKey[];
+  /** Whether the commands may include VERSION_NAME. */
+  readonly readsVersions?: boolean;
 }
 
 /** A position in the log. */

@@ -1,9 +1,11 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { makeHttpUsers } from "./users.ts";
 import { BatchSession } from "../../listeners/http/batch_session.ts";
-import type { HttpExecutor, NodeState } from "../../listeners/http/types.ts";
+import type { HttpExecutor, NodeState, Outcome } from "../../listeners/http/types.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { tooEarly } from "../../commands/since.ts";
+import { METADATA_WATCH_SINCE } from "../../server/clients/versions.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import { readLevelOf } from "../../server/reads/read_level.ts";
@@ -79,9 +81,10 @@ const NEVER = () => false;
 export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
     const { server } = core;
-    if (server === undefined) {
-      const position = { index: 0, position: 0 };
-      return Promise.resolve({ replies: commands.map(() => NOT_STARTED), position });
+    if (server === undefined) return refused(commands, NOT_STARTED);
+    const watchesMetadata = options?.watched?.some(({ db }) => db < 0);
+    if (watchesMetadata && server.group.versions.current < METADATA_WATCH_SINCE) {
+      return refused(commands, tooEarly(METADATA_WATCH_SINCE));
     }
     return new BatchSession(server, commands, {
       id: 0,
@@ -93,8 +96,15 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       user: options?.user,
       userNow: options?.userNow,
       db: options?.db,
+      watched: options?.watched,
+      readsVersions: options?.readsVersions,
     }).run();
   };
+}
+
+function refused(commands: readonly unknown[], error: ErrorReply): Promise<Outcome> {
+  const position = { index: 0, position: 0 };
+  return Promise.resolve({ replies: commands.map(() => error), position });
 }
 
 /**

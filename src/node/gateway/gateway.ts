@@ -38,6 +38,7 @@ export interface HttpGatewayOptions {
   readonly turns: OutputTurns;
   readonly history: History;
   readonly peers: ConsoleServices["peers"];
+  readonly configuration: ConsoleServices["configuration"];
   readonly connections: ConnectionLimits;
 }
 
@@ -97,7 +98,12 @@ export class HttpGateway {
       turns: options.turns,
       restores,
       console: config.hasConsole
-        ? { files: new ConsoleFiles(core.services), peers: options.peers, earlierValues }
+        ? {
+          files: new ConsoleFiles(core.services),
+          peers: options.peers,
+          configuration: options.configuration,
+          earlierValues,
+        }
         : undefined,
     });
     const { turns, connections } = options;

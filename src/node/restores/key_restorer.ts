@@ -6,7 +6,7 @@ import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
 import type { Logger } from "../../base/log.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
-import type { RestoreState } from "../../listeners/console/restore_state.ts";
+import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
 import type { KeyChoice, KeyRestores } from "../../listeners/console/restore_types.ts";
 import type { Access } from "../../listeners/http/auth.ts";
 import { HttpProblem } from "../../listeners/http/types.ts";
@@ -80,7 +80,7 @@ export class KeyRestorer implements KeyRestores {
     return undefined;
   }
 
-  write(id: string, existing: "keep" | "replace", access: () => Access): HttpProblem | undefined {
+  write(id: string, existing: Existing, access: () => Access): HttpProblem | undefined {
     if (this.#state.id !== id || this.#state.phase !== "found") return NOT_FOUND;
     this.#access = access;
     const written = { keys: 0, kept: 0, refused: 0 };
@@ -146,9 +146,13 @@ export class KeyRestorer implements KeyRestores {
       case "reading":
         return this.#update({ share: Number(values[0]) });
       case "names": {
-        const found = await this.#writer.look(state.found ?? NOTHING, values, this.#access());
+        const { found, versions } = await this.#writer.look(
+          state.found ?? NOTHING,
+          values,
+          this.#access(),
+        );
         if (isMine()) this.#update({ share: 1, found });
-        return this.#reader?.order("next");
+        return this.#reader?.order("next", versions);
       }
       case "found": {
         const [index, timeMs, expired] = values.map(Number);
@@ -158,9 +162,8 @@ export class KeyRestorer implements KeyRestores {
         return void this.#giveUpLater(state.id);
       }
       case "values": {
-        const { existing, written } = state;
-        const isReplaced = existing === "replace";
-        const more = await this.#writer.write(values, isReplaced, this.#access(), isMine);
+        const { existing = "keep", written } = state;
+        const more = await this.#writer.write(values, existing, this.#access(), isMine);
         // The written keys are reported after a cancellation too.
         if (this.#state.id !== state.id) return;
         this.#update({

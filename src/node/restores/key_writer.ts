@@ -1,9 +1,11 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
-import type { RestoreState } from "../../listeners/console/restore_state.ts";
+import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
 import type { Access, HttpUsers } from "../../listeners/http/auth.ts";
-import type { ExecuteOptions, HttpExecutor } from "../../listeners/http/types.ts";
+import { runIfUnchanged } from "../../listeners/http/transaction.ts";
+import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { VERSION_NAME } from "../../server/clients/versions.ts";
 
 /** This many keys are shown before they are written. */
 const SHOWN_KEYS = 20;
@@ -11,6 +13,8 @@ const SHOWN_KEYS = 20;
 const IS_PASSING = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
 /** Errors that all further keys would get too. */
 const IS_FINAL = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
+/** Stands for the conflict of a key, which then is kept like one that RESTORE does not replace. */
+const CHANGED = new ErrorReply("BUSYKEY the key has changed");
 const RETRY_MS = 250;
 /** The longest wait for a cluster without a leader. */
 const RETRY_TIMEOUT_MS = 120_000;
@@ -21,6 +25,14 @@ export interface KeyWriterOptions {
 }
 
 type Found = NonNullable<RestoreState["found"]>;
+
+/** A key to restore. */
+interface Value {
+  readonly key: Bytes;
+  readonly command: readonly Bytes[];
+  /** The version that it must have; undefined: the command alone decides. */
+  readonly version: number | undefined;
+}
 
 /** The result of writing some keys. */
 export interface Written {
@@ -41,70 +53,97 @@ export class KeyWriter {
   }
 
   /**
-   * Adds keys to those that were found. `values`: a database, then each key and its type. Throws if
-   * the cluster does not answer.
+   * Adds keys to those that were found, and reads their versions. `values`: a database, then each
+   * key and its type. Throws if the cluster does not answer.
    */
   async look(
     found: Found,
     [database, ...values]: readonly Bytes[],
     access: Access,
-  ): Promise<Found> {
+  ): Promise<{ readonly found: Found; readonly versions: readonly number[] }> {
     const db = Number(database);
     const keys = values.filter((_, at) => at % 2 === 0);
     const allowed = new Set(keys.filter((key) => this.#mayWrite(access, db, key)));
-    const replies = await this.#run(keys.map((key) => ["EXISTS", key]), { db }, () => true);
+    const read = async (names: readonly Bytes[]) => {
+      const reads = names.map((key) => [VERSION_NAME, key]);
+      return (await this.#options.execute(reads, { db, readsVersions: true })).replies;
+    };
+    const replies = await retrying(keys, read, () => true);
     const failure = replies.find((reply) => reply instanceof ErrorReply);
     if (failure !== undefined) throw new Error(utf8Decode(failure.text));
     const first = keys.slice(0, SHOWN_KEYS - found.first.length).map((key, at) => ({
       db,
       key: utf8Decode(key),
       type: values[2 * at + 1],
-      exists: replies[at] === 1,
+      exists: replies[at] !== 0,
     }));
-    return {
+    const all = {
       ...found,
       keys: found.keys + keys.length,
       existing: found.existing +
-        keys.filter((key, at) => allowed.has(key) && replies[at] === 1).length,
+        keys.filter((key, at) => allowed.has(key) && replies[at] !== 0).length,
       forbidden: found.forbidden + keys.length - allowed.size,
       first: [...found.first, ...first],
     };
+    return { found: all, versions: replies as readonly number[] };
   }
 
-  /** Writes keys. `values`: a database, then each key with its expiry and what RESTORE takes. */
+  /**
+   * Writes keys. `values`: a database, then each key with its expiry, what RESTORE takes, and its
+   * version from `look`.
+   */
   async write(
     [database, ...values]: readonly Bytes[],
-    isReplaced: boolean,
+    existing: Existing,
     access: Access,
     goesOn: () => boolean,
   ): Promise<Written> {
     const db = Number(database);
     const problems: string[] = [];
-    const commands: Bytes[][] = [];
+    const allowed: Value[] = [];
     let refused = 0;
     const refuse = (key: Bytes, why: string) => {
       refused++;
       problems.push(`${utf8Decode(key)}: ${why}`);
     };
-    for (let at = 0; at < values.length; at += 3) {
-      const [key, expiry, payload] = values.slice(at, at + 3);
-      if (!this.#mayWrite(access, db, key)) refuse(key, "this user may not write it");
-      else {
-        const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
-        commands.push(isReplaced ? [...command, "REPLACE"] : command);
-      }
+    for (let at = 0; at < values.length; at += 4) {
+      const [key, expiry, payload, seen] = values.slice(at, at + 4);
+      const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
+      const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
+      if (existing === "replace" || version !== undefined) command.push("REPLACE");
+      if (this.#mayWrite(access, db, key)) allowed.push({ key, command, version });
+      else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
-    const replies = await this.#run(commands, { db, user }, goesOn);
+    const replies = await retrying(allowed, (left) => this.#restore(left, db, user), goesOn);
     let kept = 0;
     replies.forEach((reply, at) => {
       if (!(reply instanceof ErrorReply)) return;
-      if (reply.text.startsWith("BUSYKEY ")) kept++;
-      else refuse(commands[at][1], utf8Decode(reply.text));
+      const { key } = allowed[at];
+      if (!reply.text.startsWith("BUSYKEY ")) return refuse(key, utf8Decode(reply.text));
+      kept++;
+      if (existing === "unchanged") problems.push(`${utf8Decode(key)}: changed since the preview`);
     });
     const last = replies.find((reply) => reply instanceof ErrorReply && IS_FINAL.test(reply.text));
     const failure = last instanceof ErrorReply ? utf8Decode(last.text) : undefined;
-    return { keys: values.length / 3 - kept - refused, kept, refused, problems, failure };
+    return { keys: values.length / 4 - kept - refused, kept, refused, problems, failure };
+  }
+
+  /** Each key with a version has a transaction of its own. The other keys share a pipeline. */
+  async #restore(values: readonly Value[], db: number, user: Bytes | undefined): Promise<Reply[]> {
+    const { execute } = this.#options;
+    const plain = values.filter(({ version }) => version === undefined);
+    const pipeline = execute(plain.map(({ command }) => command), { db, user });
+    let next = 0;
+    return await Promise.all(values.map(async ({ key, command, version }) => {
+      if (version === undefined) {
+        const at = next++;
+        return (await pipeline).replies[at];
+      }
+      const watched = [{ db, key, version }];
+      const replies = await runIfUnchanged(execute, [command], { db, watched }) ?? CHANGED;
+      return replies instanceof ErrorReply ? replies : replies[0];
+    }));
   }
 
   #mayWrite(access: Access, db: number, key: Bytes): boolean {
@@ -113,30 +152,30 @@ export class KeyWriter {
     const isAllowed = (argv: readonly Bytes[]) => users.refusal(access, argv, db) === undefined;
     return isAllowed(["restore", key, "0", ""]) && (db === 0 || isAllowed(["select", `${db}`]));
   }
+}
 
-  /** Runs commands, and retries those that fail with a temporary error. */
-  async #run(
-    commands: readonly (readonly Bytes[])[],
-    options: ExecuteOptions,
-    goesOn: () => boolean,
-  ): Promise<Reply[]> {
-    const replies: Reply[] = [];
-    const unsure = new Set<number>();
-    const endMs = SYSTEM_CLOCK.monotonicMs() + RETRY_TIMEOUT_MS;
-    let left = commands.map((_, at) => at);
-    while (left.length > 0) {
-      const outcome = await this.#options.execute(left.map((at) => commands[at]), options);
-      const isLast = !goesOn() || SYSTEM_CLOCK.monotonicMs() >= endMs;
-      left = left.filter((at, i) => {
-        const reply = outcome.replies[i];
-        const text = reply instanceof ErrorReply ? reply.text : "";
-        // The key may be there because an earlier attempt was carried out after all.
-        replies[at] = unsure.has(at) && text.startsWith("BUSYKEY ") ? null : reply;
-        if (text.startsWith("UNKNOWN ")) unsure.add(at);
-        return !isLast && IS_PASSING.test(text);
-      });
-      if (left.length > 0) await sleep(SYSTEM_CLOCK, RETRY_MS);
-    }
-    return replies;
+/** Gets a reply for each item, and retries those that fail with a temporary error. */
+async function retrying<Item>(
+  items: readonly Item[],
+  run: (items: readonly Item[]) => Promise<readonly Reply[]>,
+  goesOn: () => boolean,
+): Promise<Reply[]> {
+  const replies: Reply[] = [];
+  const unsure = new Set<number>();
+  const endMs = SYSTEM_CLOCK.monotonicMs() + RETRY_TIMEOUT_MS;
+  let left = items.map((_, at) => at);
+  while (left.length > 0) {
+    const attempt = await run(left.map((at) => items[at]));
+    const isLast = !goesOn() || SYSTEM_CLOCK.monotonicMs() >= endMs;
+    left = left.filter((at, i) => {
+      const reply = attempt[i];
+      const text = reply instanceof ErrorReply ? reply.text : "";
+      // The key may be there because an earlier attempt was carried out after all.
+      replies[at] = unsure.has(at) && text.startsWith("BUSYKEY ") ? null : reply;
+      if (text.startsWith("UNKNOWN ")) unsure.add(at);
+      return !isLast && IS_PASSING.test(text);
+    });
+    if (left.length > 0) await sleep(SYSTEM_CLOCK, RETRY_MS);
   }
+  return replies;
 }

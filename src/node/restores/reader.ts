@@ -73,10 +73,10 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
       send("reading", String(Math.max(copied, 0.5 + index / last / 2)));
     },
     observer: versions,
-    look: (made) =>
-      versions === undefined
-        ? sendKeys(made, task, orders)
-        : orders.after("versions", JSON.stringify(versions.finish(made.storage))),
+    look: async (made) => {
+      if (versions === undefined) await sendKeys(made, task, orders);
+      else await orders.after("versions", JSON.stringify(versions.finish(made.storage)));
+    },
   });
 }
 
@@ -90,16 +90,26 @@ async function sendKeys(
   const saved = new SavedKeys(storage);
   const isGone = ({ expireAtMs = Infinity }: SavedName) => expireAtMs <= Date.now();
   let expired = 0;
+  /** For each page, the versions of its keys in the cluster. The node does not hold them. */
+  const seen: (readonly number[])[] = [];
   for (const page of saved.pages(pattern, db)) {
     const there = page.filter((name) => !isGone(name));
     expired += page.length - there.length;
     const names = there.flatMap(({ key, type }) => [key, type]);
-    if (names.length > 0) await orders.after("names", String(there[0].db), ...names);
-    else await new Promise((resolve) => setImmediate(resolve));
+    if (names.length === 0) {
+      seen.push([]);
+      await new Promise((resolve) => setImmediate(resolve));
+      continue;
+    }
+    const versions = await orders.after("names", String(there[0].db), ...names);
+    let next = 0;
+    seen.push(page.map((name) => name === there[next] ? versions[next++] : 0));
   }
   const { index, logTimeMs, wall } = storage.ops.applied;
   await orders.after("found", String(index), String(logTimeMs + wall.offsetMs), String(expired));
+  let pages = 0;
   for (const page of saved.pages(pattern, db)) {
+    const versions = seen[pages++];
     let batch: Bytes[] = [];
     let bytes = 0;
     const flush = async () => {
@@ -109,11 +119,12 @@ async function sendKeys(
       batch = [];
       bytes = 0;
     };
-    for (const name of page.filter((each) => !isGone(each))) {
+    for (const [at, name] of page.entries()) {
+      if (isGone(name)) continue;
       const { key, content, version, expireAtMs = 0 } = saved.read(name);
-      batch.push(key, String(expireAtMs), withFooter(content, version));
+      batch.push(key, String(expireAtMs), withFooter(content, version), String(versions[at] ?? 0));
       bytes += key.length + content.length;
-      if (bytes >= BATCH_BYTES || batch.length >= 3 * BATCH_KEYS) await flush();
+      if (bytes >= BATCH_BYTES || batch.length >= 4 * BATCH_KEYS) await flush();
     }
     await flush();
   }
@@ -146,12 +157,13 @@ class Orders {
     }
   }
 
-  /** Sends a message, and waits until the node has dealt with it. */
-  async after(...message: readonly Bytes[]): Promise<void> {
+  /** Sends a message, and waits until the node has dealt with it. Returns its order's numbers. */
+  async after(...message: readonly Bytes[]): Promise<number[]> {
     const wanted: RestoreOrder = message[0] === "found" ? "write" : "next";
     send(...message);
-    const line = await this.next();
-    if (line !== wanted) throw new Error(`the node said ${line} and not ${wanted}`);
+    const [order, ...numbers] = (await this.next()).split(" ");
+    if (order !== wanted) throw new Error(`the node said ${order} and not ${wanted}`);
+    return numbers.map(Number);
   }
 }
 

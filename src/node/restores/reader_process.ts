@@ -47,8 +47,8 @@ export class ReaderProcess {
     throw new Error(`the process that reads the backup has failed: ${await this.#ended}`);
   }
 
-  order(order: RestoreOrder): void {
-    this.#line(order);
+  order(order: RestoreOrder, numbers: readonly number[] = []): void {
+    this.#line([order, ...numbers].join(" "));
   }
 
   /** Stops the process. Its directory remains. */

@@ -25,9 +25,9 @@ export interface RestoreTask {
  * The process answers with arrays of RESP:
  *
  *   reading SHARE                            how far the data are, from 0 to 1
- *   names DB (KEY TYPE)…                     keys that match; waits for "next"
+ *   names DB (KEY TYPE)…                     keys that match; waits for "next" with their versions
  *   found INDEX TIME EXPIRED                 that were all; waits for "write"
- *   values DB (KEY EXPIRY PAYLOAD)…          what RESTORE takes; waits for "next"
+ *   values DB (KEY EXPIRY PAYLOAD VERSION)…  what RESTORE takes, and that version; waits for "next"
  *   versions JSON                            the versions of a key, in place of the three above
  *   end                                      that were all
  *   failed REASON

@@ -2,9 +2,11 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { TouchListener } from "./touches.ts";
+import { versionOf } from "./versions.ts";
 
 /** A watched key as it was. `version` 0: the key did not exist, or had expired. */
 export interface WatchedKey {
+  /** Or USERS or SETTINGS of versions.ts. */
   readonly db: number;
   readonly key: Bytes;
   readonly version: number;
@@ -143,7 +145,7 @@ export class Watches {
 
 /** The key as it is now. */
 export function watchedKey(context: DataContext, db: number, key: Bytes): WatchedKey {
-  return { db, key, version: context.findInDatabase(db, key)?.version ?? 0 };
+  return { db, key, version: versionOf(context, db, key) };
 }
 
 /** Whether all watched keys are as they were. */

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { assert } from "../../base/assert.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, TransactionReply } from "../../resp/reply.ts";
@@ -65,7 +66,7 @@ function runWrites(context: DataContext, words: readonly Bytes[]): Reply {
   if (!areUnchanged(context, watched)) return NIL_ARRAY;
   const replies = new WrittenReplies();
   for (const { db, argv } of writes) {
-    const command = resolveScript(argv);
+    const command = argv[0] === SETTINGS_NAME ? CHANGE_SETTINGS : resolveScript(argv);
     assert(!(command instanceof ErrorReply) && command.path === "write", "a command that writes");
     context.db = db;
     replies.run(context, command, argv);
@@ -80,6 +81,8 @@ const EXEC_WRITES: DataCommand = {
   refusedOnReplica: false,
   run: runWrites,
 };
+/** An EXEC that the node itself submits. */
+export const EXEC_STEP: DataCommand = { ...EXEC_WRITES, isStep: true };
 const EXEC_READS: DataCommand = { name: "exec", arity: -2, path: "read", run: () => NIL_ARRAY };
 
 /** The command for the words of an EXEC in the log. */

@@ -21,7 +21,7 @@ const READER = `
     for (const _ of String(text).match(/\\n/g)) {
       if (++lines === 1) send("names", "0", "user:1", "string");
       if (lines === 2) send("found", "7", "1000", "0");
-      if (lines === 3) send("values", "0", "user:1", "0", "x");
+      if (lines === 3) send("values", "0", "user:1", "0", "x", "0");
       if (lines === 4) send("end");
     }
   });`;
@@ -39,7 +39,7 @@ function restorerWith(script: string) {
       services: new OptionalServices(QUIET),
       execute: (commands) =>
         Promise.resolve({
-          replies: commands.map(([name]) => name === "EXISTS" ? 0 : OK),
+          replies: commands.map(([name]) => name === "RESTORE" ? OK : 0),
           position: { index: 1, position: 0 },
         }),
       users: { refusal: () => undefined },

@@ -24,7 +24,7 @@ function writerOn(answers: Readonly<Record<string, readonly Reply[]>>) {
 }
 
 const write = (writer: KeyWriter, keys: readonly string[], access: Access = "all") =>
-  writer.write(["0", ...keys.flatMap((key) => [key, "0", "x"])], false, access, () => true);
+  writer.write(["0", ...keys.flatMap((key) => [key, "0", "x", "0"])], "keep", access, () => true);
 
 test("a key is written once the cluster has a leader again, and existing ones stay", async () => {
   const down = new ErrorReply("CLUSTERDOWN no leader");
@@ -49,7 +49,7 @@ test("a cluster that is out of memory ends the restore", async () => {
 
 test("keys that the user may not write are counted, and never sent", async () => {
   const { writer, seen } = writerOn({ "a:1": [1], "b:1": [1] });
-  const found = await writer.look(NOTHING, ["0", "a:1", "string", "b:1", "hash"], ANN);
+  const { found } = await writer.look(NOTHING, ["0", "a:1", "string", "b:1", "hash"], ANN);
   expect(found).toEqual({
     keys: 2,
     existing: 1,

@@ -1,0 +1,56 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { fingerprint } from "../../storage/metadata/idempotency.ts";
+import type { User } from "../../storage/metadata/users.ts";
+
+/** In place of a database: an EXEC compares the user, or the setting for all nodes, of a name. */
+export const USERS = -1;
+export const SETTINGS = -2;
+/** The version of the state machine from which an EXEC may compare them. */
+export const METADATA_WATCH_SINCE = 6;
+
+/** The version that an EXEC compares. 0: there is no such key, user or stored setting. */
+export function versionOf(context: DataContext, db: number, name: Bytes): number {
+  if (db >= 0) return context.findInDatabase(db, name)?.version ?? 0;
+  const { users, settings } = context;
+  assert(users !== undefined && settings !== undefined, "it runs where the state is changed");
+  return db === USERS ? userVersion(users.find(name)) : settingVersion(settings.find(name));
+}
+
+/** A hash of the user's flags, passwords and rules. Logs contain it, so it must not change. */
+export function userVersion(user: User | undefined): number {
+  if (user === undefined) return 0;
+  const selectors = user.selectors.map((each) => [
+    each.allKeys,
+    each.keys.map(({ pattern, read, write }) => [pattern, read, write]),
+    each.allChannels,
+    each.channels,
+    each.commands,
+    each.databases ?? null,
+  ]);
+  return hashOf(JSON.stringify([user.isOn, user.noPass, user.sanitize, user.passwords, selectors]));
+}
+
+/** A hash of a setting's value. Logs contain it, so it must not change. */
+export function settingVersion(value: Bytes | undefined): number {
+  return value === undefined ? 0 : hashOf(value);
+}
+
+/** A positive integer of 52 bits. */
+function hashOf(text: Bytes): number {
+  return 1 + parseInt(fingerprint(0, [text]).slice(0, 13), 16);
+}
+
+/** Names the read of a key's version. No client can send it. */
+export const VERSION_NAME = "\0version";
+
+/** `VERSION_NAME key` */
+export const READ_VERSION: DataCommand = {
+  name: "watch",
+  arity: 2,
+  path: "read",
+  isStep: true,
+  run: (context, [, key]) => versionOf(context, context.db, key),
+};
