@@ -63,7 +63,7 @@ function Indexes({ address }: { readonly address: SearchAddress }) {
           </table>
         </div>
       )}
-      {chosen !== undefined && chosen.failures > 0 && <Failures index={chosen} db={db} />}
+      {chosen !== undefined && <Failures index={chosen} db={db} />}
       {chosen !== undefined
         ? <Query key={chosen.name} index={chosen} address={address} />
         : indexes.length > 0 && <p>Database {db} has no index named {shown(address.index)}.</p>}
@@ -117,6 +117,7 @@ function IndexRow(
 }
 
 function Failures({ index, db }: { readonly index: Index; readonly db: number }) {
+  if (index.failures === 0 || index.lastFailure === undefined) return null;
   const { key, error } = index.lastFailure;
   return (
     <p class="banner warn failure">

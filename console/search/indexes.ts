@@ -20,7 +20,8 @@ export interface Index {
   /** The scanned part, from 0 to 1. */
   readonly share: number;
   readonly failures: number;
-  readonly lastFailure: { readonly key: Bytes; readonly error: Bytes };
+  /** Undefined without one, or if the user may not read its key. */
+  readonly lastFailure: { readonly key: Bytes; readonly error: Bytes } | undefined;
 }
 
 /** The indexes of a database, by name. */
@@ -52,7 +53,7 @@ function indexOf(name: Bytes, reply: Reply): Index {
     scan: isStopped ? "stopped" : info.get("indexing") === 1 ? "running" : "complete",
     share: Number(info.get("percent_indexed")),
     failures: Number(errors.get("indexing failures")),
-    lastFailure: {
+    lastFailure: errors.get("last indexing error") === "N/A" ? undefined : {
       key: String(errors.get("last indexing error key")),
       error: String(errors.get("last indexing error")),
     },

@@ -111,10 +111,12 @@ describeWith("chromium")("the Search page", () => {
   });
 
   test("names the command that the user may not run", async () => {
-    await run("ACL SETUSER app on >secret ~* +@read -ft.search");
+    await run("ACL SETUSER app on >secret ~book:1* +@read -ft.search");
     const own = String(await run("ACL RESTTOKEN app secret"));
     const page = await open(server.httpPort, "/search", { token: own });
     await page.getByText("Not permitted. This user may not run FT.SEARCH").waitFor();
+    await page.getByText("1 failure").waitFor();
+    expect(await page.getByText("could not be indexed").count()).toBe(0);
     await run("ACL SETUSER app -@search");
     await page.reload();
     await page.getByText("Not permitted. This user may not run FT._LIST").waitFor();
