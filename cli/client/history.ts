@@ -32,7 +32,7 @@ export function appendHistory(path: string, line: string): void {
 
 /** Whether a line may contain a password. Such lines are never stored. */
 export function holdsSecret(line: string): boolean {
-  return /\b(auth2?|requirepass|masterauth|masteruser|setuser|cluster-secret)\b/i.test(line);
+  return /\b(auth2?|requirepass|(master|primary)(auth|user)|setuser|cluster-secret)\b/i.test(line);
 }
 
 function tryWrite(write: () => void): void {

@@ -59,6 +59,8 @@ export interface ClientView {
   user: Bytes;
   noEvict: boolean;
   noTouch: boolean;
+  /** Whether the client sent READONLY. */
+  isReadOnly: boolean;
   /** CLIENT CAPA REDIRECT. */
   acceptsRedirects: boolean;
   /** The level set by CLIENT CONSISTENCY. */

@@ -95,6 +95,8 @@ export class DataContext {
   notifier: Notifier | undefined;
   /** How many key lookups by reads on this node found a key, and how many did not. */
   readonly lookups = { hits: 0, misses: 0 };
+  /** Counts a key that a write did not store, since its expiry had already passed. */
+  countExpired: () => void = () => {};
   /** How many keys were deleted to make space. */
   evictedKeys = 0;
   /** The replies stored by idempotency key. Set in writes only. */

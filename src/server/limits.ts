@@ -57,6 +57,8 @@ export class Limits {
   /** Whether INFO and LATENCY report how long commands take. */
   tracksLatency = true;
   latencyPercentiles: readonly number[] = [];
+  /** The zone that this node reports to clients; "" for none. */
+  availabilityZone: Bytes = "";
   readonly #config: ConfigStore;
   readonly #commandMemoryBytes: number;
 
@@ -106,6 +108,7 @@ export class Limits {
     const percentiles = config.text("latency-tracking-info-percentiles");
     this.latencyPercentiles = percentiles === "" ? [] : percentiles.split(" ").map(Number);
     this.password = config.text("requirepass");
+    this.availabilityZone = config.text("availability-zone");
     this.hz = config.number("hz");
     // Either of them at 0 turns the limit off.
     const isLagLimited = config.number("min-replicas-max-lag") > 0;

@@ -69,6 +69,11 @@ export class ServerNodeView implements NodeView {
     const { server } = options;
     this.largeCommands = new LargeCommandLogs(options.limits, options.clock);
     server.answers.largeCommands = this.largeCommands;
+    server.answers.onScriptCall = (session, argv, durationMs) => {
+      const { limits, slowLog, clock } = options;
+      if (limits.slowLogUs < 0 || durationMs * 1000 < limits.slowLogUs) return;
+      slowLog.add(session, argv, durationMs, clock.wallMs(), limits);
+    };
     this.search = server.longReads;
     this.pubsub = {
       subscription: (client) => server.connections.subscriptionOf(client as Session),

@@ -58,6 +58,7 @@ export class FakeClient implements ClientView {
   user = "default";
   noEvict = false;
   noTouch = false;
+  isReadOnly = false;
   acceptsRedirects = false;
   readonly traffic = new ClientTraffic();
   subscription: Subscription | undefined;

@@ -167,5 +167,5 @@ function redact(argv: readonly Bytes[]): readonly Bytes[] {
   const subcommand = argv[1]?.toLowerCase();
   // In the log, SETUSER has an extra argument after the user's name.
   if (subcommand === "setuser") return redactRange(argv.toSpliced(3, 1), 2);
-  return subcommand === "resttoken" ? redactRange(argv, 2) : argv;
+  return ["getuser", "deluser", "resttoken"].includes(subcommand) ? redactRange(argv, 2) : argv;
 }

@@ -6,7 +6,7 @@ import type { LocalContext } from "../local_context.ts";
 import type { ContainerCommand } from "../command.ts";
 import { REDACTED } from "../redact.ts";
 
-/** CONFIG GET parameter [parameter …] */
+/** CONFIG GET parameter [parameter …]: sorted by name, as in Valkey. */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   const found = new Map<string, readonly [Bytes, Bytes]>();
   for (let i = 2; i < argv.length; i++) {
@@ -15,7 +15,7 @@ function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
       if (!found.has(key)) found.set(key, [name, value]);
     }
   }
-  return new MapReply([...found.values()]);
+  return new MapReply([...found.values()].sort(([a], [b]) => a < b ? -1 : 1));
 }
 
 /** CONFIG SET parameter value [parameter value …] */
@@ -49,7 +49,8 @@ const HELP_LINES = [
   "    Rewrite the configuration file.",
 ];
 
-const SECRET_PARAMETERS = /^(requirepass|masterauth|masteruser)$/i;
+const SECRET_PARAMETERS =
+  /^(requirepass|(master|primary)(auth|user)|tls-(client-)?key-file-pass)$/i;
 
 function redact(argv: readonly Bytes[]): readonly Bytes[] {
   return argv.map((each, i) => SECRET_PARAMETERS.test(argv[i - 1] ?? "") ? REDACTED : each);

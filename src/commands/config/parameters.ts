@@ -15,6 +15,7 @@ import {
   text,
   yesNo,
 } from "./types.ts";
+import { SPARSE_BYTES_DEFAULT } from "../hyperloglogs/value.ts";
 
 const INT_MAX = 2147483647n;
 const INT_MIN = -2147483648n;
@@ -170,6 +171,15 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "64",
     type: memory(0n, LONG_MAX),
   },
+  {
+    name: "hll-sparse-max-bytes",
+    value: `${SPARSE_BYTES_DEFAULT}`,
+    type: memory(0n, LONG_MAX),
+    whyNoEffect: (value, atStart) =>
+      value === atStart && Number(value) !== SPARSE_BYTES_DEFAULT
+        ? "all nodes must use the same value, so set it with CONFIG SET"
+        : undefined,
+  },
   { name: "stream-node-max-bytes", value: "4096", type: memory(0n, LONG_MAX) },
   { name: "stream-node-max-entries", value: "100", type: integer(0n, LONG_MAX) },
 
@@ -199,8 +209,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   { name: "replica-priority", alias: "slave-priority", value: "0", type: integer(0n, INT_MAX) },
   { name: "replica-announced", value: "yes", type: yesNo() },
   { name: "tls-replication", value: "no", type: yesNo() },
-  { name: "masterauth", value: "", type: text() },
-  { name: "masteruser", value: "", type: text() },
+  { name: "masterauth", alias: "primaryauth", value: "", type: text() },
+  { name: "masteruser", alias: "primaryuser", value: "", type: text() },
   { name: "replicaof", alias: "slaveof", value: "", type: text(), immutable: true },
   { name: "dir", value: "", type: text(), immutable: true },
   { name: "dbfilename", value: "dump.rdb", type: dumpName(), immutable: "after start" },
@@ -231,6 +241,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "ip",
     type: choice("ip", "hostname", "unknown-endpoint"),
   },
+  // From Valkey: clients use it to read from a node in their own zone.
+  { name: "availability-zone", value: "", type: zoneName(), isOfNode: true },
   ...ACCEPTED_PARAMETERS,
 ];
 
@@ -246,6 +258,16 @@ function hostName(): ConfigType {
       /^([\w.-]{0,255}|[\da-f.]*(:[\da-f.]*){2,7})$/i.test(text)
         ? { value: text }
         : { error: "argument must be a host name or an IP address, without port or brackets" },
+  };
+}
+
+/** The name is a value of INFO, so it must stay on one line. */
+function zoneName(): ConfigType {
+  return {
+    parse: (text) =>
+      /^[!-~]{0,255}$/.test(text)
+        ? { value: text }
+        : { error: "argument must have at most 255 printable ASCII characters, without spaces" },
   };
 }
 

@@ -45,7 +45,7 @@ export function flagsOf(client: ClientView): string {
     (client.transaction === undefined ? "" : "x") + (client.blocked === undefined ? "" : "b") +
     (client.tracking === undefined ? "" : "t") + (client.tracking?.isBroken ? "R" : "") +
     (client.tracking?.bcast ? "B" : "") + (client.watches?.isDirty ? "d" : "") +
-    (client.noEvict ? "e" : "") +
+    (client.isReadOnly ? "r" : "") + (client.noEvict ? "e" : "") +
     (client.noTouch ? "T" : "");
   return flags || "N";
 }

@@ -78,6 +78,7 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
   if (error !== undefined) return error;
   const { client, node } = context;
   if (version !== undefined) client.protocol = version;
+  const zone = node.configGet("availability-zone")[0][1];
   return new MapReply([
     ["server", "redis"],
     ["version", REDIS_VERSION],
@@ -86,6 +87,7 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
     ["mode", client.isSentinel ? "sentinel" : "standalone"],
     ["role", client.isSentinel || node.role.role === "master" ? "master" : "replica"],
     ["modules", []],
+    ...(zone === "" ? [] : [["availability_zone", zone] as const]),
   ]);
 }
 

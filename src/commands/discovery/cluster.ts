@@ -250,7 +250,15 @@ export const clusterCommands: readonly Command[] = [
     ["getkeysinslot", onKeys("cluster|getkeysinslot", 4, keysInSlot)],
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
-  localCommand("readonly", 1, () => OK, { noHttp: true }),
-  localCommand("readwrite", 1, () => OK, { noHttp: true }),
+  localCommand("readonly", 1, markReadOnly(true), { noHttp: true }),
+  localCommand("readwrite", 1, markReadOnly(false), { noHttp: true }),
   localCommand("asking", 1, () => OK, { noHttp: true }),
 ];
+
+/** READONLY and READWRITE. They change only the flag that CLIENT LIST shows and filters by. */
+function markReadOnly(isReadOnly: boolean): (context: LocalContext) => Reply {
+  return ({ client }) => {
+    client.isReadOnly = isReadOnly;
+    return OK;
+  };
+}

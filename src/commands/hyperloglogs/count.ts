@@ -12,7 +12,14 @@ import {
   writeCommand,
 } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
-import { cardinalityOf, CorruptHyperLogLog, HyperLogLog, isCounted, REGISTERS } from "./value.ts";
+import {
+  cardinalityOf,
+  CorruptHyperLogLog,
+  HyperLogLog,
+  isCounted,
+  REGISTERS,
+  SPARSE_BYTES_DEFAULT,
+} from "./value.ts";
 import { optionName } from "../parse.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 
@@ -29,12 +36,18 @@ const SPARSE = new Status("sparse");
 /** Returns the HyperLogLog at a key; undefined when the key does not exist. */
 function findLog(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | undefined {
   const record = context.find(key);
-  return record && logOf(record);
+  return record && logOf(context, record);
 }
 
-function logOf(record: KeyRecord): HyperLogLog | ErrorReply {
+/** hll-sparse-max-bytes, from the state: the configuration of a start may differ between nodes. */
+function sparseBytesOf({ settings, version }: DataContext): number {
+  const value = version >= 6 ? settings?.find("hll-sparse-max-bytes") : undefined;
+  return value === undefined ? SPARSE_BYTES_DEFAULT : Number(value);
+}
+
+function logOf(context: DataContext, record: KeyRecord): HyperLogLog | ErrorReply {
   if (record.type !== "string") return WRONG_TYPE;
-  return HyperLogLog.from(record.value) ?? NOT_HYPERLOGLOG;
+  return HyperLogLog.from(record.value, sparseBytesOf(context)) ?? NOT_HYPERLOGLOG;
 }
 
 function store(context: DataContext, key: Bytes, log: HyperLogLog): void {
@@ -47,7 +60,7 @@ function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (pfaddNoop(context, argv) !== undefined) return 0;
   const found = findLog(context, argv[1]);
   if (found instanceof ErrorReply) return found;
-  const log = found ?? HyperLogLog.empty();
+  const log = found ?? HyperLogLog.empty(sparseBytesOf(context));
   let changed = found === undefined;
   for (let index = 2; index < argv.length; index++) {
     if (log.add(argv[index])) changed = true;
@@ -82,7 +95,7 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
     if (record === undefined) return 0;
     context.ops.work?.spend(REGISTERS / 8);
     if (record.value !== "" && record.value === counted.value) return counted.cardinality;
-    const log = logOf(record);
+    const log = logOf(context, record);
     if (log instanceof ErrorReply) return log;
     const cardinality = log.cardinality();
     if (record.long === undefined) Object.assign(counted, { value: record.value, cardinality });
@@ -98,7 +111,7 @@ function pfmerge(context: DataContext, argv: readonly Bytes[]): Reply {
   if (union instanceof ErrorReply) return union;
   const found = findLog(context, argv[1]);
   if (found instanceof ErrorReply) return found;
-  const log = found ?? HyperLogLog.empty();
+  const log = found ?? HyperLogLog.empty(sparseBytesOf(context));
   if (union.anyDense) log.makeDense();
   log.raiseAll(union.registers);
   store(context, argv[1], log);

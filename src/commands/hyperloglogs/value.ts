@@ -12,8 +12,10 @@ const HEADER_BYTES = 16;
 const DENSE = 0;
 const SPARSE = 1;
 const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8;
-/** A sparse value that would grow beyond this becomes dense (hll-sparse-max-bytes). */
-const SPARSE_BYTES_MAX = 3000;
+/** The default of hll-sparse-max-bytes. */
+export const SPARSE_BYTES_DEFAULT = 3000;
+/** A sparse value has at most one byte for each register. */
+const SPARSE_BYTES_MAX = HEADER_BYTES + REGISTERS;
 /** The highest register value, and its longest run, in a sparse value. */
 const SPARSE_COUNT_MAX = 32;
 const SPARSE_RUN_MAX = 4;
@@ -102,21 +104,24 @@ interface Run {
 export class HyperLogLog {
   #bytes: Uint8Array;
   #length: number;
+  /** A sparse value that would grow beyond this becomes dense. */
+  readonly #sparseBytes: number;
 
-  private constructor(value: Bytes) {
+  private constructor(value: Bytes, sparseBytes: number) {
+    this.#sparseBytes = Math.min(sparseBytes, SPARSE_BYTES_MAX);
     this.#length = value.length;
-    this.#bytes = new Uint8Array(Math.max(value.length, SPARSE_BYTES_MAX));
+    this.#bytes = new Uint8Array(Math.max(value.length, this.#sparseBytes));
     writeBytes(asBuffer(this.#bytes), value, 0);
   }
 
   /** Returns an empty HyperLogLog. */
-  static empty(): HyperLogLog {
-    return new HyperLogLog(MAGIC + "\x01" + "\0".repeat(10) + "\x80" + "\x7f\xff");
+  static empty(sparseBytes = SPARSE_BYTES_DEFAULT): HyperLogLog {
+    return new HyperLogLog(MAGIC + "\x01" + "\0".repeat(10) + "\x80" + "\x7f\xff", sparseBytes);
   }
 
   /** Reads a string value; undefined when it is not a HyperLogLog. */
-  static from(value: Bytes): HyperLogLog | undefined {
-    return isHyperLogLog(value) ? new HyperLogLog(value) : undefined;
+  static from(value: Bytes, sparseBytes = SPARSE_BYTES_DEFAULT): HyperLogLog | undefined {
+    return isHyperLogLog(value) ? new HyperLogLog(value, sparseBytes) : undefined;
   }
 
   /** Returns the value as a string. */
@@ -267,7 +272,7 @@ export class HyperLogLog {
       ...encodeRun(run.count, start + run.length - index - 1),
     ];
     const growth = runs.length - run.bytes;
-    if (growth > 0 && this.#length + growth > SPARSE_BYTES_MAX) {
+    if (growth > 0 && this.#length + growth > this.#sparseBytes) {
       return this.#raiseAsDense(index, count);
     }
     this.#bytes.copyWithin(at + runs.length, at + run.bytes, this.#length);

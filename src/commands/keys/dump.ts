@@ -95,6 +95,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   context.ops.del(context.db, key);
   if (context.isPast(expireAtMs)) {
     if (existed) context.notify("generic", "del", key);
+    context.countExpired();
     return OK;
   }
   store(context, key, value);

@@ -6,9 +6,12 @@ import { Libraries } from "./library.ts";
 import { LuaEngine } from "../../scripting/lua_engine.ts";
 import { ScriptsTable } from "../../storage/metadata/scripts.ts";
 import type { Command, RunnableCommand } from "../command.ts";
+import type { ClientView } from "../client_view.ts";
 
 /** Receives the commands that scripts call for clients of this node. */
 export interface CallObserver {
+  /** The client whose command is running. */
+  caller: ClientView | undefined;
   /** Called before a command runs. */
   begins(command: RunnableCommand): void;
   /** Called after a command ran. `db` is the script's selected database at that time. */

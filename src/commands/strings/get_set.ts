@@ -120,8 +120,9 @@ export function setUntil(
   value: Bytes,
   expireAtMs: number,
 ): void {
-  if (context.isPast(expireAtMs)) context.ops.del(context.db, key);
-  else overwrite(context, key, value, expireAtMs);
+  if (!context.isPast(expireAtMs)) return overwrite(context, key, value, expireAtMs);
+  context.ops.del(context.db, key);
+  context.countExpired();
 }
 
 /** Sets a value, and sends the events of an overwritten key. */

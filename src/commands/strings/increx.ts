@@ -233,6 +233,7 @@ function store(
   const isTimed = expireAtMs !== undefined && (!isForNone || before === NO_EXPIRY);
   if (isTimed && context.isPast(expireAtMs)) {
     if (context.ops.del(context.db, key)) context.notify("generic", "del", key);
+    context.countExpired();
     return;
   }
   const after = isTimed ? expireAtMs : persists ? NO_EXPIRY : before;

@@ -24,6 +24,16 @@ export class ClientPause {
     return this.#held.size;
   }
 
+  /** Which commands are held back. */
+  get mode(): "none" | "write" | "all" {
+    return this.#mode;
+  }
+
+  /** The time until the pause ends; 0 without a pause. */
+  leftMs(nowMs: number): number {
+    return Math.max(0, this.#untilMs - nowMs);
+  }
+
   /** Never shortens or weakens a pause in progress; "none" ends it. */
   set(untilMs: number, mode: "none" | "write" | "all"): void {
     this.#untilMs = mode === "none" ? 0 : Math.max(this.#untilMs, untilMs);

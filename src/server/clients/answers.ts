@@ -43,6 +43,10 @@ export class Answers {
   nowMs: number;
   /** Called with each command that ran. */
   onCommand: CommandListener | undefined;
+  /** Called with each command that a client's script called. */
+  onScriptCall:
+    | ((session: Session, argv: readonly Bytes[], durationMs: number) => void)
+    | undefined;
   /** Receives each command that ran, for COMMANDLOG. */
   largeCommands: { ran(session: Session, argv: readonly Bytes[], reply: Reply): void } | undefined;
   /** Called with the duration of each expiry pass. */
@@ -150,6 +154,19 @@ export class Answers {
     return nowMs;
   }
 
+  /** Notes that a script of a session called a command. */
+  calledByScript(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    durationMs: number,
+    reply: Reply,
+  ): void {
+    this.metrics.countCall(command, durationMs, reply);
+    session.traffic.commands++;
+    this.onScriptCall?.(session, argv, durationMs);
+  }
+
   #report(
     session: Session,
     command: RunnableCommand,
@@ -184,6 +201,11 @@ export class Answers {
     for (let i = 0; i < waiting.length; i++) session.deliver(waiting[i]);
     this.touch(session);
     if (command.isStep) return true;
+    // The user lost a permission while the command waited, so it did not run.
+    if (command.waiting !== undefined && isDenial(reply)) {
+      this.metrics.countRejected(command, reply);
+      return true;
+    }
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
     this.#report(session, command, withoutUser(pending.argv), durationMs, reply);
@@ -229,6 +251,10 @@ export class Answers {
 /** Delivers a reply after those of the commands in progress. */
 function deliver(session: Session, reply: Reply): void {
   if (!session.answerLater(reply)) session.deliver(reply);
+}
+
+function isDenial(reply: Reply): reply is ErrorReply {
+  return reply instanceof ErrorReply && reply.text.startsWith("NOPERM ");
 }
 
 function isStep(command: RunnableCommand): boolean {

@@ -36,6 +36,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   restriction: User | undefined;
   noEvict = false;
   noTouch = false;
+  isReadOnly = false;
   acceptsRedirects = false;
   readonly traffic = new ClientTraffic();
   /** See DataContext. */
@@ -148,6 +149,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.restriction = this.#restriction?.();
     this.noEvict = false;
     this.noTouch = false;
+    this.isReadOnly = false;
     this.replyMode = "on";
     this.consistency = this.#readLevel;
   }

@@ -112,6 +112,7 @@ function serverSection(sources: InfoSources): Lines {
     ["data_directory", config.dataDirectory],
     ["listener0", `name=tcp,bind=${config.host},port=${respPort}`],
     ["config_file", utf8Encode(config.configFile ?? "")],
+    ["availability_zone", limits.availabilityZone],
     ...noEffectLines(sources),
   ];
 }
@@ -128,7 +129,8 @@ function noEffectLines({ withoutEffect }: InfoSources): Lines {
 }
 
 function clientsSection({ server, limits }: InfoSources): Lines {
-  let blocked = server.connections.pause.heldCount;
+  const { pause } = server.connections;
+  let blocked = pause.heldCount;
   let subscribed = 0;
   let watching = 0;
   let active = 0;
@@ -158,6 +160,9 @@ function clientsSection({ server, limits }: InfoSources): Lines {
     ["total_watched_keys", watched.size],
     ["total_blocking_keys", blocking.all],
     ["total_blocking_keys_on_nokey", blocking.orNone],
+    ["paused_reason", pause.mode === "none" ? "none" : "client_pause"],
+    ["paused_actions", pause.mode],
+    ["paused_timeout_milliseconds", Math.ceil(pause.leftMs(server.monotonicMs()))],
   ];
 }
 
@@ -250,6 +255,8 @@ function statsSection({ server, slowLog }: InfoSources): Lines {
     ["sync_partial_ok", syncs.partial],
     ["sync_partial_err", syncs.refused],
     ["expired_subkeys", keyMetrics.expiredFields],
+    // Valkey's name.
+    ["expired_fields", keyMetrics.expiredFields],
     ["expired_keys", keyMetrics.expiredKeys],
     // No read deletes an expired key.
     ["expired_subkeys_active", keyMetrics.expiredFields],
@@ -375,7 +382,7 @@ function threadsSection({ server: { sessions, metrics } }: InfoSources): Lines {
   return [["io_thread_0", `clients=${sessions.size},reads=${socketReads},writes=${socketWrites}`]];
 }
 
-function cpuSection(): Lines {
+function cpuSection({ server }: InfoSources): Lines {
   const { user, system } = process.cpuUsage();
   // Bun and Deno do not report it for one thread, but the main one does nearly all.
   const main = (process as { threadCpuUsage?: typeof process.cpuUsage }).threadCpuUsage?.() ??
@@ -387,6 +394,7 @@ function cpuSection(): Lines {
     ["used_cpu_user_children", "0.000000"],
     ["used_cpu_sys_main_thread", (main.system / 1e6).toFixed(6)],
     ["used_cpu_user_main_thread", (main.user / 1e6).toFixed(6)],
+    ["used_active_time_main_thread", (server.metrics.turnsMs / 1000).toFixed(6)],
   ];
 }
 

@@ -9,9 +9,12 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Answers } from "../clients/answers.ts";
 import { SampleTimer } from "../metrics/call_timer.ts";
 import type { Monitors } from "./monitors.ts";
+import type { ClientView } from "../../commands/client_view.ts";
+import type { Session } from "../clients/session.ts";
 
 /** Counts the commands that scripts call for this node's clients, and reports them to monitors. */
 export class ObservedCalls implements CallOutlet {
+  caller: ClientView | undefined;
   readonly #answers: Answers;
   readonly #monitors: Monitors;
   readonly #timer: SampleTimer;
@@ -38,7 +41,7 @@ export class ObservedCalls implements CallOutlet {
     reply: Reply,
   ): void {
     this.#monitors.feedCalled(command, argv, db);
-    this.#answers.metrics.countCall(command, durationMs, reply);
+    this.#answers.calledByScript(this.caller as Session, command, argv, durationMs, reply);
   }
 
   refused(command: Command | undefined, reply: ErrorReply): void {
@@ -56,6 +59,7 @@ const HELD_MAX = 10_000;
  * put off runs again in the log.
  */
 export class HeldCalls implements CallObserver {
+  caller: ClientView | undefined;
   readonly #scripting: ScriptSurroundings;
   readonly #timer: SampleTimer;
   #held: ((outlet: CallOutlet) => void)[] = [];
@@ -89,7 +93,10 @@ export class HeldCalls implements CallObserver {
   release(): void {
     if (this.#held.length === 0) return;
     const { calls } = this.#scripting.outlets;
-    if (calls !== undefined) this.#held.forEach((report) => report(calls));
+    if (calls !== undefined) {
+      calls.caller = this.caller;
+      this.#held.forEach((report) => report(calls));
+    }
     this.#held = [];
   }
 

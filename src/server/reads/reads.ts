@@ -347,6 +347,7 @@ export class Reads {
     const context = this.#context;
     const { unread, readWaiting, undo } = this.#options;
     context.replyBytesLeft = unread.freeBytes;
+    this.#calls.caller = pending.session;
     const memory = context.ops.work?.memory;
     const memoryBytes = this.#options.memoryBytes();
     memory?.begin(memoryBytes, false);

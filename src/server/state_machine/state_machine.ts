@@ -104,6 +104,7 @@ export class StateMachine implements Applying {
     this.#metadata = metadata;
     this.#pieces = new Pieces(metadata.pieces);
     this.#context = new DataContext(ops, new Prng(0), metadata);
+    this.#context.countExpired = () => this.expiredKeys++;
     this.#local = local;
     this.#context.onFlush = () => local.notifications.flushed();
     this.#prefetcher = new KeyPrefetcher(ops);
@@ -341,6 +342,7 @@ export class StateMachine implements Applying {
       context.deepestFirst = pending.session.deepestFirst;
       context.isLocal = command.path === "read";
       context.callObserver = calls;
+      if (calls !== undefined) calls.caller = pending.session;
       // Other nodes leave out reads, so these must not use the random numbers of the entry.
       context.prng = context.isLocal ? context.readPrng : this.#prng;
       if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;

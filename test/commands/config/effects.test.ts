@@ -21,6 +21,7 @@ const READERS = [
   ),
   ...sourcesOf("cli/serve/serve.ts"),
   ...sourcesOf("src/commands/discovery/cluster.ts"),
+  ...sourcesOf("src/commands/hyperloglogs/count.ts"),
 ].join("\n");
 /** INFO shows its value to dashboards. */
 const ONLY_SHOWN = ["hz"];
@@ -72,7 +73,7 @@ test.each([
   ["auto-aof-rewrite-min-size", "67108864", false],
   ["stop-writes-on-bgsave-error", "no", false],
   ["lua-time-limit", "1", true],
-  ["hll-sparse-max-bytes", "10", true],
+  ["hll-sparse-max-bytes", "10", false],
   ["protected-mode", "no", true],
   ["min-replicas-max-lag", "0", false],
   ["min-replicas-max-lag", "2", true],
