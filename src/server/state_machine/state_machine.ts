@@ -338,11 +338,11 @@ export class StateMachine implements Applying {
       this.#local.ownMessages?.begin(pending.session);
       context.db = applied.db;
       const command = pending.command;
+      if (calls !== undefined) calls.caller = pending.session;
       timer.before(command);
       context.deepestFirst = pending.session.deepestFirst;
       context.isLocal = command.path === "read";
       context.callObserver = calls;
-      if (calls !== undefined) calls.caller = pending.session;
       // Other nodes leave out reads, so these must not use the random numbers of the entry.
       context.prng = context.isLocal ? context.readPrng : this.#prng;
       if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;
