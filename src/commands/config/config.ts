@@ -6,7 +6,7 @@ import type { LocalContext } from "../local_context.ts";
 import type { ContainerCommand } from "../command.ts";
 import { REDACTED } from "../redact.ts";
 
-/** CONFIG GET parameter [parameter …]: sorted by name, as in Valkey. */
+/** CONFIG GET parameter [parameter …] */
 function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
   const found = new Map<string, readonly [Bytes, Bytes]>();
   for (let i = 2; i < argv.length; i++) {
@@ -15,7 +15,7 @@ function get({ node }: LocalContext, argv: readonly Bytes[]): Reply {
       if (!found.has(key)) found.set(key, [name, value]);
     }
   }
-  return new MapReply([...found.values()].sort(([a], [b]) => a < b ? -1 : 1));
+  return new MapReply([...found.values()]);
 }
 
 /** CONFIG SET parameter value [parameter value …] */

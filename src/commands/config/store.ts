@@ -52,8 +52,8 @@ export class ConfigStore {
   }
 
   /**
-   * Returns the names and values of the parameters that match a glob pattern in any case. A name
-   * without glob characters is returned as given.
+   * Returns the names and values of the parameters that match a glob pattern in any case, sorted
+   * by name. A name without glob characters is returned as given.
    */
   get(pattern: Bytes): readonly (readonly [Bytes, Bytes])[] {
     const lower = pattern.toLowerCase();
@@ -65,7 +65,7 @@ export class ConfigStore {
     for (const [name, parameter] of this.#byName) {
       if (globMatches(lower, name)) found.push([name, this.#valueOf(parameter)]);
     }
-    return found;
+    return found.sort(([a], [b]) => a < b ? -1 : 1);
   }
 
   /** Sets parameters, all or none; Redis's error when one is unknown, immutable or invalid. */

@@ -60,7 +60,7 @@ test("Valkey's names of parameters work, and the slow log hides secrets", async 
   await client.command("CONFIG", "SET", "tls-key-file-pass", "secret");
   await client.command("ACL", "GETUSER", "secret-user");
   await client.command("ACL", "DELUSER", "secret-user");
-  expect(await client.command("CONFIG", "GET", "masteruser", "masterauth"))
+  expect(await client.command("CONFIG", "GET", "master*"))
     .toEqual(["masterauth", "secret", "masteruser", "secret-user"]);
   const log = JSON.stringify(await client.command("SLOWLOG", "GET", "-1"));
   expect(log).toContain("primaryauth");
