@@ -64,7 +64,7 @@ function textOf({ cluster, chain, ranges, storedBytes, snapshots }: ListedChain)
   return [
     `cluster ${cluster}: ${sizeText(storedBytes)} stored in chain ${chain}`,
     ...ranges.map(({ from, to }) =>
-      `restore points from ${timeText(from.time)} (index ${from.index}) ` +
+      `any moment from ${timeText(from.time)} (index ${from.index}) ` +
       `to ${timeText(to.time)} (index ${to.index})`
     ),
     "",

@@ -1,6 +1,7 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { convertState } from "../../src/storage/conversion/convert.ts";
+import { SLOT_STRIDE } from "../../src/storage/flush/schema.ts";
 import { type Argv, Generator, GROUPS } from "../compat/generator.ts";
 import { MAKERS } from "../compat/makers.ts";
 import { crashImage } from "../storage/crash_image.ts";
@@ -19,11 +20,15 @@ const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 1000);
 
 let released: Promise<Code> | undefined;
 
-/** What maxmemory counts, and the next insertion numbers. Groups of streams are numbered freely. */
+/**
+ * What maxmemory counts, and the next insertion numbers. Each node numbers its slots and the groups
+ * of streams freely.
+ */
 const SIZES = `
-  SELECT id, key, json_remove(details, iif(type = 'stream', '$.last_place', '$.none')), due_at_ms
-  FROM keys WHERE slot IN (SELECT slot FROM database)
-  UNION ALL SELECT db, keys, data_bytes, last_id FROM database`;
+  SELECT d.db || ':' || (k.id % ${SLOT_STRIDE}), key,
+    json_remove(details, iif(type = 'stream', '$.last_place', '$.none')), due_at_ms
+  FROM keys AS k JOIN database AS d USING (slot)
+  UNION ALL SELECT db, keys, data_bytes, last_id FROM database ORDER BY 1`;
 
 /** Applies the same commands with the release and with this tree, which also converts its files. */
 class Comparison {

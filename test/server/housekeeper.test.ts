@@ -25,7 +25,7 @@ test("memory is given back once nobody has used keys for some time, and after a 
   };
   const log = { endBytes: 0, rest: () => {} };
   const housekeeper = new Housekeeper({
-    storage: { ops, log, metadata: { search: new SearchCatalog(ops) } },
+    storage: { ops, log, metadata: { search: new SearchCatalog() } },
     clock: { ...SYSTEM_CLOCK, after },
     purger: { run: () => Promise.resolve(), isTidy: true },
     users: { diskState: () => "ample" },

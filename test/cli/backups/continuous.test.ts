@@ -71,7 +71,7 @@ test("a cluster is backed up all the time, and restored to any moment", async ()
   const [archive] = JSON.parse(listed.stdout);
   expect(archive.to.index).toBeGreaterThan(indexes[3][0]);
   expect((await runBalsa(["backups", place, ...secret])).stdout).toContain(
-    "restore points from 20",
+    "any moment from 20",
   );
 
   const restored = async (name: string, at: string) => {

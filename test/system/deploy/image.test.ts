@@ -117,7 +117,8 @@ describe("command lines", () => {
   });
 
   test("a Unix socket alone, and --daemonize", async () => {
-    const { exec, cli } = await container();
+    // With `bun test --no-orphans`, Bun would end the daemon together with its parent.
+    const { exec, cli } = await container(undefined, { BUN_FEATURE_FLAG_NO_ORPHANS: "0" });
     const path = join(scratchDirectory(), "redis.sock");
     const socket = ["--port", "0", "--unixsocket", path, "--unixsocketperm", "770"];
     const { status, stdout } = exec(["redis-server", ...socket, "--daemonize", "yes"]);

@@ -95,6 +95,7 @@ const EXPIRING_FIELDS = rows(`
 
 /** Only their size is measured: these servers have no modules, or no such state of a stream. */
 const SIZE_ONLY = rows(`
+  VADD vectors VALUES 2 1 2 a; VSETATTR vectors a {}; VREM vectors a
   JSON.SET json $.n 2; JSON.MSET json $.n 3; JSON.MERGE json $.o {"b":2}; JSON.ARRAPPEND json $.a 1
   JSON.ARRINSERT json $.a 0 1; JSON.ARRPOP json $.a; JSON.ARRTRIM json $.a 1 -1
   JSON.NUMINCRBY json $.n 1; JSON.NUMMULTBY json $.n 2; JSON.STRAPPEND json $.s "x"
@@ -106,7 +107,8 @@ const SIZE_ONLY = rows(`
 `);
 
 /** They change no key, run other commands, or carry the whole value themselves. */
-const NOT_MEASURED = /^(acl\|.*|script\|.*|function\|.*|evalsha|fcall|restore|restore-asking)$/;
+const NOT_MEASURED =
+  /^(ft\..*|search\..*|acl\|.*|script\|.*|function\|.*|evalsha|fcall|restore|restore-asking)$/;
 
 test("the tables have every write command", () => {
   const names = [...commands.values()]
