@@ -3,6 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, until } from "../harness.ts";
+import { RespError } from "../resp_client.ts";
 import { MIB, smallDisk, testWithMount as test, unmountAll } from "./small_disk.ts";
 
 afterAll(() => {
@@ -43,7 +44,14 @@ test("RAFT.SNAPSHOT needs no space for a copy of the data", async () => {
   const disk = smallDisk();
   const cluster = await TestCluster.start({ nodes: 1, data: [join(disk, "data")] });
   const [node] = cluster.nodes;
-  for (let i = 0; i < 80; i++) orThrow(await node.command("SET", `key:${i}`, "x".repeat(MIB / 2)));
+  for (let i = 0; i < 80; i++) {
+    // Until the log is compacted, it holds the values too, and the disk may be full for a moment.
+    await until(async () => {
+      const reply = await node.command("SET", `key:${i}`, "x".repeat(MIB / 2));
+      const isFull = reply instanceof RespError && reply.text.startsWith("MISCONF");
+      return !isFull && orThrow(reply) === "OK";
+    }, "space for the next value");
+  }
   expect(await node.command("RAFT.SNAPSHOT")).toBeGreaterThan(80);
   expect(await node.command("DBSIZE")).toBe(80);
   await cluster.kill();
