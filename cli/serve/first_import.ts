@@ -32,7 +32,7 @@ export async function importAtFirstStart(config: ServeConfig, files: RedisFiles)
     await (source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver));
     if (!run.isComplete) {
       throw new Error(
-        `cannot import all Redis data in ${volume}, and has changed nothing. To choose the file ` +
+        `cannot import all Redis data in ${volume}. Nothing was changed. To choose the file ` +
           `or accept the loss, run: balsa import FILE --data ${dataDirectory}`,
       );
     }

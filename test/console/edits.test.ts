@@ -432,7 +432,7 @@ describeWith("chromium")("edits in the console", () => {
     expect(await run("ACL GETUSER intern")).toBeNull();
   });
 
-  test("a user with one database works in it, and is told of the others", async () => {
+  test("a user with one database works in it, and is denied the others", async () => {
     await run("ACL SETUSER shop on >secret db=3 ~* +@all -@dangerous");
     const token = String(await run("ACL RESTTOKEN shop secret"));
     await run("SET cart old");
