@@ -8,7 +8,7 @@ import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import { keySlot, SLOTS } from "../key_slot.ts";
-import { asksForKind, type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
+import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const SELF_MANAGED = err("the cluster manages its slots and members itself: see RAFT.NODE");
 const NO_CLUSTER = err("This instance has cluster support disabled");
@@ -115,7 +115,6 @@ function ifEnabled(run: LocalRun): LocalRun {
 }
 
 function info(context: LocalContext): Reply {
-  if (asksForKind(context)) return NO_CLUSTER;
   const { term, members } = context.node.cluster.status();
   const assigned = shard(context)[0]?.member.isLeader ? SLOTS : 0;
   return [

@@ -96,15 +96,6 @@ export function splitAddress(address: string): { host: string; port: number } {
   return { host, port: Number(address.slice(at + 1)) || 0 };
 }
 
-/**
- * Whether the client asks only to learn what kind of server this is. RedisInsight takes one that
- * knows SENTINEL MASTERS for a Sentinel without data, and one with a CLUSTER INFO for a cluster
- * whose nodes it must reach at their own addresses.
- */
-export function asksForKind({ client }: LocalContext): boolean {
-  return !client.isSentinel && client.name.startsWith("redisinsight-");
-}
-
 /** The ID of a member, by default this node, as Sentinel and Cluster clients see it. */
 export function idOf({ clusterId, nodeId }: ClusterStatus, memberId: number = nodeId): string {
   return clusterId.slice(0, CLUSTER_DIGITS).padEnd(CLUSTER_DIGITS, "0") +

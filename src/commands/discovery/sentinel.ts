@@ -5,11 +5,10 @@ import { localContainer, type LocalRun } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { asksForKind, type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
+import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
 const NO_GOOD_REPLICA = new ErrorReply("NOGOODSLAVE No suitable replica to promote");
-const NO_SENTINEL = err("this server is no Sentinel, for a client with this name");
 const SELF_MANAGED = err("the cluster manages its members itself: see RAFT.NODE and --join");
 const HEALTHY_REPLICA_MS = 1000;
 
@@ -164,7 +163,6 @@ function majorityOf(endpoints: readonly Endpoint[]): number {
 }
 
 function masters(context: LocalContext): Reply {
-  if (asksForKind(context)) return NO_SENTINEL;
   return context.node.sentinel.names().map((name) => masterReply(name, context));
 }
 

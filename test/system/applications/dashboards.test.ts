@@ -109,12 +109,15 @@ test("CLIENT LIST tells the memory of a connection and of its transaction", asyn
   expect(await fieldOf("tot-mem")).toBeGreaterThan(idle + 5000);
 });
 
-test("RedisInsight takes a node for a server with data, not for a Sentinel", async () => {
+test("a user without SENTINEL and CLUSTER sees a standalone server", async () => {
   const asked = [["SENTINEL", "MASTERS"], ["CLUSTER", "INFO"]];
   const client = await RespClient.open(balsa.port);
   for (const words of asked) expect(await client.command(...words)).not.toBeInstanceOf(RespError);
-  await client.command("CLIENT", "SETNAME", "redisinsight-common-0a1b2c3d");
+  const rules = ["on", ">secret", "~*", "&*", "+@all", "-sentinel", "-cluster"];
+  expect(await client.command("ACL", "SETUSER", "insight", ...rules)).toBe("OK");
+  expect(await client.command("AUTH", "insight", "secret")).toBe("OK");
   for (const words of asked) expect(await client.command(...words)).toBeInstanceOf(RespError);
+  expect(await client.command("SET", "seen", "1")).toBe("OK");
 });
 
 test(
