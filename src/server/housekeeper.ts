@@ -12,8 +12,6 @@ const FLUSH_BUDGET_MS = 2;
 const BACKLOG_BUDGET_MS = 5;
 const PURGE_CHECK_MS = 100;
 const ECONOMY_CHECK_MS = 1000;
-/** When the log grows by less than this in QUIET_MS, its recent entries give their memory back. */
-const QUIET_BYTES = 256 * 1024;
 const QUIET_MS = 5000;
 /**
  * A period in which keys are used fewer than USES times is quiet. After GIVE_BACK_AFTER such
@@ -47,8 +45,8 @@ export class Housekeeper {
   #isLocked = false;
   #purgeCheckedMs = 0;
   #economyCheckedMs = 0;
-  /** The time of the last look at what is used, where the log ended, and the uses of keys. */
-  #look = { ms: 0, bytes: 0, uses: 0 };
+  /** The time of the last check for idleness, and the uses of keys until then. */
+  #look = { ms: 0, uses: 0 };
   /** The number of quiet periods in turn. A node that has just started has garbage. */
   #quietPeriods = GIVE_BACK_AFTER - 1;
 
@@ -83,9 +81,8 @@ export class Housekeeper {
   #releaseWhenIdle(ms: number): void {
     const last = this.#look;
     if (ms - last.ms < QUIET_MS) return;
-    const { log, ops } = this.#options.storage;
-    this.#look = { ms, bytes: log.endBytes, uses: ops.memory.lookups + ops.changeCount };
-    if (this.#look.bytes - last.bytes < QUIET_BYTES) log.rest();
+    const { ops } = this.#options.storage;
+    this.#look = { ms, uses: ops.memory.lookups + ops.changeCount };
     this.#quietPeriods = this.#look.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
     if (this.#quietPeriods !== GIVE_BACK_AFTER) return;
     ops.shrinkMemory();

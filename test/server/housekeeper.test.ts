@@ -23,7 +23,7 @@ test("memory is given back once nobody has used keys for some time, and after a 
     timers.push(run);
     return { cancel: () => {} };
   };
-  const log = { endBytes: 0, rest: () => {} };
+  const log = { endBytes: 0 };
   const housekeeper = new Housekeeper({
     storage: { ops, log, metadata: { search: new SearchCatalog() } },
     clock: { ...SYSTEM_CLOCK, after },

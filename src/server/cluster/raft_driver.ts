@@ -165,7 +165,9 @@ export class RaftDriver {
     if (ready.committed.length > 0) {
       crashPoint("apply_before");
       this.#events.committed(ready.committed);
-      this.raft.applied(ready.committed[ready.committed.length - 1].index);
+      const { index } = ready.committed[ready.committed.length - 1];
+      this.raft.applied(index);
+      this.#log.applied(index);
       crashPoint("apply_after");
     }
     for (const { id, index } of ready.readStates) this.#events.readable(id, index);

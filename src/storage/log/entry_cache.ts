@@ -48,9 +48,10 @@ export class EntryCache {
     this.trim(this.#bytesMax);
   }
 
-  /** Removes the oldest entries that exceed `bytesMax`, but not the newest entry. */
-  trim(bytesMax: number): void {
-    while (this.#bytes > bytesMax && this.#head < this.#entries.length - 1) this.#evict();
+  /** Removes the oldest entries that exceed `bytesMax`, up to `lastIndex`. The newest one stays. */
+  trim(bytesMax: number, lastIndex = Infinity): void {
+    const end = Math.min(this.#entries.length - 1, this.#head + lastIndex + 1 - this.firstIndex);
+    while (this.#bytes > bytesMax && this.#head < end) this.#evict();
     this.#shift();
   }
 

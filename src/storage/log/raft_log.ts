@@ -29,8 +29,11 @@ const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024;
 /** The end of the log that is verified when it is opened, as a crash could have damaged it. */
 const OPEN_VERIFY_BYTES = 4 * 1024 * 1024;
 const OPEN_VERIFY_ROWS = 1024;
-/** The recent entries that an idle node keeps in memory, in bytes. */
-const IDLE_CACHE_BYTES = 256 * 1024;
+/**
+ * The applied entries that stay in memory, in bytes. With more, each entry would live long enough
+ * to become garbage of the old generation, which only a full collection frees.
+ */
+const APPLIED_CACHE_BYTES = 256 * 1024;
 /** The memory for the rows that the loop itself writes. Only the used pages take memory. */
 const OWN_ROWS_BYTES = 1.25 * 1024 * 1024;
 
@@ -170,9 +173,8 @@ export class RaftLog implements LogStore {
     return this.#endBytes;
   }
 
-  /** Keeps only the last few entries in memory. Call it when nothing was appended for a while. */
-  rest(): void {
-    this.#cache.trim(IDLE_CACHE_BYTES);
+  applied(index: number): void {
+    this.#cache.trim(APPLIED_CACHE_BYTES, index);
   }
 
   /** The bytes of memory that recent entries take. */

@@ -120,6 +120,8 @@ export interface LogStore extends LogReader {
   poll(): void;
   /** Called when `poll` has something to do. */
   onWritten: () => void;
+  /** The entries up to `index` are applied, so only the last few need to stay in memory. */
+  applied(index: number): void;
   /** Removes entries up to `meta.index`, which a durable state or snapshot contains. */
   compact(meta: SnapshotMeta): void;
   /** Replaces the whole log with the position of an installed snapshot. */

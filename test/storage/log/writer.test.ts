@@ -142,7 +142,7 @@ describe("a log whose appends a worker writes", () => {
       next += 3;
     }
     expect(bytesIn(directory.path)).toBeLessThan(12_000_000);
-    log.rest();
+    log.applied(next - 1);
     expect(stored(log)).toEqual(entriesOf(next - 2, next - 1, 1, 300_000).map(plain));
     await log.stopWriter();
     log.close();
