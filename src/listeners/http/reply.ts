@@ -33,8 +33,7 @@ export function replyJson(reply: Reply, base64: boolean): string {
 
 /** Returns the UTF-8 bytes of `replyJson`. */
 export function replyBytes(reply: Reply, base64: boolean): Bytes {
-  const isSimple = typeof reply === "string" && !base64 && isPlain(reply);
-  return isSimple ? `{"result":"${reply}"}` : utf8Encode(replyJson(reply, base64));
+  return utf8Encode(replyJson(reply, base64));
 }
 
 /** Returns the body of an error response. `members`: additional members for programs. */
@@ -90,15 +89,7 @@ function integerJson(value: number | bigint, base64: boolean): string {
 /** Returns a string in quotes. */
 export function textJson(bytes: Bytes, base64: boolean): string {
   if (base64) return `"${btoa(bytes)}"`;
-  return isPlain(bytes) ? `"${bytes}"` : JSON.stringify(utf8Decode(bytes));
+  return JSON.stringify(utf8Decode(bytes));
 }
 
-/** Whether a string is short, and its bytes need no escape in JSON. */
-function isPlain(bytes: Bytes): boolean {
-  return bytes.length <= PLAIN_LENGTH_MAX && PLAIN.test(bytes);
-}
-
-/** For longer strings, JSON.stringify takes less time than the check. */
-const PLAIN_LENGTH_MAX = 128;
-const PLAIN = /^[ !#-[\]-~]*$/;
 const MAX_SAFE = Number.MAX_SAFE_INTEGER;

@@ -77,31 +77,8 @@ export function optionsOf(
   if (idempotency instanceof HttpProblem) return idempotency;
   const db = databaseOf(headers);
   if (db instanceof HttpProblem) return db;
-  if (db === 0 && isPlain(format, consistency, minIndex, idempotency)) return PLAIN[format];
   return { format, consistency, minIndex, idempotency, db };
 }
-
-function isPlain(
-  format: ReplyFormat,
-  consistency: Consistency,
-  minIndex: number,
-  idempotency: Idempotency | undefined,
-): format is keyof typeof PLAIN {
-  return minIndex === 0 && idempotency === undefined && consistency === "linearizable" &&
-    format !== "resp2";
-}
-
-const DEFAULTS = {
-  consistency: "linearizable",
-  minIndex: 0,
-  idempotency: undefined,
-  db: 0,
-} as const;
-/** The common results, created once. */
-const PLAIN: Readonly<Record<"json" | "base64", RequestOptions>> = {
-  json: { format: "json", ...DEFAULTS },
-  base64: { format: "base64", ...DEFAULTS },
-};
 
 /** Parses the headers Upstash-Encoding and Upstash-Response-Format. */
 function replyFormat(headers: HttpRequest["headers"]): ReplyFormat | HttpProblem {
