@@ -23,3 +23,24 @@ export function expiration(last: string): ReplyDataObject {
     token(last),
   ]);
 }
+
+/** The comparisons of SET and DELEX. */
+export const COMPARISONS: readonly ReplyDataObject[] = [
+  { name: "ifeq-value", type: "string", token: "IFEQ" },
+  { name: "ifne-value", type: "string", token: "IFNE" },
+  { name: "ifdeq-digest", type: "string", token: "IFDEQ" },
+  { name: "ifdne-digest", type: "string", token: "IFDNE" },
+];
+
+/** What becomes of the references that groups have to deleted entries. */
+export const REFERENCES = oneOf("condition", ["KEEPREF", "DELREF", "ACKED"].map(token));
+
+/** Marks an argument as optional. */
+export function optional(argument: ReplyDataObject): ReplyDataObject {
+  return { ...argument, flags: { "~+": ["optional"] } };
+}
+
+/** An optional number after a keyword of the same name. */
+export function limit(name: string): ReplyDataObject {
+  return { name, type: "integer", token: name.toUpperCase(), flags: { "~+": ["optional"] } };
+}

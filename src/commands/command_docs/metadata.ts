@@ -4,13 +4,14 @@ import { describe, type Descriptions } from "./describe.ts";
 import { MODULE_DESCRIPTIONS } from "../module_types.ts";
 import type { CommandMetadata, Metadata, ReplyData, Statuses } from "./types.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
-import { changedCommands, newerCommands } from "./newer.ts";
+import { addedCommands } from "./redis_added.ts";
+import { changedCommands } from "./redis_changed.ts";
 import { ownCommands } from "./own.ts";
 
 let loading: Promise<Metadata> | undefined;
 
 const DESCRIPTIONS: Descriptions = {
-  ...newerCommands,
+  ...addedCommands,
   ...MODULE_DESCRIPTIONS,
   ...ownCommands,
 };

@@ -3,7 +3,8 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import type { Command } from "../../../src/commands/command.ts";
 import { MODULE_DESCRIPTIONS } from "../../../src/commands/module_types.ts";
 import { loadMetadata, statusesOf } from "../../../src/commands/command_docs/metadata.ts";
-import { changedCommands, newerCommands } from "../../../src/commands/command_docs/newer.ts";
+import { addedCommands } from "../../../src/commands/command_docs/redis_added.ts";
+import { changedCommands } from "../../../src/commands/command_docs/redis_changed.ts";
 import { ownCommands } from "../../../src/commands/command_docs/own.ts";
 import { commands } from "../../../src/commands/table.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
@@ -33,7 +34,7 @@ async function sharedCommands(): Promise<readonly Command[]> {
   const metadata = await loadMetadata(commands);
   const changed = changedCommands(metadata);
   return everyCommand().filter(({ name }) =>
-    name in metadata && !(name in newerCommands) && !(name in MODULE_DESCRIPTIONS) &&
+    name in metadata && !(name in addedCommands) && !(name in MODULE_DESCRIPTIONS) &&
     !(name in changed) &&
     !(name in ownCommands)
   );
@@ -241,7 +242,7 @@ test("COMMAND LIST FILTERBY keeps what Redis keeps", async () => {
 
 test("each description belongs to a command", () => {
   const names = new Set(everyCommand().map(({ name }) => name));
-  const described = Object.keys({ ...newerCommands, ...MODULE_DESCRIPTIONS, ...ownCommands });
+  const described = Object.keys({ ...addedCommands, ...MODULE_DESCRIPTIONS, ...ownCommands });
   expect(described.filter((name) => !names.has(name))).toEqual([]);
 });
 
