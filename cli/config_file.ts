@@ -8,9 +8,8 @@ import { UsageError } from "./usage_error.ts";
 
 /**
  * Reads a configuration file: a JSON object with the names of `table`, or a redis.conf, in any
- * encoding that editors and systems use. `report` gets each ineffective setting, and "" as the
- * name of an ignored line. Throws a
- * UsageError that names the position and the correction.
+ * encoding that editors and systems use. `report` gets each ineffective setting, and "" as the name
+ * of an ignored line. It throws a UsageError that names the position and the correction.
  */
 export function readConfigFile(
   table: FlagTable,

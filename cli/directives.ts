@@ -93,7 +93,7 @@ export interface DirectiveSetting {
   readonly difference?: string;
 }
 
-/** Whether `settingsOf` treats a directive specially, because it is no setting of Balsa. */
+/** Whether `settingsOf` treats a directive specially, because it is not a Balsa setting. */
 export function isSpecialDirective(name: string): boolean {
   return REFUSED.has(name);
 }
@@ -124,14 +124,14 @@ export function settingsOf(
     }
     const former = ADDING.has(name) ? settings.get(name)?.value ?? "" : "";
     const value = words.join(LISTS.has(name) ? "," : " ");
-    // `save ""` takes back the lines before it.
+    // `save ""` cancels the lines before it.
     const isAdded = former !== "" && value !== "";
     settings.set(name, { value: isAdded ? `${former} ${value}` : value, where });
   }
   return settings;
 }
 
-/** Whether the words of a `user` line say no more than `requirepass` does. */
+/** Whether a `user` line only repeats `requirepass`. */
 function isDefaultUser([name, ...rules]: readonly string[], password: string): boolean {
   const hash = createHash("sha256").update(password).digest("hex");
   const same = password === "" ? ["nopass"] : [`#${hash}`, `>${password}`];

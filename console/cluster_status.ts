@@ -13,7 +13,7 @@ export type Member = MemberView;
 
 /** The answer of GET /cluster. */
 export type ClusterStatus = ClusterView & {
-  /** Differs when another node leads, or members, connections to them or problems come or go. */
+  /** Changes with the leader, the members, their connections and the health problems. */
   readonly state: string;
   readonly problems: readonly Problem[];
 };

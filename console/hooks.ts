@@ -25,7 +25,7 @@ const OFFLINE_RETRY_MS = 1000;
 const REFUSED_RETRY_MS = 3000;
 
 /**
- * Calls `request` again and again while somebody can see the page, until the returned function is
+ * Calls `request` repeatedly while somebody can see the page, until the returned function is
  * called, which also aborts the signal.
  */
 function repeat(request: (signal: AbortSignal) => Promise<void>, everyMs: number): () => void {
@@ -56,7 +56,7 @@ export interface Polled<Value> {
   readonly again: () => void;
 }
 
-/** Asks again and again while the page can be seen. */
+/** Asks repeatedly while the page can be seen. */
 export function usePolled<Value>(
   request: (signal: AbortSignal) => Promise<Value>,
   everyMs: number,

@@ -25,7 +25,7 @@ export class Endpoint {
   inUse = 0;
   /**
    * Whether the address has never answered, or not the last time. Then only one client tries it,
-   * now and then.
+   * occasionally.
    */
   #isSuspect = true;
   #awayMs = AWAY_MS_MIN;

@@ -21,7 +21,7 @@ export interface ServerAddress {
   readonly password: string;
   /** "" = the default user. */
   readonly user: string;
-  /** Of the URI. */
+  /** The database number of the URI. */
   readonly db: number | undefined;
 }
 

@@ -1,7 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { Readable, type Transform } from "node:stream";
-// Not by name: Node.js has zstd since 22.15, and a missing name would keep earlier ones from
-// starting.
+// Not a named import: Node.js has zstd since 22.15, and earlier versions would fail to start.
 import * as zlib from "node:zlib";
 import { UsageError } from "../usage_error.ts";
 

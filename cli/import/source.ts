@@ -23,7 +23,7 @@ export interface Source {
   readonly bytes: number | undefined;
   /** Which file of a directory it is. */
   readonly note?: string;
-  /** A dump beside the log that was made after its last write: the log may be out of use. */
+  /** A dump that is newer than the log's last write, so the log may be obsolete. */
   readonly laterDump?: string;
 }
 
@@ -126,7 +126,7 @@ function startOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
 
 /**
  * The data of a redis-server: its append-only log if there is one, which has all that a dump has.
- * The times of the files decide nothing, as a copy changes them.
+ * The modification times are ignored, as a copy changes them.
  */
 function ofDirectory(path: string): Source {
   const names = readdirSync(path).sort();

@@ -78,7 +78,7 @@ async function serveWith(
     return await (await import("./daemonize.ts")).daemonize(args);
   }
   const parameters = givenParameters(settings);
-  // In Redis, this lets clients of other machines in without a password.
+  // In Redis, this admits remote clients without a password.
   const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
     allowsEmptyPassword(process.env);
   const inherited = settings.password === undefined ? redisPassword(process.env) : undefined;
@@ -233,8 +233,9 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
 }
 
 /**
- * Prints that the node is ready, once GET /ready says so too. A node that is configured to join
- * others, but is alone in a cluster of its own, is not ready until it has met another node.
+ * Prints that the node is ready, once GET /ready reports that too. A node that is configured to
+ * join others, but is alone in a cluster of its own, is not ready until it has reached another
+ * node.
  */
 async function reportReady(server: RunningServer): Promise<void> {
   if (server.apart !== undefined) console.log(`balsa is ${server.apart}`);

@@ -44,7 +44,7 @@ export function examineVolume(
   const log = [join(logDirectory, `${logName}.manifest`), join(path, logName)].find(isFile);
   const dump = [join(path, named("dbfilename", "dump.rdb"))].find(isFile);
   if (log === undefined && dump === undefined) {
-    // An unreadable log must not pass for a missing one.
+    // An unreadable log must not be mistaken for a missing one.
     if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);
     const hasOthers = namesIn(path).some((name) => name !== "lost+found");
     return { dataDirectory: isShared && hasOthers ? join(path, INNER) : path };

@@ -22,7 +22,7 @@ export function parseJsonText(text: string): unknown {
   return new JsonTextReader(text, true).read();
 }
 
-/** Says what is wrong, and where, in a text that JSON.parse refuses. */
+/** Describes the error and its position in a text that JSON.parse refuses. */
 export function jsonProblem(text: string): string {
   try {
     new JsonTextReader(text, false).read();

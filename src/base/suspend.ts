@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "./clock.ts";
 
-/** A reading of a clock that counts suspended time, and that nobody can set. */
+/** A reading of a clock that counts suspended time, and that cannot be set. */
 export interface BootTime {
   readonly ms: number;
   /** The size of the clock's steps. */

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { uptime as uptimeSeconds } from "node:os";
 import type { BootTime } from "./suspend.ts";
 
-/** How long a machine has run, by a clock that nobody can set. */
+/** How long a machine has run, by a clock that cannot be set. */
 export interface Uptime {
   /** Identifies the time from one boot of the machine to the next. */
   readonly boot: string;

@@ -21,12 +21,12 @@ interface Placeable {
  * Keeps the search short where many operations on a register overlap. A value that is written once
  * never comes back. So, as in Gibbons and Korach ("Testing shared memories", 1997):
  *
- * - a value is left only when all operations that saw it have their place;
- * - a value is taken only if no operation that does not fit it must have its place before the call
+ * - a value is left only when all operations that saw it are linearized;
+ * - a value is taken only if no operation that does not fit it must be linearized before the call
  *   of the last one that saw it;
  * - a SET whose value nobody saw goes right before another SET, if it may, as it is never in the
- *   way there. Of several, the one that must have its place first goes first. (Not while a DEL
- *   might leave the key without a value, where an unseen SET can be missed.)
+ *   way there. Of several, the one that must be linearized first goes first. (Not while a DEL might
+ *   leave the key without a value, where an unseen SET can be missed.)
  *
  * `areBroken` finds most violations without any search: a value is there from the first end of the
  * operations that wrote or saw it to the last call of one of them, and two values cannot be there

@@ -299,7 +299,7 @@ function overwrites({ name, result }: Operation): boolean {
   return name === "set" || (result === undefined && (name === "setget" || name === "del"));
 }
 
-/** Returns the head of the list, which is no event itself. */
+/** Returns the head of the list, which is not an event itself. */
 function linkEvents(nodes: readonly Node[]): Event {
   const events: Event[] = [];
   for (const [number, { call, end }] of nodes.entries()) {

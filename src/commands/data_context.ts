@@ -91,7 +91,7 @@ export class DataContext {
   onScriptRead: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
   /** The changed key that woke the blocked command; undefined at the command's first run. */
   wokenBy: Bytes | undefined;
-  /** Receives keyspace events; undefined while this node has nobody to notify. */
+  /** Receives keyspace events; undefined while this node has no subscribers. */
   notifier: Notifier | undefined;
   /** How many key lookups by reads on this node found a key, and how many did not. */
   readonly lookups = { hits: 0, misses: 0 };
@@ -118,7 +118,10 @@ export class DataContext {
    * for its commands none has expired.
    */
   isFromSource = false;
-  /** Whether the present command has met a key or field that has expired and is not deleted yet. */
+  /**
+   * Whether the present command has accessed a key or field that has expired and is not deleted
+   * yet.
+   */
   hasSeenExpired = false;
   /** Called with the effects of commands, while replicas that speak Redis's protocol follow. */
   effects: EffectsView | undefined;

@@ -6,7 +6,7 @@ import type { WorkMeter } from "../storage/meters/work_meter.ts";
  */
 const STARS_MAX = 1000;
 
-/** What is matched in one go is not counted as work up to this length. */
+/** Matching up to this many characters at once is not counted as work. */
 const SHORT_BYTES = 64;
 
 const STAR = 42;
@@ -33,7 +33,7 @@ export function matchesAll(pattern: Bytes): boolean {
   return pattern === "*";
 }
 
-/** What every match of a pattern has. */
+/** The literal parts that every match of a pattern contains. */
 export interface GlobLiterals {
   /** What it begins with. */
   readonly prefix: Bytes;

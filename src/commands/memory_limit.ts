@@ -7,7 +7,7 @@ import type { SettingsTable } from "../storage/metadata/settings.ts";
 export const COMMAND_MEMORY = "command-memory-limit";
 /** The limit in effect, among the replicated settings. The leader sets it, and no client can. */
 export const COMMAND_MEMORY_IN_EFFECT = "\0command-memory-limit";
-/** The version of the state machine from which on writes have this limit. */
+/** The version of the state machine from which writes have this limit. */
 export const COMMAND_MEMORY_VERSION = 5;
 
 /** The limit in bytes that the log has set; Infinity until it has one. */
@@ -37,7 +37,9 @@ export function isTooMuchMemory({ text }: ErrorReply): boolean {
   return text.startsWith("OOM command needs more memory");
 }
 
-/** The reply to a command for which the commands before it in its entry have left too little. */
+/**
+ * The reply to a command for which the commands before it in its entry have left too little memory.
+ */
 export const NO_MEMORY_NOW: ErrorReply = new ErrorReply(
   `TRYAGAIN commands that ran together have used up '${COMMAND_MEMORY}': nothing was written. ` +
     "Send fewer large changes at a time",

@@ -11,7 +11,7 @@ import type { Reader } from "./rdb/reader.ts";
 export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Contents = unknown> {
   /** As TYPE reports it, and as RDB files name it. */
   readonly name: Name;
-  /** The name for people. */
+  /** The display name. */
   readonly label: string;
   /** The version of the state machine that introduced the type. */
   readonly since: number;

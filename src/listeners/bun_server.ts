@@ -107,7 +107,7 @@ class BunClient implements ClientSocket {
     this.writableLength += bytes.length;
   }
 
-  /** The socket takes more. */
+  /** The socket accepts more data. */
   drained(): void {
     if (this.writableLength === 0) return;
     while (this.#waiting.length > 0) {
@@ -248,7 +248,7 @@ export class BunServer implements StreamServer {
     this.#reportIfClosed();
   }
 
-  /** Accepts nobody any more. `onClosed` is called when the last connection is closed. */
+  /** Stops accepting connections. `onClosed` is called when the last connection is closed. */
   close(onClosed?: () => void): void {
     this.#onClosed = onClosed;
     this.#listener?.stop(false);

@@ -334,7 +334,7 @@ class HttpListener {
     if (method === "HEAD") {
       return new HttpResponse(200, this.responses.lines(undefined, BACKUP_TYPE), undefined);
     }
-    // A node without a leader still has its data to give.
+    // A node without a leader can still send its data.
     await this.#executor.execute([["EXISTS", ""]]);
     const { copies } = this.#executor;
     if (copies === undefined) return this.#problem(NOT_STARTED);
@@ -375,7 +375,7 @@ class HttpListener {
     if (method !== "POST") return this.#restores.state();
     const body = await this.#bodies.read(request.body);
     if (body instanceof HttpProblem) return this.#problem(body);
-    // A restore goes on after the response.
+    // A restore continues after the response.
     const restoreAccess = (): Access => {
       const current = accessNow();
       return this.#backupRefusal(current) === undefined ? current : "none";

@@ -8,7 +8,7 @@ import type { ClientSocket } from "./stream_server.ts";
 /** From this length on, output is copied to `memory` instead of joined to one string. */
 export const LONG_OUTPUT_BYTES = 4096;
 
-/** Memory for the output of all sockets: new memory takes longer to get than to fill. */
+/** Memory for the output of all sockets: allocating takes longer than filling it. */
 let memory: Buffer | undefined;
 
 /** An end beyond that of any output that is written at once. */

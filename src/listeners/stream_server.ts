@@ -61,7 +61,7 @@ export interface TlsMaterial {
   readonly authClients: "no" | "optional" | "yes";
 }
 
-/** After such a silence the system asks whether the client is still there. */
+/** The idle time before the first TCP keepalive probe. */
 const KEEP_ALIVE_MS = 300_000;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** How long a refused client has to finish its TLS handshake and read the error. */
@@ -129,7 +129,7 @@ export function createNodeServer(accept: (socket: ClientSocket) => void): Stream
 }
 
 function createSecureServer(admission: Admission, tls: TlsMaterial): StreamServer {
-  /** By the addresses of both ends, as no runtime leads from a TLS socket to its TCP socket. */
+  /** By the addresses of both ends, as no runtime exposes the TCP socket of a TLS socket. */
   const handshakes = new Map<string, { readonly timer: Timer; readonly error?: string }>();
   const server = createTlsServer({
     ...SOCKET_OPTIONS,
@@ -158,7 +158,7 @@ function createSecureServer(admission: Admission, tls: TlsMaterial): StreamServe
     handshakes.set(ends, handshake);
     socket.on("close", () => handshakes.get(ends) === handshake && handshakes.delete(ends));
   });
-  // A client that fails the handshake is its own problem; a port scanner would fill the log.
+  // Failed handshakes are not logged, as a port scanner would fill the log.
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   return server;
 }

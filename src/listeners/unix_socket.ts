@@ -5,7 +5,7 @@ export function removeOldSocket(path: string): void {
   if (lstatSync(path, { throwIfNoEntry: false })?.isSocket()) rmSync(path);
 }
 
-/** Sets who may connect; `mode` is octal, and 0 leaves what the process gives new files. */
+/** Sets the socket's permissions. `mode` is octal, and 0 keeps the default. */
 export function allowSocket(path: string, mode: string): void {
   const bits = Number.parseInt(mode, 8);
   if (bits !== 0) chmodSync(path, bits);

@@ -268,7 +268,7 @@ export function snapshotReported(
 }
 
 /**
- * A learner says that another node feeds it, and how far it is. Voters must be fed by the leader.
+ * A learner reports that another node feeds it, and its position. Voters must be fed by the leader.
  */
 export function fedReported(
   state: RaftState,

@@ -1,4 +1,6 @@
-/** Thrown for bytes that are no valid message or configuration: from a peer or a damaged store. */
+/**
+ * Thrown for bytes that are not a valid message or configuration: from a peer or a damaged store.
+ */
 export class DecodeError extends Error {
   override name = "DecodeError";
 }
@@ -70,7 +72,7 @@ export class ByteReader {
   readonly #isKept: boolean;
   #at = 0;
 
-  /** `isKept`: the memory of `bytes` stays valid, this long parts of it need no copy. */
+  /** `isKept`: the memory of `bytes` stays valid, so long parts of it need no copy. */
   constructor(bytes: Uint8Array, isKept = false) {
     this.#bytes = bytes;
     this.#isKept = isKept;

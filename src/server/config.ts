@@ -19,7 +19,7 @@ export interface TlsConfig {
   readonly caFile: string;
   /** Whether clients need a certificate. */
   readonly authClients: "no" | "optional" | "yes";
-  /** Whether this node speaks TLS with other nodes: with all that can, or with nobody else. */
+  /** Whether this node speaks TLS with other nodes: where possible, or always. */
   readonly peers: "off" | "optional" | "required";
 }
 
@@ -69,7 +69,7 @@ export interface ServeConfig {
   readonly peerPort: number;
   /** Absent without TLS. */
   readonly tls?: TlsConfig;
-  /** For a node that speaks TLS with nobody else. */
+  /** The TLS files for a source, on a node that has no other TLS. */
   readonly sourceTls?: SourceTls;
   /** Password for RESP clients; "" asks for none. UTF-8 text, not Bytes. */
   readonly password: string;
@@ -124,13 +124,13 @@ export interface ServeConfig {
    * listener's own. "": the listener's host and port.
    */
   readonly advertise: string;
-  /** The server that a cluster follows which has never got a REPLICAOF. */
+  /** The source to replicate from, if the cluster has never received a REPLICAOF. */
   readonly replicaOf?: readonly [host: Bytes, port: number];
-  /** Peer addresses of a cluster to join, or "dns:NAME[:PORT]"; empty: found one alone. */
+  /** Peer addresses of a cluster to join, or "dns:NAME[:PORT]"; empty: bootstrap a single node. */
   readonly join: readonly string[];
   /** The DNS servers for such names, as "ADDRESS:PORT"; absent: the system's. */
   readonly dnsServers?: readonly string[];
-  /** The number of nodes that found the cluster together; 0: no such founding. */
+  /** The number of nodes that bootstrap the cluster together; 0: no joint bootstrap. */
   readonly bootstrapExpect: number;
   /** Whether the node joins as a replica, which never votes. */
   readonly replica?: boolean;

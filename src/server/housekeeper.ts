@@ -14,8 +14,8 @@ const PURGE_CHECK_MS = 100;
 const ECONOMY_CHECK_MS = 1000;
 const QUIET_MS = 5000;
 /**
- * A period in which keys are used fewer than USES times is quiet. After GIVE_BACK_AFTER such
- * periods in a row, memory is given back to the system.
+ * A period with fewer than USES key accesses is quiet. After RELEASE_AFTER_PERIODS quiet periods in
+ * a row, memory is returned to the system.
  */
 const USES = 50;
 const GIVE_BACK_AFTER = 8;
@@ -36,7 +36,7 @@ export interface HousekeeperOptions {
 /** Background work: writes changes to state.db, and purges the log that state.db covers. */
 export class Housekeeper {
   readonly #options: HousekeeperOptions;
-  /** Where the log ended when nothing was left to write, and no space to give back. */
+  /** The end of the log when there was last nothing to flush and no space to release. */
   #tidyBytes = -1;
   readonly #scan: InitialScan;
   #timer: Timer | undefined;
@@ -47,7 +47,7 @@ export class Housekeeper {
   #economyCheckedMs = 0;
   /** The time of the last check for idleness, and the uses of keys until then. */
   #look = { ms: 0, uses: 0 };
-  /** The number of quiet periods in turn. A node that has just started has garbage. */
+  /** The number of consecutive quiet periods. A node that has just started has garbage. */
   #quietPeriods = GIVE_BACK_AFTER - 1;
 
   constructor(options: HousekeeperOptions) {
@@ -56,7 +56,7 @@ export class Housekeeper {
     this.#scan = new InitialScan({ catalog: metadata.search, clock, mustWait, fatal });
   }
 
-  /** Whether nothing waits to be written, and no space can be given back to a nearly full disk. */
+  /** Whether everything is flushed, and no more space can be released on a nearly full disk. */
   get isTidy(): boolean {
     return this.#options.storage.log.endBytes === this.#tidyBytes;
   }
@@ -69,7 +69,7 @@ export class Housekeeper {
       this.#keepSpace(nowMs).catch((error) => {
         if (this.#stopped) return;
         if (!isDiskFull(error)) return this.#options.fatal(error);
-        // No space can be given back now.
+        // No space can be released now.
         this.#tidyBytes = this.#options.storage.log.endBytes;
       });
     }

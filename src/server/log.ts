@@ -44,7 +44,7 @@ function writeStandardError(line: string): void {
   try {
     writeSync(2, line + "\n");
   } catch {
-    // Nobody reads the log, or not fast enough: a node does not stop over that.
+    // The log's reader is gone or too slow, which must not stop the node.
   }
 }
 

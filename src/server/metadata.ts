@@ -12,7 +12,7 @@ import { StreamTable } from "../storage/metadata/stream_position.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
 
-/** An idle node forgets a remembered reply this long after its time: nobody waits for that. */
+/** An idle node deletes a remembered reply this long after its expiry, as that is not urgent. */
 const FORGET_DELAY_MS = 10_000;
 
 /** The parts of the state that are not keys. */

@@ -11,7 +11,7 @@ export class Turns {
     this.#work = work;
   }
 
-  /** There is something to do at the end of this turn. */
+  /** Requests the work at the end of this turn. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;

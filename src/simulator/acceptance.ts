@@ -320,7 +320,7 @@ export class Acceptance {
     return false;
   }
 
-  /** A machine that lost its data joins again and leads. Its former id is no member any more. */
+  /** A machine that lost its data joins again and leads. Its former id is no longer a member. */
   async #replace(): Promise<boolean> {
     const { world, random, within, isConverged, stuck } = this.#options;
     const voters = this.#voters;
@@ -396,7 +396,7 @@ export class Acceptance {
     return false;
   }
 
-  /** A removed node is no member any more, whichever it is, and the others continue. */
+  /** A removed node is no longer a member, whichever it is, and the others continue. */
   async #remove(): Promise<boolean> {
     const { world, random, within, stuck } = this.#options;
     const voters = this.#voters;

@@ -71,7 +71,7 @@ export class SimBackups {
     return keyedObjects(store, [this.#key]);
   }
 
-  /** Checks the claims about the location as it is now, and then may cause a fault. */
+  /** Checks the invariants of the location as it is now, and then may cause a fault. */
   #step(): void {
     const { scheduler, truth } = this.#world;
     const random = this.#random;

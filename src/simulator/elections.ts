@@ -60,7 +60,7 @@ export class Elections {
     return false;
   }
 
-  /** All processes pause again and again for more than an election timeout: the leader stays. */
+  /** All processes pause repeatedly for more than an election timeout: the leader stays. */
   async keepLeaderWhileStarved(): Promise<boolean> {
     const { world: { scheduler, electionTimeoutMs }, world, random, stuck } = this.#options;
     world.note("all processors are overloaded");

@@ -12,7 +12,7 @@ export interface HuntsOptions {
   readonly electionTimeoutMs: number;
   /** Whether leases are promised to hold. */
   readonly areClocksFair: boolean;
-  /** Runs a part of a hunt later, unless faults are over. */
+  /** Runs a step of a scenario later, unless faults are over. */
   readonly later: (delayMs: number, run: () => void) => void;
   readonly crash: (node: SimNode, isPowerLost: boolean) => void;
   readonly snapshot: (node: SimNode) => void;
@@ -38,7 +38,7 @@ const WAYS = [
   "forgotten",
 ] as const;
 
-/** Faults together with clients that look exactly where a bug would show. */
+/** Targeted fault scenarios, with clients that probe where a bug would show. */
 export class Hunts {
   readonly #options: HuntsOptions;
   #isReigning = false;
@@ -188,7 +188,7 @@ export class Hunts {
     return true;
   }
 
-  /** A database is emptied again and again, while its former data are still being written. */
+  /** A database is emptied repeatedly, while its former data are still being written. */
   emptied(): boolean {
     const { nodes } = this.#options.world;
     const { random } = this.#options;
@@ -452,8 +452,8 @@ export class Hunts {
   }
 
   /**
-   * A node that does not hear the leader stands for election, again and again. With `areForgetful`,
-   * the others are restarted, and do not know the leader any more that they have answered.
+   * A node that does not hear the leader stands for election, repeatedly. With `areForgetful`, the
+   * others are restarted, and do not know the leader any more that they have answered.
    */
   #standsAgainst(leader: SimNode, others: readonly SimNode[], areForgetful: boolean): void {
     const { world, random, later, electionTimeoutMs, crash } = this.#options;

@@ -6,7 +6,7 @@ export function othersOf(world: World, node: SimNode): string[] {
   return world.nodes.filter((each) => each !== node).map(({ address }) => address);
 }
 
-/** Whether the cluster knows where a machine is: only then is it replaced when its disk is lost. */
+/** Whether the cluster has a machine's address. Only then is it replaced when its disk is lost. */
 export function isPlaced(world: World, { ids, address, isRetired }: SimNode): boolean {
   return !isRetired && world.truth.configuration?.addresses[ids[ids.length - 1]] === address;
 }

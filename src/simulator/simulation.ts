@@ -422,7 +422,7 @@ class Simulation {
     ).length;
   }
 
-  /** Whether the client is blocked on a node that is no member any more: no data comes there. */
+  /** Whether the client is blocked on a node that is no longer a member: no data comes there. */
   #isOutOfReach({ blockedAt }: SimClient): boolean {
     return blockedAt !== undefined && !this.#isMember(blockedAt);
   }

@@ -1,7 +1,7 @@
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 
-/** Which nodes a cluster can do without. */
+/** Decides which nodes a cluster can lose or remove. */
 export class Spares {
   readonly #world: World;
   /** The minimum number of voters that must remain. */

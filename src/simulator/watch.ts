@@ -122,7 +122,7 @@ export function watch(
   const { link } = cluster;
   const send = link.send.bind(link);
   link.send = (messages) => {
-    // Signs of life leave between two checks, even from a node that has just won alone.
+    // Heartbeats are sent between two checks, even from a node that has just won alone.
     truth.look(raft.status());
     truth.sending(messages);
     if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
@@ -137,7 +137,7 @@ export function watch(
 }
 
 function watchLog(id: number, { log, ops }: NodeStorage, truth: Truth): void {
-  // Entries that a thread writes at the end of the log, until the truth knows that it has ended.
+  // Entries that a thread writes at the end of the log, until the oracle knows that it has ended.
   let underWay: { readonly appended: () => void; readonly lastIndex: number } | undefined;
   const append = log.append.bind(log);
   log.append = (entries, hardState, written) => {

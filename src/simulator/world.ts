@@ -47,7 +47,7 @@ export class World {
   readonly coverage = new Map<string, number>();
   /** The founders that are given their identity; empty: they found the cluster themselves. */
   founders: readonly SimNode[] = [];
-  /** What DNS says. */
+  /** The simulated DNS. */
   names: Names = NO_NAMES;
   /** Clients send nothing before this time, so that every candidate has all entries. */
   quietUntilMs = 0;

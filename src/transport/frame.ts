@@ -36,7 +36,7 @@ export const FRAME = {
    * for nodes that know state version 2.
    */
   clientPort: 19,
-  /** `said f64`: whether the sender's disk is nearly full. */
+  /** `report f64`: whether the sender's disk is nearly full. */
   freeSpace: 20,
   /** `hash u32 …`: keys that clients of the sender have read. */
   reads: 21,
@@ -63,7 +63,7 @@ export interface Frame {
   readonly isOwn?: boolean;
 }
 
-/** The bytes are no frame, or the frame exceeds the limit. */
+/** The bytes are not a valid frame, or the frame exceeds the limit. */
 export class FrameError extends Error {
   override name = "FrameError";
 }

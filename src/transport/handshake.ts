@@ -12,7 +12,7 @@ const hex32 = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const address = v.pipe(v.string(), v.maxLength(300));
 
-/** What each side says about itself. */
+/** The identity that each side sends. */
 const IDENTITY = {
   /** "" if the node is in no cluster yet. */
   clusterId: v.union([hex32, v.literal("")]),

@@ -33,8 +33,8 @@ export function namesOf(servers: readonly string[]): Names {
 }
 
 /**
- * A new resolver for each query: Bun's cache an empty answer, and would miss records that appear
- * later.
+ * A new resolver for each query: Bun's resolvers cache an empty answer, and would miss records that
+ * appear later.
  */
 function newResolver(servers?: readonly string[]): dns.Resolver {
   const resolver = new dns.Resolver({ timeout: TIMEOUT_MS, tries: 2 });

@@ -72,7 +72,7 @@ const NOBODY: PeerIdentity = Object.freeze({
 type State = "hello" | "challenge" | "proof" | "welcome" | "welcomed" | "established" | "closed";
 
 /**
- * One TCP connection between two nodes. The dialer says who it is, and proves that it knows the
+ * One TCP connection between two nodes. The dialer identifies itself, and proves that it knows the
  * cluster's secret. The acceptor answers with a proof of its own, and then frames flow. The
  * dialer's first frame shows the acceptor that the dialer accepts it too.
  */

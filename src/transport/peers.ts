@@ -62,7 +62,9 @@ const PING_INTERVAL_MS = 2000;
 const PINGS_UNHEARD_MAX = 3;
 /** Why a node refuses peers until it has founded or joined a cluster. */
 export const IN_NO_CLUSTER = "this node is in no cluster yet";
-/** The other side says why it ends TLS in an alert, but not every runtime passes it on. */
+/**
+ * The other side gives its reason for ending TLS in an alert, but not every runtime passes it on.
+ */
 const TLS_ENDED = "it ended the connection during TLS: it may not trust this node's certificate, " +
   "which must be signed by its authority and allow clientAuth";
 
@@ -70,7 +72,10 @@ interface Member {
   readonly id: number;
   /** "" if unknown. */
   address: string;
-  /** Where another node has met the member while this node had no connection to it; tried once. */
+  /**
+   * The address at which another node reached the member while this node had no connection to it;
+   * tried once.
+   */
   foundAt: string | undefined;
   connection: PeerConnection | undefined;
   dialing: boolean;
@@ -158,7 +163,7 @@ export class Peers {
     return this.#members.get(id)?.connection?.remote.address;
   }
 
-  /** Another node has met a member at `address`. If not connected, this node dials it there. */
+  /** Another node has reached a member at `address`. If not connected, this node dials it there. */
   found(id: number, address: string): void {
     const member = this.#members.get(id);
     if (member === undefined || member.connection !== undefined) return;

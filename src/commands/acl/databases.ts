@@ -39,7 +39,7 @@ export function databaseDenial(
   db: number,
 ): Denial | undefined {
   for (const at of databaseArguments(command.name, argv)) {
-    // The command itself refuses what is no database.
+    // The command itself refuses an invalid database number.
     const named = parseOffset(argv[at]) ?? -1;
     if (ALL_DATABASES.includes(named) && !databases.includes(named)) {
       return { reason: "database", object: argv[at], at };

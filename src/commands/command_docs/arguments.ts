@@ -32,7 +32,7 @@ export const COMPARISONS: readonly ReplyDataObject[] = [
   { name: "ifdne-digest", type: "string", token: "IFDNE" },
 ];
 
-/** What becomes of the references that groups have to deleted entries. */
+/** What happens to the references of consumer groups to deleted entries. */
 export const REFERENCES = oneOf("condition", ["KEEPREF", "DELREF", "ACKED"].map(token));
 
 /** Marks an argument as optional. */

@@ -50,7 +50,7 @@ const IDEMPOTENT = oneOf("idmp", [
 /** Bounds for all streams that XREAD or XREADGROUP reads. */
 const READ_BOUNDS: readonly ReplyDataObject[] = [limit("maxcount"), limit("maxsize")];
 
-/** A command of Redis 7.0 that has got another argument since. */
+/** A command of Redis 7.0 that gained another argument in a later version. */
 function withArgument(
   { info, docs }: CommandMetadata,
   since: string,
@@ -71,7 +71,7 @@ function withArgument(
   };
 }
 
-/** A command of Redis 7.0 whose arguments `change` makes those of a later version. */
+/** A command of Redis 7.0 with its arguments updated by `change`. */
 function changed(
   { info, docs }: CommandMetadata,
   since: string,

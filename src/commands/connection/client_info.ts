@@ -53,7 +53,7 @@ export function flagsOf(client: ClientView): string {
 /** A name takes about this much memory in addition to its own bytes. */
 const NAME_BYTES = 64;
 
-/** What a connection takes that does nothing. */
+/** The memory of an idle connection. */
 export const CLIENT_BYTES = 4096;
 
 /**

@@ -14,8 +14,8 @@ const HEALTHY_REPLICA_MS = 1000;
 
 /**
  * Runs the command once this node is connected to a leader, or after a moment without one. A client
- * that got the address of a dead leader would try it again and again, and give up before the next
- * one leads.
+ * that got the address of a dead leader would try it repeatedly, and give up before the next one
+ * leads.
  */
 function withLeader(run: LocalRun): LocalRun {
   return (context, argv) => {

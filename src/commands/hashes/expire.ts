@@ -79,7 +79,7 @@ export function fieldExpiry(
   return expireAtMs;
 }
 
-/** The error for a word that is no option. */
+/** The error for an unknown option. */
 export function unknownArgument(word: Bytes): ErrorReply {
   return errQuoting(`unknown argument: ${quoted(word)}`);
 }

@@ -22,7 +22,7 @@ const NO_FIELDSET = err("no such fieldset");
 const WRONG_COUNT = err("value count does not match fieldset field count");
 
 /**
- * In the log, the fields stand in place of their fieldset's name: this word, their number, they.
+ * In the log, a fieldset's name is replaced by this marker, the number of fields, and the fields.
  */
 const FIELDS = "\0fields";
 /** … or this word, if there is no such fieldset. */

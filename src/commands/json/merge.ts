@@ -29,7 +29,7 @@ export function mergeAt(
   }
 }
 
-/** What a patch makes of nothing. */
+/** The result of applying a patch to a missing value. */
 function withoutNulls(patch: JsonValue): JsonValue {
   if (!(patch instanceof JsonObject)) return patch;
   const made = new JsonObject();

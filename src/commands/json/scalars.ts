@@ -58,8 +58,8 @@ const POWER: Operation = {
 };
 
 /**
- * Returns null for what is no number. As in RedisJSON, two signed integers of 64 bits make another
- * one, and all other results are doubles. With `isUnsigned`, integers may reach 2^64.
+ * Returns null if the result is not a number. As in RedisJSON, two signed integers of 64 bits make
+ * another one, and all other results are doubles. With `isUnsigned`, integers may reach 2^64.
  */
 function calculate(
   a: JsonValue,

@@ -135,7 +135,7 @@ interface RestoreOptions {
   replace: boolean;
   /** Whether the TTL argument is a Unix time. */
   absolute: boolean;
-  /** How the key was used before, which is no part of the data. */
+  /** How the key was used before, which is not part of the data. */
   use: { readonly idleS?: number; readonly uses?: number } | undefined;
 }
 

@@ -9,9 +9,9 @@ import { globMatches, literalsOf } from "../glob.ts";
 import { optionName } from "../parse.ts";
 import { parseScanOptions } from "./scan.ts";
 
-/** The names of a page, which take the node some milliseconds. */
+/** The most names in a page, which takes some milliseconds. */
 const COUNT_MAX = 20_000;
-/** A page of folders looks for each of them. */
+/** The limit with DELIMITER, where each group needs its own lookup. */
 const FOLDERS_MAX = 1000;
 const INVALID_CURSOR = err("invalid cursor");
 const NOT_HERE = err("SCANNAMES cannot run in a script or transaction that writes");
@@ -20,9 +20,9 @@ const NO_FOLDERS = err("DELIMITER needs a pattern whose only wildcard is a * at 
 /**
  * SCANNAMES cursor [MATCH pattern] [COUNT count] [TYPE type] [DELIMITER delimiter]
  *
- * It goes by the order of names, so a pattern that begins with letters reads only the keys that do.
- * The cursor is 0, or > and the name from which to continue. With a delimiter, all keys that have
- * it after the pattern's beginning are returned as one name, which ends with it.
+ * It iterates in name order, so a pattern with a literal prefix reads only the keys with that
+ * prefix. The cursor is 0, or > and the name from which to continue. With a delimiter, all keys
+ * that have it after the pattern's beginning are returned as one name, which ends with it.
  */
 function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   // What is on a page depends on what the node has flushed.

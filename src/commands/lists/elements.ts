@@ -230,7 +230,7 @@ const COUNT_OUT_OF_RANGE = err(
 function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
-  // A followed Redis 7.0 accepts it.
+  // Redis 7.0 accepts it, so it may come from a source.
   const isChecked = context.version >= 6 && !context.isFromSource;
   if (isChecked && argv[2] === COUNT_TOO_LOW) return COUNT_OUT_OF_RANGE;
   const list = context.edit(argv[1], "list");

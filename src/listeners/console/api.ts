@@ -224,7 +224,7 @@ export class ConsoleApi {
   }
 }
 
-/** Parses a body; undefined if it is no JSON or exceeds the bounds. */
+/** Parses a body; undefined if it is not JSON or exceeds the bounds. */
 function jsonOf(body: Buffer): unknown {
   try {
     const text = decodeText(body);

@@ -1,4 +1,5 @@
-// What the console and its node say to each other. Strings hold one byte in each character.
+// The requests and responses between the console and its node. Strings hold one byte in each
+// character.
 
 export type Argv = readonly string[];
 

@@ -59,7 +59,7 @@ export class ClusterPage {
   }
 }
 
-/** Differs when another node leads, or members, connections to them or problems come or go. */
+/** Changes with the leader, the members, their connections and the health problems. */
 function stateOf({ term, leader, role, version, members, problems = [] }: ClusterStatus): string {
   const known = members.map((member) => [
     member.id,

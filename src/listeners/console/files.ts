@@ -15,7 +15,7 @@ interface ConsoleFile {
 
 type FilesByPath = Readonly<Record<string, ConsoleFile>>;
 
-/** The pages ask this server alone, and run nothing that came with the data. */
+/** The pages may connect only to this server, and may not run scripts from stored data. */
 const SECURITY: Readonly<Record<string, Bytes>> = {
   "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; " +
     "img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
@@ -83,7 +83,7 @@ function plain(
   return new HttpResponse(status, { ...SECURITY, ...type, ...headers }, text);
 }
 
-/** The files, which `npm install` builds; undefined if nobody has built them. */
+/** The files, which `npm install` builds; undefined if they are not built. */
 async function loadFiles(): Promise<FilesByPath | undefined> {
   try {
     const { default: files } = await import("../../../dist/console.json", {

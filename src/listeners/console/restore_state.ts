@@ -1,4 +1,4 @@
-/** A key that was found in a backup. Its name is text, also where its bytes are none. */
+/** A key that was found in a backup. Its name is given as text, even if it is not valid UTF-8. */
 export interface FoundKey {
   readonly db: number;
   readonly key: string;
@@ -10,7 +10,7 @@ export interface FoundKey {
 /** Which keys that exist are replaced: none, all, or those that are as they were when found. */
 export type Existing = "keep" | "replace" | "unchanged";
 
-/** How far a restore of keys is, as GET /backups/restore reports it. Times are in ISO 8601. */
+/** The progress of a key restore, as GET /backups/restore reports it. Times are in ISO 8601. */
 export interface RestoreState {
   /** Names the restore; "" if this node has had none since its start. */
   readonly id: string;
@@ -34,7 +34,7 @@ export interface RestoreState {
     readonly expired: number;
     readonly first: readonly FoundKey[];
   };
-  /** What becomes of keys that exist. */
+  /** What happens to existing keys. */
   readonly existing?: Existing;
   readonly written?: {
     readonly keys: number;

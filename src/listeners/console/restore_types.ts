@@ -10,7 +10,7 @@ export interface KeyChoice {
   /** A time or an index; undefined: the latest data. */
   readonly at: string | undefined;
   readonly cluster: string | undefined;
-  /** The number of a chain; absent: the newest that has the moment. */
+  /** The number of a chain; absent: the newest that has the restore point. */
   readonly chain?: number;
 }
 

@@ -9,7 +9,7 @@ import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
 import type { ExecuteOptions, HttpExecutor } from "./types.ts";
 
-/** Who sends a request, and how it wants the response. */
+/** The sender of a request, and the response format that it asks for. */
 export interface Sender {
   readonly requestOptions: RequestOptions;
   /** The permissions when the request began to run. */

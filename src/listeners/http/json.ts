@@ -37,7 +37,10 @@ function parseBody<Parsed>(
   }
 }
 
-/** Parses a short text of ASCII characters. Returns undefined for any other, and for no JSON. */
+/**
+ * Parses a short text of ASCII characters. Returns undefined for any other text, and for invalid
+ * JSON.
+ */
 function parseAscii(body: Buffer): unknown {
   const text = sliceBytes(body, 0, body.length);
   if (!isAscii(text)) return undefined;
@@ -157,7 +160,9 @@ export function boundsProblem(text: string): string | undefined {
   return undefined;
 }
 
-/** Texts up to this length are parsed without a look at their bounds: no parser is long at them. */
+/**
+ * Texts up to this length are parsed without checking their bounds, as they always parse quickly.
+ */
 const QUICK_BYTES_MAX = 4 * 1024;
 /**
  * Longer texts get an error without a position: finding it takes twenty times as long as parsing,

@@ -130,7 +130,7 @@ function* partsOf(slices: { next(bytes: number): string }): Parts {
 
 /**
  * The body of GET /backup: a copy from its start to its end. A copy that is found to be damaged
- * cuts the connection, so that no client takes it for whole.
+ * cuts the connection, so that no client mistakes it for a complete one.
  */
 export function backupBody(
   copies: CopiesView,

@@ -3,7 +3,7 @@ import type { HttpResponse } from "./protocol/response.ts";
 
 /**
  * The routes of the listener, which Hono's router chooses. Requests are read from plain sockets and
- * not from Hono's Request, so a handler gets what was asked, and nothing else, in its context.
+ * not from Hono's Request, so a handler's context has only the parsed request.
  */
 export class Routes<Asked extends object> {
   readonly #app = new Hono<{ Bindings: Asked }>();

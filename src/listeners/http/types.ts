@@ -18,7 +18,10 @@ export interface ExecuteOptions {
   readonly db?: number;
   /** The user who runs the commands; when absent, everything is allowed. */
   readonly user?: Bytes;
-  /** Asked without `user` when users change: the sender's user, if rules limit it by now. */
+  /**
+   * Without `user`, this is called when users change. Returns the sender's user if it is now
+   * restricted.
+   */
   readonly userNow?: () => Bytes | undefined;
   /** The first EXEC compares these, as if WATCH had read them. */
   readonly watched?: readonly WatchedKey[];

@@ -51,7 +51,7 @@ export class LongWrites {
     this.#pausing.set(session, clock.monotonicMs() + Math.min(2 * durationMs, PAUSE_MS_MAX));
   }
 
-  /** Whether the session's writes must wait. It is resumed when they need not any more. */
+  /** Whether the session's writes must wait. It is resumed when the pause ends. */
   holdsBack(session: Session, { path }: Pick<RunnableCommand, "path">): boolean {
     return this.#pausing.size > 0 && path === "write" && this.#pausing.has(session);
   }

@@ -25,8 +25,8 @@ export interface MemoryLimitOptions {
 }
 
 /**
- * What maxmemory means for a node's clients. Beyond it, a command that adds data waits while the
- * leader evicts keys, and is refused if no key can go.
+ * Enforces maxmemory for a node's clients. Above it, a command that adds data waits while the
+ * leader evicts keys, and is refused if no key can be evicted.
  *
  * The calls of a script without flags are not known in advance. If nothing can be evicted, it goes
  * into the log with a mark, since memory use differs between nodes. Its calls that add data are

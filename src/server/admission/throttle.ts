@@ -5,7 +5,7 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { Session } from "../clients/session.ts";
 
-/** Share of the reserve: a client with more unwritten data than that must wait … */
+/** Share of the reserve: a client with more unflushed data than this must wait … */
 const SHARE_MAX = 1 / 16;
 /** … and so must a client whose command writes this much at once, whatever it wrote before. */
 const LARGE_BYTES = 1024 * 1024;
@@ -31,7 +31,7 @@ export class WriteThrottle {
   readonly #takesData: () => boolean;
   readonly #resume: (session: Session) => void;
   readonly #held = new Set<Session>();
-  /** The session that sent the latest command that writes much at once. */
+  /** The session that sent the latest bulk write. */
   #copier: Session | undefined;
 
   /** `resume` makes a session retry its waiting command, asynchronously. */
@@ -102,7 +102,7 @@ export class WriteThrottle {
   }
 }
 
-/** Whether a command itself has so much to write that it would use up the reserve of the others. */
+/** Whether a command writes enough by itself to use up the reserve of the other clients. */
 function bringsMuch(argv: readonly Bytes[]): boolean {
   let bytes = argv.length * ELEMENT_BYTES;
   for (let at = 0; at < argv.length && bytes <= LARGE_BYTES; at++) bytes += argv[at].length;

@@ -28,7 +28,7 @@ const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
 /** A longer timer overflows, and fires at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** The least time between two looks whether time has served a command. */
+/** The minimum interval between retries of a command that can be served by the passing of time. */
 const RETRY_MS_MIN = 250;
 
 export interface BlockingOptions {
@@ -41,7 +41,7 @@ export interface BlockingOptions {
   readonly requestTimeoutMs: number;
   /** Returns the error for a command that its user may no longer run. */
   readonly revoked: (pending: Pending) => ErrorReply | undefined;
-  /** Sends a command to the log whose reply nobody waits for. */
+  /** Sends a command to the log without waiting for its reply. */
   readonly enqueue: (pending: Pending) => void;
 }
 
@@ -51,7 +51,7 @@ class BlockedClient {
   /** The sequence of its command in the log; for a read, its position among this node's waiters. */
   id: number;
   timer: Timer | undefined;
-  /** Set if time may serve the command. */
+  /** Set if the passing of time may serve the command. */
   retry: Timer | undefined;
   /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
   readonly endings: { readonly kind: Ending; readonly settle: (found: boolean) => void }[] = [];
@@ -175,7 +175,7 @@ export class Blocking implements LocalBlocking {
 
   rewaited(from: number, to: number): void {
     const client = this.#inLog.get(from);
-    // A look that was under way has not found the command.
+    // A retry that was in progress has not found the command.
     if (client?.retry !== undefined) this.#planRetry(client, RETRY_MS_MIN);
     if (client === undefined) return;
     this.#inLog.delete(from);
@@ -255,7 +255,7 @@ export class Blocking implements LocalBlocking {
       argv,
       deadlineMs: 0,
       wasSent: false,
-      // Nobody waits for its reply, and it is sent again until it is applied.
+      // Its reply is ignored, and it is sent again until it is applied.
       isAbandoned: true,
     });
   }

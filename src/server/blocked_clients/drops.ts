@@ -14,9 +14,9 @@ export interface WaiterDropsOptions {
 /**
  * Drops the blocked commands of nodes that are gone, as the leader: data must not be served to a
  * client that is gone. The leader drops a node's commands when its connection ends. When its term
- * begins, it also drops the commands of all nodes that are no members, that it is not connected to,
- * or that were restarted. If such a node is still there, it has its clients blocked again, in their
- * former positions.
+ * begins, it also drops the commands of all nodes that are not members, that it is not connected
+ * to, or that were restarted. If such a node is still running, it blocks its clients again, in
+ * their former positions.
  */
 export class WaiterDrops {
   readonly #options: WaiterDropsOptions;
@@ -55,7 +55,7 @@ export class WaiterDrops {
     this.#due.set(OTHER_NODES, Infinity);
   }
 
-  /** Proposes the drops that are due. Returns false if it must try again before all else. */
+  /** Proposes the drops that are due. Returns false if it must try again before anything else. */
   propose(): boolean {
     if (this.#due.size === 0) return true;
     if (!this.#options.writes.proposeOwn(dropWords(this.#due))) return false;

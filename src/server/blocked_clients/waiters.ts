@@ -35,7 +35,7 @@ export interface Waiter {
 /** The row that holds the last position given. */
 const LAST = 0;
 
-/** Runs what may throw. Returns an error reply if it does. */
+/** Runs a function that may throw. Returns an error reply if it does. */
 export type Attempt = <T>(run: () => T) => T | ErrorReply;
 
 /** A key with its database, in one string. */
@@ -137,7 +137,7 @@ export class Waiters implements TouchListener {
       this.#databaseTouched(db);
       return this.#databaseTouched(Number(key));
     }
-    // This kind of change serves nobody.
+    // This kind of change cannot serve a blocked command.
     if (kind === "aside") return;
     const id = idOf(db, key);
     if (this.#byKey.has(id)) this.#ready.set(id, [db, key]);

@@ -23,7 +23,7 @@ const NO_MASTER_ANY_MORE = new ErrorReply(
 // No client can send these names.
 /** `CANCEL_NAME, sequence`: unblocks the command of this sequence, of the same node. */
 export const CANCEL_NAME = "\0cancel";
-/** `RETRY_NAME, sequence`: looks whether time has served the command of this sequence. */
+/** `RETRY_NAME, sequence`: retries the command of this sequence, which time may have made ready. */
 export const RETRY_NAME = "\0retry";
 /** `REWAIT_NAME, position, sequence, key count, key …, argument …`: blocks a dropped one again. */
 export const REWAIT_NAME = "\0rewait";

@@ -36,10 +36,13 @@ const DEFAULT = "default";
 const GROUPED_MS = 60_000;
 /** … if it is among this many latest entries. */
 const GROUPED_ENTRIES = 10;
-/** The hash of no user's password, compared for unknown users so that this takes as long. */
+/** A dummy hash, compared for unknown users so that the check takes the same time. */
 const NOBODY = hashPassword("");
 
-/** Who may do what on this node. Users are part of the state, but not the node's own password. */
+/**
+ * Authentication and ACL checks on this node. Users are part of the state, but not the node's own
+ * password.
+ */
 export class AccessControl {
   /** The default user's password, unless ACL SETUSER has changed that user. */
   nodePassword: () => Bytes = () => "";
@@ -88,7 +91,7 @@ export class AccessControl {
     return this.#default!.user;
   }
 
-  /** Whether a connection must authenticate before all else. */
+  /** Whether a connection must authenticate before anything else. */
   get passwordRequired(): boolean {
     if (this.#options.users.size === 0) return this.nodePassword() !== "";
     const { isOn, noPass } = this.user(DEFAULT)!;

@@ -39,7 +39,7 @@ export class Answers {
   readonly metrics = new Metrics();
   readonly unread = new UnreadReplies();
   readonly ownMessages = new OwnMessages();
-  /** The monotonic clock at the last tick: exact enough to date a command. */
+  /** The monotonic clock at the last tick: precise enough as a command's start time. */
   nowMs: number;
   /** Called with each command that ran. */
   onCommand: CommandListener | undefined;
@@ -51,7 +51,7 @@ export class Answers {
   largeCommands: { ran(session: Session, argv: readonly Bytes[], reply: Reply): void } | undefined;
   /** Called with the duration of each expiry pass. */
   onExpiry: ((durationMs: number) => void) | undefined;
-  /** Called with each command that begins; undefined while nobody needs it. */
+  /** Called with each command that begins; undefined while there is no listener. */
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
     | undefined;
@@ -183,7 +183,7 @@ export class Answers {
     return this.#options.clock.monotonicMs();
   }
 
-  /** Gives the reply of a command in progress. `lack` and the result: see Session.deliver. */
+  /** Gives the reply of a command in progress. `onNoSpace` and the result: see Session.deliver. */
   complete(
     pending: Pending,
     reply: Reply,

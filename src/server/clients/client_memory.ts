@@ -3,7 +3,7 @@ import type { Session } from "./session.ts";
 
 /** Clients are measured at least this often. */
 const LOOK_MS = 100;
-/** Growth by fewer bytes than this for each client waits for the next time. */
+/** Growth of less than this per client does not trigger an early measurement. */
 const BYTES_PER_CLIENT = 64;
 
 /**
@@ -16,7 +16,7 @@ export class ClientMemory {
   readonly #sessions: Map<number, Session>;
   #maxBytes = 0;
   #lookedMs = -Infinity;
-  /** What the clients took at the last look, and by how much they may have grown since. */
+  /** The clients' memory at the last measurement, and an upper bound of its growth since. */
   #usedBytes = 0;
   #grownBytes = 0;
 
@@ -41,7 +41,7 @@ export class ClientMemory {
     this.#look();
   }
 
-  /** A client's buffers have grown. Looks at once if the limit may be exceeded. */
+  /** A client's buffers have grown. Measures immediately if the limit may be exceeded. */
   grew(bytes: number): void {
     if (this.#maxBytes === 0) return;
     this.#grownBytes += bytes;

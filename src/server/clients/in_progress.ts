@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import { PIPELINE_DEPTH_MAX, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { Reply } from "../../resp/reply.ts";
 
-/** A reply that was ready before those of `after` commands of the client were given. */
+/** A reply that must wait until `after` replies to earlier commands have been delivered. */
 interface ReadyReply {
   readonly after: number;
   readonly reply: Reply;
@@ -50,7 +50,7 @@ export class InProgress<T> {
     return this.#unansweredBytes;
   }
 
-  /** Has a command that must wait tried again as soon as less than that is unanswered. */
+  /** Makes a waiting command retry as soon as fewer bytes than this are unanswered. */
   waitForLess(bytes: number): void {
     this.#resumeBytes = bytes;
   }
@@ -150,25 +150,25 @@ export class InProgress<T> {
     this.#isLocal = false;
   }
 
-  /** Puts off a read, which stays in progress. */
+  /** Defers a read, which stays in progress. */
   defer(read: T): void {
     this.#deferred.push(read);
   }
 
-  /** Returns the reads that were put off, to try them again. */
+  /** Returns the deferred reads, to retry them. */
   takeDeferred(): T[] {
     const reads = this.#deferred;
     this.#deferred = [];
     return reads;
   }
 
-  /** The oldest read that was put off has got another reply. */
+  /** The oldest deferred read was answered in another way. */
   dropFirstDeferred(): void {
     this.#deferred.shift();
     this.readEnds();
   }
 
-  /** Nobody waits any more for the reads that were put off. */
+  /** Drops the deferred reads, as their replies are no longer needed. */
   dropDeferred(): void {
     this.#reads -= this.#deferred.length;
     this.#deferred = [];

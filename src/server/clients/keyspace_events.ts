@@ -40,7 +40,7 @@ export interface KeyspaceEventsOptions {
 /**
  * Keyspace notifications: turns the events of applied commands into messages for this node's
  * subscribers. Every node applies every write, so nodes do not send these messages to each other.
- * Only a key miss is published to all nodes, since only the node that runs the read meets it.
+ * Only a key miss is published to all nodes, since only the node that runs the read sees it.
  */
 export class KeyspaceEvents implements TouchListener {
   readonly #options: KeyspaceEventsOptions;

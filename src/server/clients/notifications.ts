@@ -18,10 +18,11 @@ export interface Notifications {
   readonly hasMessages: boolean;
   /** The command is done: sends its messages. */
   release(): void;
-  /** The command was undone: takes back everything that its changes have caused. */
+  /** The command was undone: retracts its notifications. */
   retract(): void;
   /**
-   * While set, entries are applied that were applied and reported before: nobody is notified again.
+   * While set, entries are applied that were applied and reported before: no notification is
+   * repeated.
    */
   isSilent: boolean;
 }

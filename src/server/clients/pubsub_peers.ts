@@ -28,11 +28,11 @@ interface Announcement {
  * are neither durable nor in order with the writes of others.
  *
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
- * message goes only to nodes with subscribers. Words between nodes: `reset` (a new connection: only
- * the subscriptions that follow count), `counts ID space name count …` (answered by `known ID`),
- * `publish space channel payload`. Each node also sends the others its metrics for GET /history:
- * `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
- * `PeerCommands`. Earlier releases ignore words that they do not know.
+ * message goes only to nodes with subscribers. Messages between nodes: `reset` (a new connection:
+ * only the subscriptions that follow count), `counts ID space name count …` (answered by
+ * `known ID`), `publish space channel payload`. Each node also sends the others its metrics for GET
+ * /history: `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
+ * `PeerCommands`. Earlier releases ignore unknown messages.
  */
 export class PubSubPeers implements PubSubRelay {
   readonly #hub: PubSub;
@@ -45,7 +45,7 @@ export class PubSubPeers implements PubSubRelay {
   onMetrics: (from: NodeId, row: readonly number[]) => void = () => {};
   /** Called with the health report of another node. */
   onHealth: (from: NodeId, json: Bytes) => void = () => {};
-  /** Called with the words of `PeerCommands`. */
+  /** Called with the messages of `PeerCommands`. */
   onCommand: (from: NodeId, words: readonly Bytes[]) => void = () => {};
 
   constructor(hub: PubSub, link: PeerLink, clock: Clock) {
@@ -79,7 +79,7 @@ export class PubSubPeers implements PubSubRelay {
     this.#broadcast(["health", json]);
   }
 
-  /** Sends words to one node. Returns false if it is not connected. */
+  /** Sends a message to one node. Returns false if it is not connected. */
   send(to: NodeId, words: readonly Bytes[]): boolean {
     return this.#link.sendPubSub(to, encodeArguments(words));
   }
@@ -90,7 +90,7 @@ export class PubSubPeers implements PubSubRelay {
     for (const node of this.#nodes.keys()) this.#link.sendPubSub(node, words);
   }
 
-  /** Handles words from another node. */
+  /** Handles a message from another node. */
   receive(from: NodeId, data: Uint8Array): void {
     let words: Bytes[];
     try {

@@ -5,7 +5,7 @@ import type { ClientNotifications } from "./notifications.ts";
 
 const LOG_TEXT_MAX = 1024;
 
-/** What scripts cause on this node besides their reply. */
+/** Receives the side effects that scripts have on this node. */
 export class Outlets implements ScriptOutlets {
   readonly #notifications: ClientNotifications;
   readonly #logger: Logger;

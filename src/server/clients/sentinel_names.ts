@@ -5,7 +5,7 @@ import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
 import type { PubSub } from "../clients/pubsub.ts";
 
-/** What Redis's documentation calls its master. */
+/** The master name that Redis's documentation uses. */
 const NAME_DEFAULT = "mymaster";
 /** Clients rarely use more than one; messages go out under each. */
 const NAMES_MAX = 16;

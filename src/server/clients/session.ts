@@ -60,7 +60,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   watches: Watches | undefined;
   /** Whether a WATCH has begun since the last EXEC. */
   mayWatch = false;
-  /** Until this time on the monotonic clock, no read of the session fails as overdue. */
+  /** Until this time on the monotonic clock, no read of the session times out. */
   readsKeptUntilMs = 0;
   /** The client's writes that state.db does not have yet. */
   readonly unwritten = new UnwrittenShare();
@@ -99,12 +99,12 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** So much output waits for the client that it gets no more for now. */
   abstract readonly outputBlocked: boolean;
   /**
-   * Takes the reply to the oldest command in progress. `lack` says what becomes of a long reply
-   * that finds no space in memory; without it, the reply is always taken. Returns false if the
-   * reply must wait until other clients have read theirs.
+   * Takes the reply to the oldest command in progress. `onNoSpace` decides what happens to a long
+   * reply that does not fit in memory; without it, the reply is always accepted. Returns false if
+   * the reply must wait until other clients have read theirs.
    */
   abstract deliver(reply: Reply, lack?: OnLack): boolean | void;
-  /** Sends bytes that are no reply, for a replica. Only a connection that speaks RESP can. */
+  /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
   /** No command is in progress any more: a refused one may be tried again. */
   abstract resume(): void;
@@ -190,11 +190,11 @@ export interface Pending {
   readonly silent: boolean;
   /** When the command came, on the monotonic clock. */
   readonly startMs: number;
-  /** When the command fails as overdue, on the monotonic clock. Large commands get more time. */
+  /** When the command times out, on the monotonic clock. Large commands get more time. */
   deadlineMs: number;
   /** The command was sent to an earlier leader. */
   wasSent: boolean;
-  /** The command has failed as overdue: nobody waits for its outcome. */
+  /** The command has timed out, so its outcome is ignored. */
   isAbandoned: boolean;
 }
 

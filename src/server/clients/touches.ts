@@ -12,7 +12,7 @@ export interface TouchListener {
   touched(kind: TouchKind, db: number, key: Bytes): void;
 }
 
-/** Reports listeners of changes of the data as they are made. Costs nothing while none listens. */
+/** Notifies listeners of data changes as they are made. Costs nothing without listeners. */
 export class Touches {
   readonly #recorder: ChangeRecorder;
   readonly #listeners: TouchListener[] = [];

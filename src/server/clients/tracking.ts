@@ -171,7 +171,7 @@ export class Tracking implements TouchListener {
     if (this.#before.length > 0) this.#before = [];
   }
 
-  /** The command was undone: nobody is notified of the keys that it had changed. */
+  /** The command was undone: no client is notified of the keys that it had changed. */
   retract(): void {
     this.#due.length = this.#dueBefore;
     for (const { key, isNew, by, readers } of this.#before.reverse()) {

@@ -9,8 +9,8 @@ const BLAMED_SHARE = 1 / 16;
 const WRITES_SHARE = 1 / 2;
 
 /**
- * What becomes of a reply that finds no space. An error takes its place, which says that the
- * command was not done ("refuse") or that it was ("lose"), or the read runs again when there is
+ * What happens to a reply that does not fit in memory. It is replaced by an error saying that the
+ * command was not executed ("refuse") or that it was ("lose"), or the read is retried when there is
  * space ("wait").
  */
 export type OnLack = "refuse" | "wait" | "lose";
@@ -37,7 +37,7 @@ export interface HeldReply {
  * Counts the memory of long replies that clients have yet to read, all clients together. A read
  * whose reply finds no space waits for it, or is refused before its first byte.
  *
- * A write gets its reply even beyond the limit, up to half as much again.
+ * A write gets its reply even beyond the limit, up to 1.5 times the limit.
  */
 export class UnreadReplies {
   /** Limit for all unread replies together. */

@@ -126,7 +126,7 @@ export class Watches {
   }
 
   touched(db: number, key: Bytes, isGone: boolean): void {
-    // The deletion of a key that had expired is no change.
+    // The deletion of a key that had expired is not a change.
     if (isGone && this.#keys.get(nameOf(db, key))?.version === 0) return;
     this.#dirty();
   }

@@ -1,34 +1,36 @@
 import type { Disk } from "../../storage/disk_interface.ts";
 import type { DiskReserve } from "../../storage/reserve.ts";
 
-/** Space that is kept free, so that everything accepted can always be written. */
+/**
+ * The safety margin: space that is kept free, so that everything accepted can always be written.
+ */
 const FREE_BYTES_MAX = 32 * 1024 * 1024;
 const FREE_SHARE = 0.05;
-/** Share of that space: with less left, the next append may find no space. */
+/** Share of that margin: with less left, the next append may fail. */
 const EXHAUSTED_SHARE = 0.25;
-/** Multiple of that space: with less left, the node keeps nothing that it can do without. */
+/** Multiple of that margin: with less left, the node frees everything that it does not need. */
 const TIGHT_SHARE = 4;
 const CHECK_INTERVAL_MS = 100;
-/** The interval while there is little space, which a burst of writes soon fills. */
+/** The check interval while space is low, as a burst of writes can fill it quickly. */
 const CHECK_INTERVAL_MS_MIN = 10;
-/** Share of the space that is kept free: after this much new data, the space is checked at once. */
+/** Share of the margin: after this much new data, free space is checked immediately. */
 const CHECK_SHARE = 1 / 8;
-/** The number of parts of the reserve that are taken up again at each check. */
+/** The number of parts of the reserve file that are reallocated at each check. */
 const PARTS_PER_LOOK = 16;
 /** Data that state.db does not have yet is written twice, as it goes through the -wal file. */
 export const WRITES_OF_A_FLUSH = 2;
 /** A command is written twice to the log, and then twice to state.db. */
 const WRITES_OF_A_COMMAND = 4;
 
-/** How long writes wait at most until the node has made its files shorter. */
+/** The longest time that writes wait for the node to shrink its files. */
 export const TIDYING_MS = 3000;
-/** Multiple of that space: with this much free, a shortage of space is over. */
+/** Multiple of the margin: with this much free, a shortage of space is over. */
 const WELL_SHARE = 1.25;
 
 /**
  * - `ample`: there is nothing to do.
- * - `tight`: the node gives up what it keeps for others' convenience.
- * - `crowded`: writes wait, as there may be space for them once the node has tidied up its files.
+ * - `tight`: the node drops the log that it keeps only for slow followers and backups.
+ * - `crowded`: writes wait, as there may be space for them once the node has shrunk its files.
  * - `low`: nothing new should be accepted.
  * - `exhausted`: even data that other nodes have accepted may find no space on this one.
  */
@@ -48,11 +50,11 @@ export function diskReserveBytes(disk: Disk, path: string): number {
 export interface DiskSpace {
   /** The size of the commands that still fit, in the log and in state.db. */
   readonly spareBytes: number;
-  /** The size of all that the log has ever taken. */
+  /** The total number of bytes ever appended to the log. */
   readonly loggedBytes: number;
-  /** Whether an entry of this size can be written and then flushed, however tightly. */
+  /** Whether an entry of this size can be written and then flushed, ignoring the margin. */
   takes(bytes: number): boolean;
-  /** Has the node shorten its files soon, as a command waits for space. */
+  /** Asks the node to shrink its files soon, because a command waits for space. */
   tidyUp(): void;
 }
 
@@ -62,11 +64,11 @@ export interface DiskGuardOptions {
   readonly reserve: DiskReserve;
   /** Size of the accepted data that is not in state.db yet. */
   readonly unflushedBytes: () => number;
-  /** By how much a checkpoint makes state.db longer. */
+  /** The number of bytes by which a checkpoint would grow state.db. */
   readonly growthBytes: () => number;
-  /** Size of all that the log has ever taken. */
+  /** The total number of bytes ever appended to the log. */
   readonly loggedBytes: () => number;
-  /** Whether the node has no more space to give back. */
+  /** Whether the node has already released all the space that it can. */
   readonly isTidy: () => boolean;
 }
 
@@ -114,7 +116,7 @@ export class DiskGuard implements DiskSpace {
     this.#isWanted = true;
   }
 
-  /** The size of what the log has taken since the last check. */
+  /** The number of bytes appended to the log since the last check. */
   get #loggedSince(): number {
     return this.loggedBytes - this.#checkedAtBytes;
   }

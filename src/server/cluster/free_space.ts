@@ -84,7 +84,7 @@ export class ClusterFreeSpace {
     this.#reportedUnits = this.units;
   }
 
-  /** The space that is left of a report: each node has written the same log since. */
+  /** The reported space minus the log growth since the report, which is the same on each node. */
   #left({ bytes, loggedBytes }: Report): number {
     return bytes - (this.#options.diskSpace.loggedBytes - loggedBytes);
   }

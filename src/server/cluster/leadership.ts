@@ -1,6 +1,6 @@
 import type { NodeId } from "../../raft/types.ts";
 
-/** Who leads, as this node knows it. */
+/** The current leader, as far as this node knows. */
 export interface Leadership {
   readonly isLeader: boolean;
   readonly term: number;

@@ -22,7 +22,7 @@ export interface ReportedTime {
   readonly guessedIn: number;
 }
 
-/** The clocks of two nodes agree to about this much. A smaller difference counts as none. */
+/** The clocks of two nodes agree to about this much. A smaller difference is ignored. */
 const EXACT_MS = 20;
 /** How long the wall clock must differ before the log follows it: it may soon be corrected. */
 const DIFFERENCE_MS = 2000;
@@ -31,16 +31,16 @@ const JUMP_MS = 500;
 const UPTIME_CHECK_MS = 1000;
 /** For this long after a pause of the process, a peer's message may be as old as the pause. */
 const BACKLOG_MS = 2000;
-/** A restart may change log time by this much, as smaller changes are not written down. */
+/** A restart may change log time by this much, as smaller changes are not persisted. */
 const RECORDED_MS = 50;
-/** If the leader's wall clock says that the cluster was off for longer, that clock is wrong. */
+/** If the leader's wall clock indicates a longer downtime than this, that clock is wrong. */
 const OFF_MS_MAX = 400 * 24 * 3_600_000;
 
 /**
- * Log time as this node knows it. Log time counts elapsed time, by clocks that nobody sets. Applied
- * entries move it forward. Between them it runs on by itself, and over a restart of the process by
- * the uptime of the machine. For times of day, the leader's entries report how far the wall clock
- * is ahead of log time.
+ * This node's estimate of log time. Log time measures elapsed time with monotonic clocks, and
+ * applied entries advance it. Between entries it follows the monotonic clock, and across a restart
+ * of the process it follows the machine's uptime. To convert it to a time of day, the leader's
+ * entries carry the offset of the wall clock.
  */
 export class LogClock {
   /** How often the wall clock was set while this process ran, and by how much the last time. */
@@ -51,10 +51,10 @@ export class LogClock {
   #aheadMs = -Infinity;
   /** The same for version 1 of the state machine, whose log time is the wall clock's. */
   #firstAheadMs = -Infinity;
-  /** Whether this node knows the log time of the cluster, and not only the least that it can be. */
+  /** Whether this node knows the cluster's log time, rather than only a lower bound. */
   #isSure = false;
   /**
-   * See ReportedTime. Keys expire by the latest guess, of which a node that was away knows nothing.
+   * See ReportedTime. Expiry follows the latest guess, which a node that was down may have missed.
    */
   #guessedIn = 0;
   /** Whether log time came from a peer that did not lead. Its message may have been slow. */
@@ -67,11 +67,13 @@ export class LogClock {
   #tickedMs = Infinity;
   #resumedMs = -Infinity;
   #uptimeCheckedMs = -Infinity;
-  /** Since when the wall clock differs from what the log says; Infinity: it does not. */
+  /** Since when the wall clock has differed from the offset in the log; Infinity: it does not. */
   #differsSinceMs = Infinity;
-  /** What this leader says of the wall clock; undefined: the same as the log. */
+  /** The wall clock offset that this leader puts in entries; undefined: the same as in the log. */
   #wall: WallOffsets | undefined;
-  /** No other node has led since the process started: what the log says of the clock is older. */
+  /**
+   * No other node has led since the process started, so the offset in the log predates the start.
+   */
   #isFirst = true;
 
   constructor(options: LogClockOptions) {
@@ -137,8 +139,9 @@ export class LogClock {
   }
 
   /**
-   * A peer that knows log time has sent it. A node that knows it too follows only the leader. While
-   * there is none, a later guess counts, and so does a message that was faster than the first.
+   * Handles the log time sent by a peer. A node that already knows log time accepts only the
+   * leader's. Without a leader, it accepts a later guess, or a message with less delay than the
+   * first.
    */
   heard({ logTimeMs, guessedIn }: ReportedTime, isFromLeader: boolean, hasLeader: boolean): void {
     const aheadMs = logTimeMs - this.#ownMs();
@@ -155,7 +158,7 @@ export class LogClock {
   }
 
   /**
-   * Whether the leader of `term` may date entries. Without log time, new keys would expire early.
+   * Whether the leader of `term` may timestamp entries. Without log time, keys would expire early.
    */
   isKnownIn(term: number): boolean {
     const { applied } = this.#options.ops;
@@ -164,8 +167,8 @@ export class LogClock {
   }
 
   /**
-   * Entries were applied, the last one dated `exactMs`. Returns true if this leader knows log time
-   * from now on.
+   * Entries were applied, the last one with the timestamp `exactMs`. Returns true if this leader
+   * knows log time from now on.
    */
   applied({ isLeader, leader, term: ownTerm }: Leadership, exactMs = 0): boolean {
     const { logTimeMs, version, term } = this.#options.ops.applied;
@@ -175,7 +178,7 @@ export class LogClock {
     // entry.
     if (version > 1 && this.#aheadMs === -Infinity && isOwn) this.#aheadMs = this.#firstAheadMs;
     const appliedMs = Math.max(logTimeMs, exactMs);
-    // A leader learns nothing from its own dates, though rounding may put them slightly ahead.
+    // A leader learns nothing from its own timestamps, though rounding may put them slightly ahead.
     if (version > 1 && appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
     if (!isOwn) return false;
     // A leader that has applied an entry of its own term has applied all earlier entries.
@@ -189,7 +192,7 @@ export class LogClock {
 
   /**
    * Checks the clocks; call it every few milliseconds. Returns true if the log needs an entry with
-   * the time: `dueMs` has come, or the wall clock differs from what the log says.
+   * the time: `dueMs` has come, or the wall clock differs from the offset in the log.
    */
   tick(isLeader: boolean, dueMs: number): boolean {
     const { clock, ops } = this.#options;
@@ -228,7 +231,7 @@ export class LogClock {
     return nowMs - this.#tickedMs > JUMP_MS || nowMs - this.#resumedMs < BACKLOG_MS;
   }
 
-  /** No node knows log time: only the wall clock says how long all machines were off. */
+  /** No node knows log time: only the wall clock shows how long all machines were off. */
   #countTimeOff(term: number): void {
     this.#guessedIn = term;
     const { ops, clock, logger } = this.#options;
@@ -270,8 +273,8 @@ export class LogClock {
   }
 
   /**
-   * Makes the log follow the leader's wall clock if that keeps differing from what the log says, or
-   * was set before the process started.
+   * Makes the log follow the leader's wall clock if that keeps differing from the offset in the
+   * log, or was set before the process started.
    */
   #followWall(monotonicMs: number, nowMs: number, offsetMs: number): void {
     const isFirst = this.#isFirst;

@@ -27,9 +27,9 @@ export interface LogUsers {
 const SOFT_MAX = Number(process.env.BALSA_TEST_LOG_BYTES ?? LOG_BYTES_SOFT_MAX);
 /** Share of the file system. With entries that followers lack, the log may take four times this. */
 const VOLUME_SHARE = 1 / 16;
-/** On an exhausted disk, purging begins at this share of its usual least size. */
+/** On an exhausted disk, compaction starts at this share of the usual minimum size. */
 const EXHAUSTED_SHARE = 1 / 8;
-/** Pause between checks whether the log's file can be made shorter. */
+/** The interval between attempts to shrink the log's file. */
 const SHRINK_INTERVAL_MS = 1000;
 /** Steps per check, of a few milliseconds each. */
 const SHRINK_STEPS = 3;
@@ -40,11 +40,11 @@ export function logBytesOn(volumeBytes: number): number {
 }
 
 /**
- * Purges the entries that state.db durably covers, by size and age. It keeps the newer half of the
- * log's allowed size, for followers that were away for a moment. It also keeps what an active
- * follower still needs, up to the hard limit, and what follows a snapshot that is being sent. With
- * little space on the disk it keeps less for others, in the end nothing, and makes the file
- * shorter.
+ * Compacts the log: purges the entries that state.db durably covers, by size and age. It keeps the
+ * newer half of the log's allowed size, for followers that were briefly disconnected. It also keeps
+ * the entries that an active follower still needs, up to the hard limit, and those after a snapshot
+ * that is being sent. As free space runs out, it keeps less and finally nothing, and shrinks the
+ * file.
  */
 export class LogPurger {
   readonly #storage: NodeStorage;
@@ -54,7 +54,7 @@ export class LogPurger {
   readonly #markBytes: number;
   /** Oldest first. */
   #marks: Mark[] = [];
-  /** With little space: whether the log has nothing left that it could do without. */
+  /** With little free space: whether the log has released everything that it can. */
   isTidy = false;
   #isPurging = false;
   #shrunkAtMs = -Infinity;
@@ -128,9 +128,9 @@ export class LogPurger {
   }
 
   /**
-   * Entries that state.db lacks must stay in the log. If the same keys are written again and again,
-   * the log grows although there is little to flush: this makes the flush urgent. While a large
-   * command arrives, the log may grow longer.
+   * Entries that state.db lacks must stay in the log. If the same keys are written repeatedly, the
+   * log grows although there is little to flush: this makes the flush urgent. While a large command
+   * arrives, the log may grow longer.
    */
   #hurryFlush(): void {
     const { log, ops } = this.#storage;
@@ -155,7 +155,7 @@ export class LogPurger {
     return target?.meta;
   }
 
-  /** The last position up to which nobody needs the log. */
+  /** The last position that can be purged. */
   #last(diskState: DiskState, users: LogUsers): SnapshotMeta | undefined {
     const { log } = this.#storage;
     const bytesMin = diskState === "exhausted"
@@ -169,7 +169,7 @@ export class LogPurger {
     return this.#marks.findLast(({ meta }) => meta.index <= limit)?.meta;
   }
 
-  /** Gives the file's space of purged entries back to the disk, a part at each check. */
+  /** Returns the space of purged entries to the file system, a part at each check. */
   #shrink(nowMs: number, isShort: boolean): void {
     this.#shrunkAtMs = nowMs;
     for (let steps = 0; this.#storage.log.reclaim(isShort); steps++) {
@@ -180,7 +180,9 @@ export class LogPurger {
     this.isTidy = this.#storage.log.bytes < this.#markBytes;
   }
 
-  /** The last index that nobody needs. Up to `hardMax`, others may keep the log from purging. */
+  /**
+   * The last index that can be purged. Followers and snapshots may hold back up to `hardMax` bytes.
+   */
   #limit(users: LogUsers, hardMax: number): number {
     const { log } = this.#storage;
     let limit = Infinity;

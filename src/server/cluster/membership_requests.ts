@@ -42,9 +42,9 @@ export interface ClusterOptions {
   readonly copies: ClusterView["copies"];
   /** Adds the backup and the problems to a status. */
   readonly withHealth: (status: ClusterStatus) => ClusterStatus;
-  /** Whether this node is a cluster of one that has nothing to lose. */
+  /** Whether this node is a cluster of one without data. */
   readonly isUnused: () => boolean;
-  /** Whether this node is to lead when it can. */
+  /** Whether this node is a preferred leader. */
   readonly isPreferred?: boolean;
   /** Restarts this node, to join another cluster. */
   readonly join: ClusterView["join"];
@@ -53,19 +53,19 @@ export interface ClusterOptions {
 /** How long a request waits for a leader, and then for its commit. */
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_MS = 50;
-/** How long a client waits that asks who leads. Many clients give up after a second. */
+/** How long a request for the leader's address waits. Many clients time out after a second. */
 const LEADER_WAIT_MS = 900;
 const PROMOTE_CHECK_MS = 100;
 /** A learner is promoted once it lacks at most this many entries. */
 const PROMOTE_LAG_MAX = 64;
-/** After this time, everything has arrived that a machine sent before it died. */
+/** After this time, all messages that a machine sent before it failed have arrived. */
 const UNDERWAY_MAX_MS = 2000;
 /** How long the voters have to answer before a change of voters is refused. */
 const ANSWER_WAIT_MS = 2000;
-/** Founders of a cluster have ids below this. Other ids: this plus the index of their entry. */
+/** The initial members of a cluster have ids below this. Later ids are this plus a log index. */
 export const JOINED_ID_BASE = 1000;
 
-/** The members of the cluster, as one node knows them, and the changes of them. */
+/** Reports the cluster's membership as this node knows it, and carries out membership changes. */
 export class Cluster implements ClusterView {
   readonly #options: ClusterOptions;
   #promoteCheckedMs = 0;
@@ -175,7 +175,7 @@ export class Cluster implements ClusterView {
     const { server, logger } = this.#options;
     const deadlineMs = server.monotonicMs() + REQUEST_TIMEOUT_MS;
     let answer: ClusterAnswer = { ok: false, error: "no leader" };
-    // If the answer to a removal was lost and the node is no member, the removal took effect.
+    // If the answer to a removal was lost and the node is not a member, the removal took effect.
     let isUnanswered = false;
     let asked = 0;
     const explained = (given: ClusterAnswer): ClusterAnswer =>
@@ -186,7 +186,7 @@ export class Cluster implements ClusterView {
       const { isLeader, leader } = server.leadership;
       if (isLeader) {
         answer = await this.#carryOut(request, deadlineMs);
-        // If a leader could not confirm a removal, above all its own, the next leader knows the
+        // If a leader could not confirm a removal, especially its own, the next leader knows the
         // outcome.
         if (answer.ok) return answer;
         if (request.kind === "remove" && answer.error === UNCONFIRMED) isUnanswered = true;
@@ -275,7 +275,7 @@ export class Cluster implements ClusterView {
     const { server, logger } = this.#options;
     const members = [...voters, ...learners];
     for (const id of members) {
-      // Nobody knows where the member is ("").
+      // The member's address is unknown ("").
       if (this.#isThere(id) || addresses[id] === "") {
         this.#absentMs.delete(id);
         continue;
@@ -283,7 +283,7 @@ export class Cluster implements ClusterView {
       const sinceMs = this.#absentMs.get(id) ?? nowMs;
       this.#absentMs.set(id, sinceMs);
       const isLearner = learners.includes(id);
-      // An older id may belong to the lost node, over a connection that nobody has closed yet.
+      // An older id may belong to the lost node, over a connection that is not closed yet.
       const isSuccessor = (other: NodeId) =>
         other > id ? this.#isThere(other) : isLearner && this.#isHeardAfter(sinceMs, other, peers);
       const successor = (isLearner ? members : voters).find((other) =>
@@ -371,7 +371,7 @@ export class Cluster implements ClusterView {
     return id === identity.nodeId || addressOf(id) === address;
   }
 
-  /** Why this leader does not hand over to a node that would like to lead. */
+  /** Why this leader refuses to transfer leadership to a preferred node. */
   #whyNotTo(id: NodeId, { peers, lastIndex }: RaftStatus): string | undefined {
     if (this.#options.isPreferred) return "the leader is preferred too";
     const peer = peers.find((each) => each.id === id);
@@ -407,7 +407,7 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
   return addresses[change.id] === change.address;
 }
 
-/** The version of the state machine whose nodes know replicas. */
+/** The state machine version that introduced read replicas. */
 const REPLICAS_SINCE = 2;
 const TOO_EARLY_FOR_REPLICAS =
   `replicas need version ${REPLICAS_SINCE} of the data: upgrade all nodes of the cluster first`;
@@ -421,7 +421,7 @@ const TEXTS: Record<Refusal, string> = {
   no_own_term_commit: "the leader was just elected",
   invalid: "the members do not allow this change",
 };
-/** Refusals that pass by themselves. */
+/** Transient refusals. */
 const RETRIED = new Set([
   TEXTS.not_leader,
   TEXTS.transferring,

@@ -16,6 +16,6 @@ export interface PeerLink {
   reportSpace(to: NodeId, said: number): void;
   /** Reports which keys clients have read on this node, by their hashes. */
   reportReads(to: NodeId, hashes: Uint32Array): void;
-  /** Sends pub/sub words, as encoded arguments; false if the node is out of reach. */
+  /** Sends a pub/sub message, as encoded arguments; false if the node is out of reach. */
   sendPubSub(to: NodeId, words: Bytes): boolean;
 }

@@ -38,7 +38,7 @@ export interface RaftEvents {
   install(snapshot: SnapshotMeta): void;
 }
 
-/** Smaller entries may use the reserve: they can be what makes space. */
+/** Smaller entries may use the reserve, as they may be deletions that free space. */
 export const SMALL_ENTRY_BYTES = 64 * 1024;
 /** Pause before the next attempt to write to a full disk. */
 const DISK_FULL_RETRY_MS = 250;
@@ -183,8 +183,8 @@ export class RaftDriver {
   }
 
   /**
-   * Writes everything unwritten: all that has gathered in one commit, then the next. `isRetry`: the
-   * disk was full, so items are written one by one, as a small one may find space first.
+   * Persists all pending work: everything queued in one commit, then the next. `isRetry`: the disk
+   * was full, so items are written one by one, as a small one may fit.
    */
   #write(isRetry = false): void {
     while (this.#unwritten.length > 0 && this.#underWay === 0 && (!this.#isFull || isRetry)) {
@@ -258,7 +258,7 @@ export class RaftDriver {
     this.#write();
   }
 
-  /** Times a write on another thread. A pause of this thread says nothing about the disk. */
+  /** Times a write on another thread. A pause of this thread is not a delay of the disk. */
   #timeWrite(nowMs: number): void {
     this.#writeMs += Math.min(Math.max(0, nowMs - this.#timedMs), RAFT_DEFAULTS.heartbeatMs);
     this.#timedMs = nowMs;

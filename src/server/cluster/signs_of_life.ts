@@ -7,13 +7,13 @@ export interface SignsOfLifeOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
   readonly clock: Clock;
-  /** Called with the monotonic time whenever signs are sent. */
+  /** Called with the monotonic time whenever heartbeats are sent. */
   readonly onSent: (nowMs: number) => void;
 }
 
 /**
- * Informs other nodes, during a long command, that this node is alive. Sockets send at once what is
- * written, though nothing is received before the command is done.
+ * Sends heartbeats during a long command, so that other nodes know that this one is alive. Sockets
+ * send written data immediately, although nothing is received until the command ends.
  */
 export class SignsOfLife {
   readonly #options: SignsOfLifeOptions;
@@ -23,7 +23,7 @@ export class SignsOfLife {
     this.#options = options;
   }
 
-  /** Call it again and again during the work. It sends something as often as heartbeats. */
+  /** Call it repeatedly during the work. It sends at the usual heartbeat interval. */
   give(): void {
     const { raft, link, clock, onSent } = this.#options;
     const nowMs = clock.monotonicMs();

@@ -14,8 +14,8 @@ const NOBODY = 0;
 const READ_BYTES = 1024 * 1024;
 
 /**
- * Whether a node is a cluster of one that holds nothing but values of CONFIG SET, and has no
- * client's command left to apply in its log. Then there is nothing to lose, and nobody misses it.
+ * Whether a node is a cluster of one that holds only CONFIG SET values, and has no client command
+ * left to apply. Such a node can be reset without losing data.
  */
 export function isUnused(data: Data): boolean {
   const { log, ops } = data;

@@ -38,7 +38,7 @@ export interface Batch {
   readonly segments: readonly Segment[];
 }
 
-/** The bytes are no batch: they are corrupt, or written by a newer version. */
+/** The bytes are not a valid batch: they are corrupt, or written by a newer version. */
 export class BatchFormatError extends Error {
   override name = "BatchFormatError";
 }

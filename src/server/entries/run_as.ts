@@ -16,7 +16,7 @@ export const AS_NAME = "\0as";
 /** `FULL_NAME, word …`: a script, maybe with its user, from a node without space for more data. */
 export const FULL_NAME = "\0full";
 
-/** Whether a request runs a script, which may do more than its words say. */
+/** Whether a request runs a script, whose effects its arguments do not show. */
 export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
   return (inner?.path === "write" || inner?.path === "read") && inner.runsScript === true;
@@ -56,7 +56,9 @@ function runningFull(command: DataCommand): DataCommand {
   return { ...command, run };
 }
 
-/** The command for words of the log: a client's words, or those that begin with a name above. */
+/**
+ * Resolves the arguments of a logged command: a client's, or those that begin with a name above.
+ */
 export function resolveScript(words: readonly Bytes[]): RunnableCommand | ErrorReply {
   if (words[0] === AS_NAME) return resolveAs(words);
   if (words[0] !== FULL_NAME) return resolve(words);

@@ -6,8 +6,8 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type EvictionPolicy, parsePolicy } from "./policy.ts";
 
 /**
- * What an empty redis-server takes of its maxmemory. The same is counted here, so that a limit
- * holds as many keys, but at most this share of what the data take. So small limits hold some, too.
+ * The memory of an empty redis-server. It is counted here too, so that a limit holds as many keys
+ * as in Redis. It is capped at this share of the data, so that small limits still hold some keys.
  */
 const SERVER_BYTES = 768 * 1024;
 const SERVER_SHARE_MAX = 1 / 3;
@@ -29,7 +29,7 @@ export class DataLimits {
   policyName: Bytes = "noeviction";
   /** The limits in force: that of maxmemory, and those of single databases. */
   all: readonly DataLimit[] = [];
-  /** How many keys are compared for each that goes. */
+  /** The number of keys sampled for each eviction. */
   samples = 5;
   readonly emptyBytes = EMPTY_BYTES;
   readonly #ops: RedisOperations;

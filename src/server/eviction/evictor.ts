@@ -13,8 +13,8 @@ const KEYS_PER_ENTRY = 512;
 const NAME_BYTES_PER_ENTRY = 256 * 1024;
 const STEP_MS = 2;
 /**
- * Keys go before a limit is reached, so that writes seldom wait: this share of it is kept free, and
- * up to the second one while writes do wait.
+ * Eviction starts before a limit is reached, so that writes rarely wait. The first share of the
+ * limit is kept free, and up to the second while writes are waiting.
  */
 const FREE_SHARE = 1 / 64;
 const FREE_SHARE_MAX = 1 / 16;
@@ -30,7 +30,7 @@ export interface EvictorOptions {
   readonly schedule: () => void;
   /** Whether clients of this node wait for space. */
   readonly isAwaited: () => boolean;
-  /** While the cluster follows a Redis, that decides which keys go. */
+  /** While the cluster replicates from a Redis server, that server evicts the keys. */
   readonly isFollowing: () => boolean;
 }
 
@@ -61,7 +61,7 @@ export class Evictor {
     this.#victims.clear();
   }
 
-  /** Asks for a turn if there is work. Call it after applied entries, and now and then. */
+  /** Asks for a turn if there is work. Call it after applied entries, and occasionally. */
   look(): void {
     if (this.#isDue && this.#limits.all.some((limit) => this.#excess(limit) > 0)) {
       this.#options.schedule();
@@ -92,13 +92,10 @@ export class Evictor {
       this.#options.ops.applied.index >= this.#index;
   }
 
-  /**
-   * By how much a limit is exceeded when the writes that are on their way have come, and `freed`
-   * bytes of data are gone.
-   */
+  /** The excess over a limit once the pending writes are applied and `freed` bytes are evicted. */
   #excess(limit: DataLimit, freed = 0): number {
     const keptFree = Math.min(limit.maxBytes * this.#freeShare, FREE_BYTES_MAX);
-    // What does not fit beside them cannot be helped by deleting everything.
+    // Evicting everything would not help writes that cannot fit anyway.
     const underWay = Math.min(this.#options.writes.waitingBytes, limit.maxBytes / 2);
     return this.#limits.usedBytes(limit, underWay - freed) - (limit.maxBytes - keptFree);
   }

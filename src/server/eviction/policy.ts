@@ -1,13 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 
-/** How keys are chosen that make space. */
+/** How keys are chosen for eviction. */
 export interface EvictionPolicy {
   /**
-   * The key goes that was not used (lru) or changed (lrm) for longest, was used least (lfu), or
-   * expires first (ttl).
+   * Evicts the key that is least recently used (lru), least recently modified (lrm), least
+   * frequently used (lfu), or expires first (ttl).
    */
   readonly by: "lru" | "lrm" | "lfu" | "random" | "ttl";
-  /** Whether only keys go that have an expiry. */
+  /** Whether only keys with an expiry are evicted. */
   readonly expires: boolean;
 }
 

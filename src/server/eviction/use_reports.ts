@@ -7,7 +7,7 @@ const INTERVAL_MS = 100;
 
 /**
  * Reports to the other nodes which keys clients read here, as the leader evicts by all nodes'
- * reads. All of them hear it, since any may lead next. Of many reads only some are reported.
+ * reads. All nodes receive the reports, since any may lead next. Under load, the reads are sampled.
  */
 export class UseReports {
   readonly #ops: RedisOperations;

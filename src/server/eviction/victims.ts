@@ -4,12 +4,12 @@ import type { EvictionPolicy } from "./policy.ts";
 
 /** Redis's EVPOOL_SIZE. */
 const POOL_SIZE = 16;
-/** The keys that are looked at together for volatile-ttl. */
+/** The number of keys sampled together for volatile-ttl. */
 const EARLIEST = 64;
 
 interface Candidate {
   readonly sample: KeySample;
-  /** The higher, the sooner it goes. Keys without a known use go in the order of their changes. */
+  /** Higher scores are evicted first. Keys without a known use are ordered by their last change. */
   readonly score: number;
 }
 

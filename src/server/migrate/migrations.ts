@@ -124,7 +124,7 @@ class Migration {
   }
 
   /**
-   * Sends keys, and deletes those that the target has. Returns false if it is no use to continue.
+   * Sends keys, and deletes those that the target has. Returns false if the migration must stop.
    */
   async #move(dumped: readonly DumpedKey[]): Promise<boolean> {
     const { replies, failed } = await this.#restore(dumped) ?? { replies: [], failed: undefined };

@@ -56,7 +56,7 @@ const HELD_MAX = 10_000;
 
 /**
  * Holds back the calls of a script in a read until it is certain that the read counts: one that is
- * put off runs again in the log.
+ * deferred runs again in the log.
  */
 export class HeldCalls implements CallObserver {
   caller: ClientView | undefined;

@@ -30,7 +30,7 @@ export interface PeerCommandsOptions {
 }
 
 /**
- * Runs diagnostic commands on other nodes, as each knows only what its own clients did. Words
+ * Runs diagnostic commands on other nodes, as each knows only what its own clients did. Messages
  * between nodes: `run ID argument …`, answered by `ran ID reply`.
  */
 export class PeerCommands {

@@ -13,7 +13,7 @@ export interface DumpsOptions {
   readonly logger: Logger;
 }
 
-/** Writes the dump of SAVE and BGSAVE, which always has the name of a whole file. */
+/** Writes the dump of SAVE and BGSAVE. The file gets its name only when it is complete. */
 export class Dumps implements DumpsView {
   savedAtMs: number;
   /** Files written since the start. */
@@ -37,7 +37,7 @@ export class Dumps implements DumpsView {
     this.#savedChanges = ops.changeCount;
   }
 
-  /** How far the RDB files are that this node is writing, also for exports and replicas. */
+  /** The progress of the RDB files that this node is writing, also for exports and replicas. */
   get progress(): { readonly done: number; readonly total: number } {
     return this.#options.storage.rdb.progress;
   }

@@ -9,8 +9,8 @@ import { RdbOutput } from "./output.ts";
 import { writeState } from "./write_state.ts";
 
 /**
- * The growing file is synced after this many bytes: meanwhile those of the log wait, and a client
- * for them.
+ * The growing file is synced after this many bytes. A longer fsync would delay those of the log,
+ * and so the clients.
  */
 const SYNC_BYTES = 256 * 1024;
 /**
@@ -29,7 +29,7 @@ export interface RdbTask {
   readonly target?: RdbTarget;
   /** Two 64-bit floats, which the worker sets: the keys that it has written, and all keys. */
   readonly progress?: SharedArrayBuffer;
-  /** Not 0: the worker shall stop. */
+  /** Non-zero asks the worker to stop. */
   readonly stop: SharedArrayBuffer;
 }
 

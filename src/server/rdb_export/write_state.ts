@@ -140,7 +140,7 @@ class StateWriter {
     return this.#view.ops.collection(db, key, type) as Collections[T];
   }
 
-  /** What stands before a value. */
+  /** Writes the header of a value. */
   #begin({ key, record }: ViewedKey, type: number): void {
     const { expireAtMs } = record;
     const output = this.#output;

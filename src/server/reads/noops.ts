@@ -8,19 +8,22 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Session } from "../clients/session.ts";
 import { commandBytes } from "../entries/batch.ts";
 
-/** Longer requests are not tried, as they would be looked at twice. */
+/** Longer requests are not tried, as they would be processed twice. */
 const TRIED_WORDS_MAX = 64;
 const TRIED_BYTES_MAX = 64 * 1024;
 
-/** What a tried write answers if it would change something: it goes to the log instead. */
+/**
+ * The result of a write that was tried as a read and would change something: it goes to the log
+ * instead.
+ */
 export const CHANGES = err("this write changes something");
 
 /**
  * Tries writes as reads if they look as though they would change nothing: an entry of the log would
  * cost an fsync on a majority of the nodes.
  *
- * The first look takes this node's data as they are, so a write that changes something is not
- * delayed. The answer comes from the data at a read point, as for any linearizable read.
+ * The first check uses this node's current data, so a write that changes something is not delayed.
+ * The answer comes from the data at a read point, as for any linearizable read.
  */
 export class Noops {
   readonly #ops: RedisOperations;
@@ -46,7 +49,7 @@ export class Noops {
     return read;
   }
 
-  /** Whether a write would change nothing of this node's data as they are. */
+  /** Whether a write would leave this node's current data unchanged. */
   #looksIdle({ db }: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
     const { version, logTimeMs, wall } = this.#ops.applied;
     if (version < 2 || argv.length > TRIED_WORDS_MAX) return false;
@@ -59,7 +62,7 @@ export class Noops {
       return this.#answer(command, context, argv) !== CHANGES &&
         commandBytes(argv) <= TRIED_BYTES_MAX;
     } catch {
-      // The log will meet the same error, and handles it: see undo.ts.
+      // The state machine will get the same error, and handles it: see undo.ts.
       return false;
     }
   }

@@ -145,8 +145,8 @@ export class Reads {
   }
 
   /**
-   * Runs the reads again that a session has put off, before all other reads. None of them fails as
-   * overdue before `deadlineMs`: until now, it was the client that delayed them.
+   * Retries a session's deferred reads, before all other reads. None of them times out before
+   * `deadlineMs`: until now, it was the client that delayed them.
    */
   addAgain(session: Session, deadlineMs: number): void {
     const reads = session.takeDeferred();
@@ -316,7 +316,7 @@ export class Reads {
     });
   }
 
-  /** Puts off a read if the client does not take its reply yet, or that of an earlier read. */
+  /** Defers a read if the client does not take its reply yet, or that of an earlier read. */
   #defer(pending: Pending): boolean {
     const { session } = pending;
     if (!session.outputBlocked && session.deferredReads.length === 0) return false;
@@ -415,8 +415,8 @@ export class Reads {
 }
 
 /**
- * Whether a read has met a key that has expired by the clock, but not in the log: the log decides,
- * in order. A stale read does not wait for that.
+ * Whether a read has accessed a key that has expired by the clock, but not in the log: the log
+ * decides, in order. A stale read does not wait for that.
  */
 export function isUndecided({ dueSeen }: DataContext, { consistency }: Session): boolean {
   return dueSeen && !isStale(consistency);

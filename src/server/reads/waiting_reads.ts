@@ -16,7 +16,7 @@ interface Waiter {
 
 export interface WaitingReadsOptions {
   readonly unread: UnreadReplies;
-  /** Runs the reads again that a session has put off. None fails before `deadlineMs`. */
+  /** Retries a session's deferred reads. None fails before `deadlineMs`. */
   readonly proceed: (session: Session, deadlineMs: number) => void;
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
 }
@@ -27,14 +27,14 @@ export class WaitingReads {
   /** One read per session, whose other reads wait after it; in the order in which they came. */
   readonly #waiting = new Map<Session, Waiter>();
 
-  /** A read may run in vain several times, but that does not extend its time. */
+  /** A read may be retried several times, but that does not extend its time. */
   readonly #deadlines = new WeakMap<Pending, number>();
 
   constructor(options: WaitingReadsOptions) {
     this.#options = options;
   }
 
-  /** Puts off a read that has run in vain, and with it all later reads of its session. */
+  /** Defers a read whose reply did not fit, and with it all later reads of its session. */
   add(pending: Pending, reply: Reply): void {
     const { session } = pending;
     const { freeBytes } = this.#options.unread;

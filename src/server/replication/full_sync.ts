@@ -9,7 +9,7 @@ import { foreignType } from "../../commands/rdb/value.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { SourceError, type SourceSocket } from "./source_socket.ts";
 
-/** The cluster cannot follow this source: to try again would be no use. */
+/** The cluster cannot follow this source: a retry would fail too. */
 export class CannotFollow extends Error {
   override name = "CannotFollow";
 }

@@ -53,7 +53,7 @@ export interface RdbSource {
 /** The replicas that follow this node by Redis's protocol: PSYNC, SYNC and REPLCONF. */
 export class Replicas {
   rdb: RdbSource | undefined;
-  /** How often replicas hear that this side is alive. */
+  /** The interval between pings to replicas. */
   pingMs = 10_000;
   /** A replica that confirms nothing for this long is disconnected (repl-timeout). */
   timeoutMs = 60_000;
@@ -68,7 +68,7 @@ export class Replicas {
   readonly syncs = { full: 0, partial: 0, refused: 0 };
   readonly #options: ReplicasOptions;
   readonly #all = new Map<Session, Replica>();
-  /** Ports that clients have named which are no replicas yet. */
+  /** Ports that clients have named that are not replicas yet. */
   readonly #ports = new WeakMap<Session, number>();
   /** The kinds of servers, as far as REPLCONF has shown them. */
   readonly #targets = new WeakMap<Session, RdbTarget>();
@@ -167,7 +167,7 @@ export class Replicas {
     for (const session of this.#all.keys()) session.close(true);
   }
 
-  /** Sends signs of life, and ends a stream that nobody follows. `nowMs` is monotonic time. */
+  /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
     for (const [session, { offset }] of this.#all) {
       // Those that came by SYNC confirm nothing.
@@ -189,7 +189,7 @@ export class Replicas {
   async #begin(replica: Replica, position?: readonly [id: Bytes, offset: number]): Promise<void> {
     const { session } = replica;
     const { isFollowing, state: { link } } = this.#options.metadata.source;
-    // Two that follow each other would never end to send all data.
+    // Two servers that replicate from each other would repeat full syncs forever.
     if (isFollowing && link !== "connected") {
       return session.sendBytes("-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
     }

@@ -14,12 +14,12 @@ import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import type { SourceState, SourceTable } from "../../storage/metadata/source.ts";
 import { Aborted } from "../writes/undo.ts";
 
-/** Names what concerns the followed server in the log. No client can send it. */
+/** The internal log command for replication from a source. No client can send it. */
 export const SOURCE_NAME = "\0source";
 
-/** The words came from an earlier connection or REPLICAOF: nothing was done. */
+/** The step came from an earlier connection or REPLICAOF, and was ignored. */
 export const STALE = 0;
-/** They did what they say. */
+/** The step was applied. */
 export const DONE = 1;
 
 type Step = (context: DataContext, source: SourceTable, words: readonly Bytes[]) => Reply;
@@ -151,8 +151,7 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
 }
 
 /**
- * `loaded run load id offset database library …`: the full sync is complete, and takes the data's
- * place
+ * `loaded run load id offset database library …`: the full sync is complete, and replaces the data
  */
 function loaded(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [number, id, offset, db, ...libraries] = words;
@@ -186,8 +185,8 @@ function renamed(_: DataContext, source: SourceTable, words: readonly Bytes[]): 
 
 /**
  * `commands run id offset new-offset new-database (database count word …) …`: commands of the
- * source, which lead from one place of its stream to another. Elsewhere they do nothing, so each is
- * applied once. If one fails, all are undone, and the leader stops the following.
+ * source, which lead from one offset of its stream to another. At any other offset they do nothing,
+ * so each is applied once. If one fails, all are undone, and the leader stops replicating.
  */
 function commands(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [id, offset, newOffset, db] = words;

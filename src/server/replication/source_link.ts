@@ -35,7 +35,7 @@ export interface SourceLinkOptions {
   readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
-  /** Whether this many changes are not in state.db yet that further ones must wait. */
+  /** Whether so many changes are unflushed that further ones must wait. */
   readonly mustWait: () => boolean;
   /** Runs a command in the log. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
@@ -45,13 +45,13 @@ export interface SourceLinkOptions {
 export class SourceLink {
   /** The arguments of AUTH (masteruser, masterauth). */
   credentials: () => readonly Bytes[] = () => [];
-  /** How to speak TLS with the source; undefined: not (tls-replication). */
+  /** The TLS options for the source; undefined: no TLS (tls-replication). */
   tls: () => ConnectionOptions | undefined = () => undefined;
   /** This node's port for clients. */
   port: () => number = () => 0;
   /** replica-announce-ip; "": the source sees the address of the connection. */
   ip: () => Bytes = () => "";
-  /** --replicaof, for a cluster that has never got a REPLICAOF. */
+  /** --replicaof, for a cluster that has never received a REPLICAOF. */
   initial: readonly [host: Bytes, port: number] | undefined;
   /** Whether clients may read while there is no connection (replica-serve-stale-data). */
   servesStale = true;
@@ -75,7 +75,7 @@ export class SourceLink {
   #run = 0;
   /** Full syncs in a row that led to no lasting connection. */
   #failedSyncs = 0;
-  /** Why following has stopped, until the log has it. The source is not contacted meanwhile. */
+  /** Why replication has stopped, until the log has it. The source is not contacted meanwhile. */
   #stopReason: Bytes | undefined;
 
   constructor(options: SourceLinkOptions) {
@@ -163,7 +163,7 @@ export class SourceLink {
     return Math.min(RETRY_MS * 2 ** (this.#failedSyncs - 1), RETRY_MS_MAX);
   }
 
-  /** Following ends by an error that another attempt would meet again. */
+  /** Replication ends with a permanent error. */
   #stopFor(error: unknown): void {
     const isExpected = error instanceof CannotFollow;
     const problem = isExpected ? error.message : utf8Encode(`unexpected error: ${String(error)}`);
@@ -177,7 +177,7 @@ export class SourceLink {
     });
   }
 
-  /** Follows by one connection until it ends. */
+  /** Replicates over one connection until it ends. */
   async #connect(): Promise<void> {
     const { logger } = this.#options;
     const { run, host, port } = this.table.state;
@@ -226,7 +226,7 @@ export class SourceLink {
     }
   }
 
-  /** The connection has ended for a reason that may pass. */
+  /** The connection has ended for a transient reason. */
   async #lost(session: SourceSession, reason: Bytes): Promise<void> {
     session.close();
     const { clock, logger } = this.#options;

@@ -37,17 +37,17 @@ export interface SourceSessionOptions {
   readonly limitBytes: () => number;
   /** Whether all nodes can load a collection in parts. */
   readonly hasParts: () => boolean;
-  /** Whether this many changes are not in state.db yet that further ones must wait. */
+  /** Whether so many changes are unflushed that further ones must wait. */
   readonly mustWait: () => boolean;
   readonly sleep: (ms: number) => Promise<void>;
   /** Runs a step of the command in the log. */
   readonly run: (words: readonly Bytes[]) => Promise<Reply>;
 }
 
-/** To replicas that name no version, Valkey sends no hashes whose fields expire: it breaks off. */
+/** Valkey aborts a full sync with expiring hash fields unless the replica names its version. */
 const VALKEY_VERSION = "9.0.0";
 
-/** Errors after which the same words may find a better moment. */
+/** Transient errors, after which the step may be retried. */
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|LOADING|MISCONF|SHUTDOWN|TRYAGAIN|UNKNOWN)\b/;
 /** Of these, the errors of a step that had no effect: it is repeated on the same connection. */
 const IS_NOT_DONE = /^(BUSY|TRYAGAIN)\b/;
@@ -90,7 +90,7 @@ export class SourceSession {
     this.#socket.close();
   }
 
-  /** Reports the source how far the log is. Call it each second. */
+  /** Acknowledges the applied offset to the source. Call it each second. */
   acknowledge(): void {
     if (this.#phase === "loading") this.#socket.write("\n");
     if (this.#phase === "receiving") this.#send(["REPLCONF", "ACK", String(this.#offset)]);

@@ -29,7 +29,7 @@ export class SourceSocket {
   #failure = "the source has closed the connection";
   #changed: () => void = () => {};
 
-  /** With `tls` the source must prove who it is. */
+  /** With `tls` the source's certificate is verified. */
   constructor(host: string, port: number, tls?: ConnectionOptions) {
     this.#socket = tls === undefined
       ? connect({ host, port })
@@ -61,7 +61,9 @@ export class SourceSocket {
     if (!this.#isClosed) this.#socket.write(toBuffer(bytes));
   }
 
-  /** Returns what has come, at least one byte. Throws SourceError when there will be no more. */
+  /**
+   * Returns the received data, at least one byte. Throws SourceError when there will be no more.
+   */
   async read(): Promise<Buffer> {
     await this.#until(() => this.#unread.length > 0);
     const bytes = this.#unread.length === 1 ? this.#unread[0] : joinBuffers(this.#unread);
@@ -71,7 +73,7 @@ export class SourceSocket {
     return bytes;
   }
 
-  /** Puts back what `read` has returned too much. */
+  /** Puts back the bytes from `read` that were not used. */
   unread(bytes: Buffer): void {
     if (bytes.length === 0) return;
     this.#unread.unshift(bytes);

@@ -16,7 +16,7 @@ const INDEX_COMMAND = /^_?ft\._?(create|alter|alias|drop|dict|syn|config)/;
 
 /** Commands that lead from one offset of the stream to another. */
 export interface Portion {
-  /** `(database count word …) …`; none if the source has only sent signs of life. */
+  /** `(database count word …) …`; none if the source has only sent pings. */
   readonly words: readonly Bytes[];
   readonly offset: number;
   /** The database that is selected there. */

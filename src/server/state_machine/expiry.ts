@@ -23,7 +23,7 @@ export function deleteExpired(
       fields += deleted;
       left -= seen;
     } else if (record !== undefined && !context.isPast(record.expireAtMs)) {
-      // The wall clock was put back since: by it, the key's time of day has not come.
+      // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
       context.effects?.replace(db, key, []);
       left--;

@@ -14,7 +14,7 @@ import { EXEC_NAME, resolveTransaction } from "../writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
 
-/** The command for words of the log: a client's, or those of a node itself. */
+/** Resolves the arguments of a logged command, from a client or from a node itself. */
 export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply {
   if (argv[0].charCodeAt(0) === 0) {
     if (argv[0] === EXEC_NAME) return resolveTransaction(argv);

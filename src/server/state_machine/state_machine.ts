@@ -44,7 +44,7 @@ export interface LocalReplies {
   readonly effects?: Effects;
   /** Milliseconds of a monotonic clock. */
   monotonicMs(): number;
-  /** The command of this number is being applied. Returns who waits for it, if anyone does. */
+  /** The command of this number is being applied. Returns its pending request, if there is one. */
   settle(sequence: number): Pending | undefined;
   reply(pending: Pending, reply: Reply, durationMs: number): void;
   /** An expiry pass took this long. */
@@ -80,7 +80,7 @@ export class StateMachine implements Applying {
   #position = 0;
   /** Counts the steps of the entry that may throw. */
   #step = 0;
-  /** The running command; null if nobody on this node waits for it, undefined if none runs. */
+  /** The running command; null if no client of this node waits for it, undefined if none runs. */
   #running: Pending | null | undefined;
   readonly undo: Undo;
   readonly #limit: WorkLimit;
@@ -359,7 +359,7 @@ export class StateMachine implements Applying {
       }
       this.#local.ownMessages?.end();
       if (recorder.listener !== undefined) this.#serveWoken();
-      // Reset even if nobody listens any more, so that no later command gets this session.
+      // Reset even if there is no listener any more, so that no later command gets this session.
       this.#local.notifications.current = undefined;
     }
   }
@@ -400,7 +400,7 @@ export class StateMachine implements Applying {
 
   /** Runs a read that may block. It is then blocked on this node, and no longer in the log. */
   #readWaiting(pending: Pending, command: DataCommand): Reply | undefined {
-    // Nobody waits for the reply.
+    // No client waits for the reply.
     if (pending.isAbandoned || pending.session.closed) return null;
     const reply = this.#local.blocking.read(this.#context, pending, command);
     if (reply === undefined) pending.session.loggedEnds();
@@ -439,7 +439,7 @@ export class StateMachine implements Applying {
     }
   };
 
-  /** Runs a step that is no command of the entry. */
+  /** Runs a step that is not a command of the entry. */
   #attempt<T>(run: () => T): T | ErrorReply {
     const failure = this.#begins();
     if (failure !== undefined) return failure;
@@ -451,8 +451,8 @@ export class StateMachine implements Applying {
   }
 
   /**
-   * Applies a command that nobody on this node waits for. Reads are left out, as they were logged
-   * only for their order.
+   * Applies a command that no client of this node waits for. Reads are left out, as they were
+   * logged only for their order.
    */
   #applyForeign(
     applied: BatchCommand,

@@ -66,7 +66,7 @@ export class WorkLimit {
     this.#setAllowed(Infinity);
   }
 
-  /** A write is left out, as it has done too much before. */
+  /** A write is skipped, because it exceeded the work limit in an earlier attempt. */
   skip(): void {
     this.#entryLeft -= this.#next;
   }

@@ -2,12 +2,12 @@ import { encodeConfiguration } from "../../../src/raft/membership.ts";
 import type { Configuration, Message, NodeId, RaftStatus } from "../../../src/raft/types.ts";
 import type { ShadowLog } from "./shadow_log.ts";
 
-/** What the claims are checked against. */
+/** What the invariants are checked against. */
 export interface Known {
   readonly shadow: (id: NodeId) => ShadowLog;
-  /** The leader of a term, as far as anybody has seen. */
+  /** The leader of a term, as far as observed. */
   readonly leaderOf: (term: number) => NodeId | undefined;
-  /** The last index that anybody has committed. */
+  /** The last index that any node has committed. */
   readonly commit: () => number;
   readonly termAt: (index: number) => number | undefined;
   /** By the last committed members. */

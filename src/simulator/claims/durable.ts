@@ -1,6 +1,6 @@
 import type { NodeId, RaftCore, Ready } from "../../../src/raft/types.ts";
 
-/** What the claims about durability are checked against. */
+/** What the invariants about durability are checked against. */
 export interface DurableClaimsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;

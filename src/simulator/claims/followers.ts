@@ -1,6 +1,6 @@
 import type { Message, NodeId, RaftCore, Ready, VoteRequest } from "../../../src/raft/types.ts";
 
-/** What the claims about a follower are checked against. */
+/** What the invariants about a follower are checked against. */
 export interface FollowerClaimsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;

@@ -1,6 +1,6 @@
 import type { NodeId, RaftCore, RaftStatus } from "../../../src/raft/types.ts";
 
-/** What the claims about a leader are checked against. */
+/** What the invariants about a leader are checked against. */
 export interface LeaderClaimsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;

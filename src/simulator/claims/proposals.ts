@@ -5,7 +5,7 @@ import { RAISE_NAME } from "../../../src/server/cluster/state_versions.ts";
 import type { Server } from "../../../src/server/server.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../../src/server/writes/writes.ts";
 
-/** What the claims about a leader's proposals are checked against. */
+/** What the invariants about a leader's proposals are checked against. */
 export interface ProposalClaimsOptions {
   readonly id: NodeId;
   readonly server: Server;

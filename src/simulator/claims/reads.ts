@@ -10,13 +10,13 @@ import type {
 import type { PeerLink } from "../../../src/server/cluster/peer_link.ts";
 import type { Server } from "../../../src/server/server.ts";
 
-/** What the claims about reads are checked against. */
+/** What the invariants about reads are checked against. */
 export interface ReadClaimsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
   readonly server: Server;
   readonly link: PeerLink;
-  /** The last index that anybody has committed. */
+  /** The last index that any node has committed. */
   readonly commit: () => number;
   /** Whether clocks run evenly enough for leases to hold. */
   readonly areClocksFair: boolean;

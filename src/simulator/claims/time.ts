@@ -1,7 +1,7 @@
 /** How much log time may lose when another node becomes the leader: an entry takes this long. */
 const LOST_MS = 400;
 const EXACT_MS = 25;
-/** A restart may move log time by this much: smaller changes are not written down. */
+/** A restart may move log time by this much: smaller changes are not persisted. */
 const RESTART_MS = 50;
 /** Nodes that know log time may stay this far from a leader that had to guess it. */
 const GUESSED_MS = 500;
@@ -28,7 +28,7 @@ export class TimeClaims {
   #termMin = 0;
   #guessedIn = 0;
   #gainedMs = EXACT_MS + RESTART_MS;
-  /** The first entry of each term: a leader that nobody hears continues beside its successor. */
+  /** The first entry of each term: a leader that nobody hears continues alongside its successor. */
   readonly #terms = new Map<number, Point>();
 
   constructor(violate: (invariant: string, detail: string) => void) {

@@ -260,7 +260,7 @@ export class Workload {
   mustBeUnchanged({ db, token, takenAt }: Operation, held: ReadonlyMap<Bytes, Position>): void {
     for (const [key, since] of held) {
       const changes = this.#truth.reference.versions(db, key);
-      // A key that had expired when it was watched did not exist, and its deletion is no change.
+      // A key that had expired when it was watched did not exist, and its deletion is not a change.
       const mayBeDue = (i: number) =>
         changes[i].value === undefined && Number.isFinite(changes[i - 1]?.expireAtMs);
       const seen = changes.find(({ at }, i) => at > since && at <= endOf(takenAt) && !mayBeDue(i));

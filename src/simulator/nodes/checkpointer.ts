@@ -12,7 +12,10 @@ const CLOSE_MS_MAX = 40;
 /** Errors of a disk, not of the program. */
 const OF_THE_DISK: ReadonlySet<string> = new Set(["SQLITE_FULL", "SQLITE_BUSY", "SQLITE_IOERR"]);
 
-/** The twin of WorkerCheckpointer. It has no -wal file to move, and a timer instead of a thread. */
+/**
+ * The simulated counterpart of WorkerCheckpointer. It has no -wal file to move, and a timer instead
+ * of a thread.
+ */
 export class SimCheckpointer implements Checkpointer {
   readonly isBusy = false;
   readonly flushWriter: SimFlushWriter;
@@ -41,8 +44,8 @@ interface Batch {
 }
 
 /**
- * The twin of WorkerFlushWriter: each batch takes its time, and the whole flush runs with its last
- * batch, as no other connection sees any of it before.
+ * The simulated counterpart of WorkerFlushWriter: each batch takes its time, and the whole flush
+ * runs with its last batch, as no other connection sees any of it before.
  */
 class SimFlushWriter implements FlushWriter {
   readonly rowsMin: number;

@@ -22,7 +22,10 @@ export interface DiskFaults {
 const SPACE_BYTES = 1024 * 1024;
 const NOTHING = new Uint8Array(0);
 
-/** The twin of storage/disk.ts: files in memory, which lose unsynced data at a power loss. */
+/**
+ * The simulated counterpart of storage/disk.ts: files in memory, which lose unsynced data at a
+ * power loss.
+ */
 export class SimDisk implements Disk {
   readonly names = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();

@@ -9,8 +9,8 @@ const SLOW_SHARE = 0.1;
 const STEP_MS = SLOW_MS_MAX;
 
 /**
- * The twin of WorkerLogWriter: a job runs some time after it was handed over, when much else has
- * happened, unless its process is dead by then.
+ * The simulated counterpart of WorkerLogWriter: a job runs some time after it was handed over, when
+ * much else has happened, unless its process is dead by then.
  */
 export class SimLogWriter implements LogWriter {
   onDone = (): void => {};

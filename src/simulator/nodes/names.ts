@@ -15,8 +15,8 @@ export const NO_NAMES: Names = {
 };
 
 /**
- * What the nodes that found a cluster know of each other: their addresses, or a name. Sets what DNS
- * says in this world.
+ * What the nodes that found a cluster know of each other: their addresses, or a name. Sets up the
+ * simulated DNS.
  */
 export function listOrName(
   places: readonly string[],
@@ -30,8 +30,8 @@ export function listOrName(
 }
 
 /**
- * The twin of transport/names.ts: until `untilMs`, each answer lacks some of the nodes, or none
- * comes. Each node hears something else.
+ * The simulated counterpart of transport/names.ts: until `untilMs`, each answer lacks some of the
+ * nodes, or none comes. Each node gets a different answer.
  */
 function faultyNames(
   places: readonly string[],

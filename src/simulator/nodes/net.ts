@@ -66,7 +66,7 @@ export function drawNetRules(random: Prng, regionMs: number): NetRules {
   };
 }
 
-/** The twin of transport/net.ts: the wires between all machines. */
+/** The simulated counterpart of transport/net.ts: the wires between all machines. */
 export class SimNetwork {
   readonly rules: NetRules;
   readonly scheduler: Scheduler;

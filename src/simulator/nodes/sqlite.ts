@@ -10,7 +10,7 @@ import {
 } from "../../../src/storage/sqlite/types.ts";
 import type { DiskFaults, Inode, SimDisk } from "./disk.ts";
 
-/** The part of its machine that the twin needs. */
+/** The part of its machine that the simulated SQLite needs. */
 export interface SqliteMachine {
   readonly disk: SimDisk;
   readonly faults: DiskFaults;
@@ -25,8 +25,8 @@ const NO_FRAMES: SqlRow = { busy: 0, log: 0, checkpointed: 0 };
 const WRITEBACK_SHARE = 0.2;
 
 /**
- * The twin of storage/sqlite.ts: SQLite in memory, whose commits can fail. A power loss undoes the
- * commits that SQLite would not have synced.
+ * The simulated counterpart of storage/sqlite.ts: SQLite in memory, whose commits can fail. A power
+ * loss undoes the commits that SQLite would not have synced.
  */
 export function simDriver(real: SqliteDriver, machine: SqliteMachine): SqliteDriver {
   return {
@@ -238,7 +238,7 @@ class Connection implements SqlDatabase {
     if (!this.#isReader) this.#database.killed();
   }
 
-  /** Statements that the twin carries out itself. */
+  /** Statements that are simulated instead of run by SQLite. */
   #special(sql: string): ((params: SqlValue[]) => SqlRow | undefined) | undefined {
     const database = this.#database;
     const done = (run: () => void) => () => {

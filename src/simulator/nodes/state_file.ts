@@ -7,7 +7,10 @@ import { dump, type SqliteMachine } from "./sqlite.ts";
 /** Makes some snapshots larger than one chunk of a transfer. */
 const PADDING_BYTES = 300 * 1024;
 
-/** The twin of SqliteStateFile. An image counts as a connection, so the file cannot be replaced. */
+/**
+ * The simulated counterpart of SqliteStateFile. An image counts as a connection, so the file cannot
+ * be replaced.
+ */
 export function simStateFile(machine: SqliteMachine, path: string, clock: Clock): StateFile {
   const { disk, faults, generation } = machine;
   return {

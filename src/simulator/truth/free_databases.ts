@@ -6,7 +6,7 @@ import { keyText } from "./key_text.ts";
 /** Databases that get arbitrary commands: no reference follows them, but the nodes are compared. */
 export const FREE_DBS: readonly number[] = [2, 3];
 
-/** The text of a key from an entry on; undefined: nobody has looked. */
+/** The text of a key from an entry on; undefined: it was not checked. */
 interface Seen {
   readonly at: number;
   text: string | undefined;

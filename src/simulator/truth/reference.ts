@@ -133,7 +133,7 @@ export class Reference {
     }
   }
 
-  /** The pieces from nodes that are no members will not be completed. */
+  /** The pieces from nodes that are not members will not be completed. */
   #keepPieces(members: readonly number[]): void {
     for (const [node, seen] of this.#seen) if (!members.includes(node)) seen.pieces = "";
   }

@@ -304,7 +304,7 @@ export class Truth {
     const shadow = this.shadow(id);
     for (let index = shadow.snapshotIndex + 1; index <= this.commit; index++) {
       const known = this.committed[index - 1];
-      // A node that comes late to an old term leads nobody.
+      // A node that wins an old term late has no followers.
       if (known.by >= term || shadow.termAt(index) === known.term) continue;
       const what = `node ${id} leads term ${term} without entry ${index}`;
       this.violate("leader completeness", what);

@@ -18,7 +18,7 @@ type Step =
   | { readonly kind: "split"; readonly to: readonly number[] }
   | { readonly kind: "match" };
 
-/** Builds a part of the program that goes on at the step `next`, and returns its first step. */
+/** Builds a part of the program that continues at the step `next`, and returns its first step. */
 type Part = (next: number) => number;
 
 interface Flags {
@@ -129,7 +129,7 @@ export class Pattern {
     return this.#steps.push(step) - 1;
   }
 
-  /** Adds a step that goes on at `next`. Its predecessor in the program leads there. */
+  /** Adds a step that continues at `next`. Its predecessor in the program leads there. */
   #before(next: number, step: Step): number {
     if (next !== this.#steps.length - 1) this.#add({ kind: "split", to: [next] });
     return this.#add(step);
