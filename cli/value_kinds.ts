@@ -116,10 +116,10 @@ export function hostAndPort(): ValueKind<readonly [host: string, port: number]> 
         if (value === "") return ["", 0] as const;
         const [, host, port] = /^\s*(\S+)\s+(\d+)\s*$/.exec(value) ?? [];
         const address = parseAddress(value.trim(), false);
-        const place = [host ?? address?.host, Number(port ?? address?.port)] as const;
-        return place[0] !== undefined && place[1] > 0 && place[1] < 65_536 ? place : undefined;
+        const parsed = [host ?? address?.host, Number(port ?? address?.port)] as const;
+        return parsed[0] !== undefined && parsed[1] > 0 && parsed[1] < 65_536 ? parsed : undefined;
       }),
-      v.custom<readonly [string, number]>((place) => place !== undefined, message),
+      v.custom<readonly [string, number]>((parsed) => parsed !== undefined, message),
     ),
   };
 }

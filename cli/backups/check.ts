@@ -42,14 +42,14 @@ export async function checkBackup(args: readonly string[]): Promise<number> {
 /** Restores each selected cluster, and reads all its other objects. Returns whether all passed. */
 async function checkLocation(
   from: string,
-  place: BackupLocation,
+  location: BackupLocation,
   choice: Choice,
 ): Promise<boolean> {
   const { listChains } = await import("../../src/node/backups/layout.ts");
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const { selectChains } = await import("../../src/node/restores/selection.ts");
   const { verify } = await import("../../src/node/backups/verify.ts");
-  const objects = openBackups(place);
+  const objects = openBackups(location);
   const { cluster: prefix = "", chain } = choice;
   const found = new Set((await listChains(objects.store, prefix)).map(({ cluster }) => cluster));
   let isSound = true;
@@ -57,7 +57,7 @@ async function checkLocation(
     const name = found.size > 1 ? `cluster ${cluster} in ${from}` : from;
     const progress = new Progress();
     try {
-      const restored = await tryRestore(place, { ...choice, cluster });
+      const restored = await tryRestore(location, { ...choice, cluster });
       const chains = await selectChains(objects.store, { cluster, chain });
       const { errors, warnings } = await verify(objects, chains, (bytes, total) => {
         progress.update(bytes / total, sizeText(bytes));

@@ -11,7 +11,7 @@ import { checkedValue } from "../checked_value.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupUrl } from "../value_kinds.ts";
 import { sizeText } from "./format.ts";
-import { backupPlace } from "../serve/backup_config.ts";
+import { backupLocation } from "../serve/backup_config.ts";
 
 /** The flags that select the data to restore, such as `--at`. */
 export interface Choice {
@@ -23,20 +23,23 @@ export interface Choice {
   readonly "sqlite-driver": RestoreOptions["driver"];
 }
 
-type PlaceSettings = Parameters<typeof backupPlace>[1];
+type LocationSettings = Parameters<typeof backupLocation>[1];
 
 /**
  * Resolves FROM: a file from `balsa backup`, or a backup location, given as a URL or a directory
  * path. Throws UsageError if there is none.
  */
-export function sourceOf(from: string, settings: PlaceSettings): BackupLocation | { file: string } {
+export function sourceOf(
+  from: string,
+  settings: LocationSettings,
+): BackupLocation | { file: string } {
   if (/^s3:|^file:/.test(from)) {
     checkedValue({ kind: backupUrl(), help: "" }, from, "FROM");
-    return backupPlace(from, settings);
+    return backupLocation(from, settings);
   }
   if (!existsSync(from)) throw new UsageError(`there is no ${from}`);
   if (!statSync(from).isDirectory()) return { file: from };
-  return backupPlace(pathToFileURL(resolve(from)).href, settings);
+  return backupLocation(pathToFileURL(resolve(from)).href, settings);
 }
 
 /** What was restored, from either kind of source. */

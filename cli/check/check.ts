@@ -15,7 +15,7 @@ const PROGRESS_MS = 1000;
 /** The error for unauthenticated clients. */
 const DENIED = /^NOAUTH /;
 /** The interval for checking whether a violation was found. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 /**
  * `balsa check`: runs commands on a live store and checks its replies. Returns the exit code: 0 if
@@ -129,7 +129,7 @@ async function run(
   void stop.then(() => isStopped = true);
   clients.start();
   while (!isStopped && seconds() < settings.seconds && recorder.verdict.kind !== "violation") {
-    await new Promise((wake) => setTimeout(wake, LOOK_MS));
+    await new Promise((wake) => setTimeout(wake, POLL_MS));
   }
   clearInterval(progress);
   await clients.stop();

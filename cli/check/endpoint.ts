@@ -14,8 +14,8 @@ export interface EndpointOptions {
 /** How long no writes are sent to a node that refused one as a replica. */
 const READ_ONLY_MS = 1000;
 /** How long an address is not used after it failed to answer. The time grows with each failure. */
-const AWAY_MS_MIN = 20;
-const AWAY_MS_MAX = 1000;
+const BACKOFF_MS_MIN = 20;
+const BACKOFF_MS_MAX = 1000;
 const SIGN_IN_TIMEOUT_MS = 3000;
 
 /** An address of the store, with its state. All clients share it. */
@@ -28,8 +28,8 @@ export class Endpoint {
    * occasionally.
    */
   #isSuspect = true;
-  #awayMs = AWAY_MS_MIN;
-  #awayUntilMs = 0;
+  #backoffMs = BACKOFF_MS_MIN;
+  #backoffUntilMs = 0;
   #readOnlyUntilMs = 0;
 
   constructor(options: EndpointOptions) {
@@ -43,19 +43,19 @@ export class Endpoint {
   /** Whether a client should send a request to this address. */
   isUsable(isRead: boolean): boolean {
     const nowMs = performance.now();
-    if (this.#isSuspect && (this.inUse > 0 || nowMs < this.#awayUntilMs)) return false;
+    if (this.#isSuspect && (this.inUse > 0 || nowMs < this.#backoffUntilMs)) return false;
     return isRead || nowMs >= this.#readOnlyUntilMs;
   }
 
   markAnswered(): void {
     this.#isSuspect = false;
-    this.#awayMs = AWAY_MS_MIN;
+    this.#backoffMs = BACKOFF_MS_MIN;
   }
 
   markSilent(): void {
     this.#isSuspect = true;
-    this.#awayUntilMs = performance.now() + this.#awayMs;
-    this.#awayMs = Math.min(this.#awayMs * 2, AWAY_MS_MAX);
+    this.#backoffUntilMs = performance.now() + this.#backoffMs;
+    this.#backoffMs = Math.min(this.#backoffMs * 2, BACKOFF_MS_MAX);
   }
 
   markReadOnly(): void {

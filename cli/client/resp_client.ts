@@ -11,6 +11,11 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const NOT_TLS = /wrong.version.number|packet.length.too.long|corrupt message|handshake eof/i;
 const TLS_REMEDY = "If this is a plain port, omit --tls (or use redis://), or connect to the " +
   "server's --tls-port";
+/** The errors of the same libraries for a certificate from an unknown CA. */
+const UNKNOWN_CA = /unable.to.(verify|get.(local.)?issuer)|self.signed|UnknownIssuer/i;
+const HTTP_REMEDY = "This is an HTTP port: connect to the server's --port (6379 by default)";
+const CLOSED_REMEDY = "If this is a TLS port, add --tls; if it is a peer port, connect to the " +
+  "server's --port";
 
 /** Thrown when a connection fails, or ends before a reply. */
 export class ConnectionError extends Error {
@@ -27,14 +32,18 @@ export class RespClient {
   /** The received text that was not a valid reply. It ends the connection. */
   malformed: string | undefined;
   #failure: ConnectionError | undefined;
+  #hasReceived = false;
   readonly #closed = Promise.withResolvers<void>();
 
-  private constructor(socket: Socket) {
+  private constructor(socket: Socket, isPlainTcp: boolean) {
     this.#socket = socket;
     socket.setNoDelay(true);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", (error) => this.#fail(`Connection lost: ${error.message}`));
-    socket.on("close", () => this.#fail("Server closed the connection"));
+    // TLS and peer ports close the connection at the first plain request, without a reply.
+    const lost = (message: string) =>
+      this.#fail(isPlainTcp && !this.#hasReceived ? `${message}. ${CLOSED_REMEDY}` : message);
+    socket.on("error", (error) => lost(`Connection lost: ${error.message}`));
+    socket.on("close", () => lost("Server closed the connection"));
   }
 
   /** Connects. Throws ConnectionError. */
@@ -78,7 +87,7 @@ export class RespClient {
       socket.once(tls === undefined ? "connect" : "secureConnect", () => {
         clearTimeout(timer);
         socket.removeAllListeners("error");
-        resolve(new RespClient(socket));
+        resolve(new RespClient(socket, tls === undefined && socket.remotePort !== undefined));
       });
     });
   }
@@ -128,13 +137,16 @@ export class RespClient {
   }
 
   #receive(chunk: Buffer): void {
+    const isFirst = !this.#hasReceived;
+    this.#hasReceived = true;
     let replies: Reply[];
     try {
       replies = this.#decoder.decode(chunk.toString("latin1"));
     } catch (error) {
       this.#socket.destroy();
       this.malformed = error instanceof Error ? error.message : String(error);
-      this.#fail(this.malformed);
+      const isHttp = isFirst && chunk.toString("latin1", 0, 5) === "HTTP/";
+      this.#fail(isHttp ? `${this.malformed}. ${HTTP_REMEDY}` : this.malformed);
       return;
     }
     for (const reply of replies) {
@@ -164,6 +176,9 @@ function connectReason(error: Error, isTls: boolean): string {
   // A plain port answers a TLS handshake with RESP or HTTP, or closes the connection.
   if (isTls && (code === "ECONNRESET" || NOT_TLS.test(`${code} ${error.message}`))) {
     return `the TLS handshake failed. ${TLS_REMEDY}`;
+  }
+  if (isTls && UNKNOWN_CA.test(`${code} ${error.message}`)) {
+    return `${error.message}. Pass the certificate of the server's CA with --cacert`;
   }
   switch (code) {
     case "ECONNREFUSED":

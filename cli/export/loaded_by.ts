@@ -48,7 +48,7 @@ export function limitsOf(counts: WrittenCounts, target: RdbTarget): readonly str
       "Streams with a field or value of exactly 16378, 2097146 or 268435450 bytes",
       ambiguous,
       isMarked
-        ? "Servers store these differently: name another one than Redis 8.8 with --for"
+        ? "Servers store these differently: for a server other than Redis 8.8, name it with --for"
         : "Servers that are not named above may load the file, and crash when these are read",
     ],
   ];

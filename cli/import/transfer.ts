@@ -37,7 +37,7 @@ export class Selection {
       case "module": {
         const { key, db, name } = item;
         if (!this.#has(db, key)) return false;
-        const what = key === undefined ? "data beside the keys" : keyName(key, db);
+        const what = key === undefined ? "data other than keys" : keyName(key, db);
         this.#tally.omit("module", what, `of the ${foreignType(name)}`);
         return false;
       }

@@ -7,7 +7,7 @@ import type { BalsaCluster, StartCluster } from "./types.ts";
 
 const NODES_DEFAULT = 3;
 const NODES_MAX = 9;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 const LEADER_WAIT_MS = 15_000;
 
 /** Starts a cluster on this machine, with a process for each node. */
@@ -76,13 +76,13 @@ async function leaderOf(
   nodes: BalsaCluster["nodes"],
   processes: readonly ClusterProcess[],
 ): Promise<number> {
-  for (let waitedMs = 0; waitedMs < LEADER_WAIT_MS; waitedMs += LOOK_MS) {
+  for (let waitedMs = 0; waitedMs < LEADER_WAIT_MS; waitedMs += POLL_MS) {
     const terms = await Promise.all(
       nodes.map((_, i) => processes[i].isRunning && ledTerm(nodes[i])),
     );
     const latest = maxOf(terms.map(Number));
     if (latest > 0) return terms.indexOf(latest);
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
   throw new Error("There is no leader: a majority of the nodes must be running");
 }

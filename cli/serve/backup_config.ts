@@ -25,7 +25,7 @@ export function backupConfig(settings: ServeSettings): BackupConfig | undefined 
     return undefined;
   }
   return {
-    ...backupPlace(url, settings),
+    ...backupLocation(url, settings),
     keep: settings["backup-keep"] ?? KEEP_DEFAULT,
     snapshotEveryMs: settings["backup-every"],
     logEveryMs: settings["backup-log-every"],
@@ -33,7 +33,7 @@ export function backupConfig(settings: ServeSettings): BackupConfig | undefined 
 }
 
 /** A backup location with its access settings. Throws UsageError. */
-export function backupPlace(
+export function backupLocation(
   url: string,
   settings: Pick<
     ServeSettings,

@@ -52,8 +52,8 @@ function withMembers(text: string, last: Member | undefined, added: readonly str
   const comma = skip(text, last.end);
   const hasComma = text[comma] === ",";
   // A comment after the last value stays with it.
-  const behind = hasComma ? comma + 1 : last.end;
-  const at = behind + (take(REST_OF_LINE, text, behind)?.length ?? 0);
+  const afterLast = hasComma ? comma + 1 : last.end;
+  const at = afterLast + (take(REST_OF_LINE, text, afterLast)?.length ?? 0);
   const lines = added.map((each) => `${newline}${line}${each}`).join();
   return text.slice(0, last.end) + (hasComma ? "" : ",") + text.slice(last.end, at) + lines +
     (hasComma ? "," : "") + text.slice(at);

@@ -30,7 +30,7 @@ const PROBE_MS_MAX = 20_000;
  */
 export function findOtherRuntime(
   script: string,
-  runtimes: readonly Runtime[] = runtimesBeside(script),
+  runtimes: readonly Runtime[] = candidateRuntimes(script),
 ): readonly string[] | undefined {
   for (const { program, evaluate, run } of runtimes) {
     const { stdout } = spawnSync(program, [...evaluate, PROBE], {
@@ -45,7 +45,7 @@ export function findOtherRuntime(
 }
 
 /** Returns the Deno that `npm install` adds to the source, then the runtimes on the PATH. */
-function runtimesBeside(script: string): Runtime[] {
+function candidateRuntimes(script: string): Runtime[] {
   if (isBunExecutable()) return [];
   const own = join(dirname(resolve(script)), "../node_modules/.bin/deno");
   const known = [{ program: "node", ...NODE }, { program: "deno", ...DENO }];

@@ -8,7 +8,7 @@ const MEMBERS_MAX = 500;
 /** More names would cover each other. */
 const NAMED_MAX = 40;
 
-interface Place {
+interface Position {
   readonly member: Bytes;
   readonly longitude: number;
   readonly latitude: number;
@@ -16,14 +16,14 @@ interface Place {
 
 /** The members of a geo set by longitude and latitude, on a plain grid. */
 export function Positions({ name, db }: { readonly name: Bytes; readonly db: number }) {
-  const [positions, setPlaces] = useState<readonly Place[]>([]);
+  const [positions, setPositions] = useState<readonly Position[]>([]);
   const [error, setError] = useState("");
   useEffect(() => {
     void (async () => {
       const members = await run(["ZRANGE", name, "0", `${MEMBERS_MAX - 1}`], db) as Bytes[];
-      if (members.length === 0) return setPlaces([]);
+      if (members.length === 0) return setPositions([]);
       const positions = await run(["GEOPOS", name, ...members], db) as (Bytes[] | null)[];
-      setPlaces(
+      setPositions(
         positions.flatMap((position, i) =>
           position === null ? [] : [{
             member: members[i],

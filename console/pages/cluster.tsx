@@ -218,7 +218,7 @@ async function add(members: readonly Member[], act: Act): Promise<void> {
 async function snapshot(act: Act): Promise<void> {
   const answer = await askUser({
     title: "Take a snapshot?",
-    text: "This node writes its latest data to state.db, and drops the log behind it.",
+    text: "This node writes its latest data to state.db, and compacts its log.",
     confirm: "Take it",
   });
   if (answer !== undefined) await act(["RAFT.SNAPSHOT"], "Snapshot taken");

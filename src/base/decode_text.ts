@@ -1,4 +1,4 @@
-import { placeIn } from "./json_text.ts";
+import { positionIn } from "./json_text.ts";
 
 /** Bytes searched for the first wrong character, to report its position: a body may be long. */
 const LOCATED_BYTES_MAX = 1024 * 1024;
@@ -18,8 +18,8 @@ export function decodeText(bytes: Uint8Array): string {
       stream: true,
     });
     const at = start.indexOf("\ufffd");
-    const place = at < 0 ? "" : `${placeIn(start, at)}: `;
-    throw new Error(`${place}this is not in ${encoding.toUpperCase()}: save the text as UTF-8`);
+    const position = at < 0 ? "" : `${positionIn(start, at)}: `;
+    throw new Error(`${position}this is not in ${encoding.toUpperCase()}: save the text as UTF-8`);
   }
 }
 

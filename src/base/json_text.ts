@@ -30,11 +30,11 @@ export function jsonProblem(text: string): string {
     if (error instanceof JsonTextError) return error.message;
     throw error;
   }
-  return "it is no JSON";
+  return "it is not valid JSON";
 }
 
 /** The position of the character at index `at`, such as "line 3, column 12". */
-export function placeIn(text: string, at: number): string {
+export function positionIn(text: string, at: number): string {
   const before = text.slice(0, at).replaceAll("\r\n", "\n").replaceAll("\r", "\n");
   let line = 1;
   let start = 0;
@@ -70,7 +70,9 @@ class JsonTextReader {
     if (this.#at === this.#text.length) throw this.#wrong("there is nothing in it");
     const value = this.#value();
     this.#skip();
-    if (this.#at < this.#text.length) throw this.#wrong("more stands behind the end");
+    if (this.#at < this.#text.length) {
+      throw this.#wrong("there is text after the end of the JSON value");
+    }
     return value;
   }
 
@@ -89,9 +91,11 @@ class JsonTextReader {
     if (CONSTANTS.has(word)) return CONSTANTS.get(word);
     this.#at = start;
     if (word === "") throw this.#wrong("a value is missing");
-    if (OTHER_QUOTE.test(word)) throw this.#wrong(`${word[0]} is no quote in JSON: write "`);
+    if (OTHER_QUOTE.test(word)) {
+      throw this.#wrong(`${word[0]} is not a valid quote in JSON: write "`);
+    }
     const constant = word.toLowerCase();
-    if (CONSTANTS.has(constant)) throw this.#wrong(`write ${constant} in small letters`);
+    if (CONSTANTS.has(constant)) throw this.#wrong(`write ${constant} in lower case`);
     throw this.#wrong('neither a number, true nor false: put text in quotes ("…")');
   }
 
@@ -101,7 +105,7 @@ class JsonTextReader {
       if (this.#text[this.#at] !== '"') throw this.#wrong('put the name in double quotes ("…")');
       const name = this.#string();
       this.#skip();
-      if (this.#text[this.#at] !== ":") throw this.#wrong("a colon is missing behind the name");
+      if (this.#text[this.#at] !== ":") throw this.#wrong("a colon is missing after the name");
       this.#at++;
       this.#skip();
       entries.push([name, this.#value()]);
@@ -122,7 +126,7 @@ class JsonTextReader {
       this.#skip();
       if (this.#isNext(start, end)) {
         if (isFirst || this.#isLoose) break;
-        throw this.#wrong(`a comma stands before the ${end}: leave it out`);
+        throw this.#wrong(`there is a comma before the ${end}: leave it out`);
       }
       readItem();
       this.#skip();
@@ -135,8 +139,8 @@ class JsonTextReader {
 
   #isNext(start: number, end: string): boolean {
     if (this.#at < this.#text.length) return this.#text[this.#at] === end;
-    const place = placeIn(this.#text, start);
-    throw this.#wrong(`a ${end} is missing: the ${this.#text[start]} of ${place} is not closed`);
+    const position = positionIn(this.#text, start);
+    throw this.#wrong(`a ${end} is missing: the ${this.#text[start]} of ${position} is not closed`);
   }
 
   #string(): string {
@@ -174,7 +178,7 @@ class JsonTextReader {
     if (next !== "" && (next <= " " || /\s/.test(next))) {
       const code = next.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
       const advice = next === "\0" ? "save the text as UTF-8" : "delete it";
-      throw this.#wrong(`the character U+${code}, which JSON has no place for: ${advice}`);
+      throw this.#wrong(`the character U+${code}, which is not allowed here: ${advice}`);
     }
   }
 
@@ -186,6 +190,6 @@ class JsonTextReader {
   }
 
   #wrong(what: string): JsonTextError {
-    return new JsonTextError(`${placeIn(this.#text, this.#at)}: ${what}`);
+    return new JsonTextError(`${positionIn(this.#text, this.#at)}: ${what}`);
   }
 }

@@ -23,7 +23,7 @@ export interface TextOrder {
 }
 
 /** The indexes 0, 1, 2, … */
-export function places(count: number): Uint32Array {
+export function identityOrder(count: number): Uint32Array {
   return new Uint32Array(count).map((_, at) => at);
 }
 
@@ -104,15 +104,15 @@ function quotient(value: number, divisor: number): number {
 
 function orderFew({ texts, order, descending }: TextOrder, from: number, to: number): void {
   for (let i = from + 1; i < to; i++) {
-    const place = order[i];
-    const text = texts[place];
+    const index = order[i];
+    const text = texts[index];
     let at = i;
     for (; at > from; at--) {
       const other = texts[order[at - 1]];
       if (descending ? text <= other : text >= other) break;
       order[at] = order[at - 1];
     }
-    order[at] = place;
+    order[at] = index;
   }
 }
 

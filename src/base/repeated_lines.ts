@@ -6,7 +6,7 @@ const PAUSE_MS_MIN = 60_000;
 const PAUSE_MS_MAX = 3_600_000;
 const PAUSE_GROWTH = 4;
 /** A line that did not occur for this long counts as new. */
-const GONE_MS = 60_000;
+const FORGET_AFTER_MS = 60_000;
 const LINES_MAX = 200;
 
 interface Line {
@@ -42,7 +42,7 @@ export class RepeatedLines {
     const nowMs = this.#clock.monotonicMs();
     const name = `${message} ${key}`;
     const line = this.#lines.get(name);
-    const isNews = line === undefined || nowMs - line.seenMs >= GONE_MS;
+    const isNews = line === undefined || nowMs - line.seenMs >= FORGET_AFTER_MS;
     if (!isNews && nowMs - line.reportedMs < line.pauseMs) {
       line.unlogged++;
       line.seenMs = nowMs;

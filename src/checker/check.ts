@@ -62,7 +62,7 @@ export function explain(verdict: Verdict): string | undefined {
         `key ${verdict.key} is not linearizable; no order explains:`,
         ...verdict.before === undefined
           ? []
-          : [`${describe(verdict.before)} (nothing else was under way)`],
+          : [`${describe(verdict.before)} (nothing else was in progress)`],
         ...verdict.operations.map(describe),
       ].join("\n");
   }

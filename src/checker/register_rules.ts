@@ -41,11 +41,11 @@ export class RegisterRules {
   /** SETs whose values nobody saw, in the order of their ends, and DELs that may take effect. */
   readonly #unseen: number[];
   readonly #deletions: number[];
-  readonly #isPlaced: boolean[];
+  readonly #isLinearized: boolean[];
 
   constructor(nodes: readonly Placeable[], start: State) {
     this.#nodes = nodes;
-    this.#isPlaced = nodes.map(() => false);
+    this.#isLinearized = nodes.map(() => false);
     const origins = new Map<State, number>([[start, 1]]);
     for (const { operation } of nodes) {
       const value = writtenBy(operation);
@@ -93,13 +93,13 @@ export class RegisterRules {
     );
   }
 
-  placed(number: number): void {
-    this.#isPlaced[number] = true;
+  markLinearized(number: number): void {
+    this.#isLinearized[number] = true;
     this.#wait(this.#nodes[number].operation, -1);
   }
 
   takenBack(number: number): void {
-    this.#isPlaced[number] = false;
+    this.#isLinearized[number] = false;
     this.#wait(this.#nodes[number].operation, 1);
   }
 
@@ -118,7 +118,7 @@ export class RegisterRules {
     const lastSeen = from === to ? undefined : this.#spans.get(to)?.lastSeen;
     if (lastSeen === undefined || lastSeen <= firstEnd) return false;
     return this.#nodes.some((other, at) =>
-      at !== number && !this.#isPlaced[at] && other.end < lastSeen && !fits(other.operation, to)
+      at !== number && !this.#isLinearized[at] && other.end < lastSeen && !fits(other.operation, to)
     );
   }
 
@@ -126,9 +126,9 @@ export class RegisterRules {
     for (const other of this.#unseen) {
       const { call, end } = this.#nodes[other];
       if (other === number) return false;
-      if (this.#isPlaced[other] || call > firstEnd) continue;
+      if (this.#isLinearized[other] || call > firstEnd) continue;
       const mayBeMissed = this.#deletions.some((deletion) =>
-        !this.#isPlaced[deletion] && this.#nodes[deletion].call <= end
+        !this.#isLinearized[deletion] && this.#nodes[deletion].call <= end
       );
       if (!mayBeMissed) return true;
     }

@@ -99,7 +99,7 @@ class Search {
     for (let steps = 0; this.#remaining > 0; steps++) {
       if (steps > stepsMax) return "undecided";
       if (event !== undefined && event.isCall) {
-        if (this.#nodes[event.number].isUnknown === isLate && this.#place(event, isLate)) {
+        if (this.#nodes[event.number].isUnknown === isLate && this.#linearize(event, isLate)) {
           event = this.#head.next;
           isLate = false;
         } else event = event.next;
@@ -118,7 +118,7 @@ class Search {
   }
 
   /** Makes this the next in the order. Returns false if it does not fit, or has failed before. */
-  #place(event: Event, isLate: boolean): boolean {
+  #linearize(event: Event, isLate: boolean): boolean {
     const node = this.#nodes[event.number];
     const { operation, isUnknown, isNeutral, twin, end } = node;
     if (twin >= 0 && !this.#isSpent(twin)) return false;
@@ -142,7 +142,7 @@ class Search {
     if (end !== Infinity) this.#remaining--;
     if (isNeutral) this.#neutral--;
     this.#wait(operation, -1);
-    this.#rules?.placed(event.number);
+    this.#rules?.markLinearized(event.number);
     return true;
   }
 

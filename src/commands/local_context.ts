@@ -127,7 +127,7 @@ export interface NodeView {
     timeoutMs: number,
   ): Promise<number | ErrorReply>;
   /** PSYNC id offset, or SYNC without a position: the client gets all data and then each change. */
-  replicate(client: ClientView, place?: readonly [id: Bytes, offset: number]): void;
+  replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void;
   /** REPLCONF name value … */
   configureReplica(client: ClientView, words: readonly Bytes[]): void;
   /** REPLICAOF host port; without an address REPLICAOF NO ONE. */

@@ -210,11 +210,11 @@ export class BunServer implements StreamServer {
   }
 
   listen({ host, port, path }: ListenOptions, onListening: () => void): void {
-    const place = path === undefined ? { hostname: host, port } : { unix: path };
+    const address = path === undefined ? { hostname: host, port } : { unix: path };
     const isLocal = path !== undefined;
     try {
       this.#listener = bunApi()!.listen({
-        ...place,
+        ...address,
         allowHalfOpen: true,
         socket: {
           open: (socket: BunSocket) => this.#opened(socket, isLocal),

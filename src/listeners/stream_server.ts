@@ -142,7 +142,9 @@ function createSecureServer(admission: Admission, tls: TlsMaterial): StreamServe
     const handshake = handshakes.get(ends);
     handshakes.delete(ends);
     handshake?.timer.cancel();
-    if (handshake === undefined || (tls.authClients === "optional" && isStranger(socket))) {
+    if (
+      handshake === undefined || (tls.authClients === "optional" && hasUntrustedCertificate(socket))
+    ) {
       socket.on("error", () => {}).destroy();
     } else if (handshake.error !== undefined) refuse(socket, handshake.error);
     else admission.accept(socket);
@@ -168,7 +170,7 @@ function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
 }
 
 /** Whether the client has shown a certificate that none of the authorities has signed. */
-function isStranger(socket: TLSSocket): boolean {
+function hasUntrustedCertificate(socket: TLSSocket): boolean {
   return !socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length > 0;
 }
 

@@ -190,7 +190,7 @@ export class RaftLog {
   /** Called when the store and the state machine have installed the snapshot. */
   installed(index: number): void {
     assert(this.#base?.index === index, `no snapshot at ${index} was to be installed`);
-    assert(this.#reader.firstIndex === index + 1, `the log does not begin behind ${index}`);
+    assert(this.#reader.firstIndex === index + 1, `the log does not begin after ${index}`);
     this.#base = undefined;
     this.applied = index;
   }

@@ -197,7 +197,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const plain = { voters, votersOutgoing, learners, learnersNext, addresses };
   if (version === FORMAT_VERSION) return plain;
   if (replicas.length === 0 || replicas.some((id) => !learners.includes(id))) {
-    throw new DecodeError("Cannot decode a configuration: a replica is no learner");
+    throw new DecodeError("Cannot decode a configuration: a replica is not a learner");
   }
   return { ...plain, replicas };
 }

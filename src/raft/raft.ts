@@ -122,7 +122,7 @@ export class Raft implements RaftCore {
     // A replica never becomes a voter, in no configuration that it may yet receive.
     if (message.type === "vote" && isReplica(state.configuration, state.id)) return;
     if (message.term > state.term) {
-      if (!this.#meetLaterTerm(message)) return;
+      if (!this.#adoptLaterTerm(message)) return;
     } else if (message.term < state.term) {
       this.#answerEarlierTerm(message);
       return;
@@ -133,7 +133,7 @@ export class Raft implements RaftCore {
   /**
    * Adopts a later term if the message proves one. Returns whether to continue with the message.
    */
-  #meetLaterTerm(message: Message): boolean {
+  #adoptLaterTerm(message: Message): boolean {
     const state = this.#state;
     switch (message.type) {
       case "vote":

@@ -59,7 +59,7 @@ export class CallError extends Error {
   override name = "CallError";
 }
 
-const NO_MEMORY = "Cannot give a script more memory: the machine has none";
+const NO_MEMORY = "Cannot give a script more memory: the machine is out of memory";
 /** Stands for the length of an argument that is a double: IS_DOUBLE of `wasm/redis_api.c`. */
 const IS_DOUBLE = 0xffff_ffff;
 /** The page size of WebAssembly memory. */

@@ -18,7 +18,7 @@ const QUIET_MS = 5000;
  * a row, memory is returned to the system.
  */
 const USES = 50;
-const GIVE_BACK_AFTER = 8;
+const RELEASE_AFTER_PERIODS = 8;
 
 export interface HousekeeperOptions {
   readonly storage: NodeStorage;
@@ -46,9 +46,9 @@ export class Housekeeper {
   #purgeCheckedMs = 0;
   #economyCheckedMs = 0;
   /** The time of the last check for idleness, and the uses of keys until then. */
-  #look = { ms: 0, uses: 0 };
+  #lastCheck = { ms: 0, uses: 0 };
   /** The number of consecutive quiet periods. A node that has just started has garbage. */
-  #quietPeriods = GIVE_BACK_AFTER - 1;
+  #quietPeriods = RELEASE_AFTER_PERIODS - 1;
 
   constructor(options: HousekeeperOptions) {
     const { storage: { ops, metadata }, clock, users, fatal } = this.#options = options;
@@ -79,12 +79,12 @@ export class Housekeeper {
   }
 
   #releaseWhenIdle(ms: number): void {
-    const last = this.#look;
+    const last = this.#lastCheck;
     if (ms - last.ms < QUIET_MS) return;
     const { ops } = this.#options.storage;
-    this.#look = { ms, uses: ops.memory.lookups + ops.changeCount };
-    this.#quietPeriods = this.#look.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
-    if (this.#quietPeriods !== GIVE_BACK_AFTER) return;
+    this.#lastCheck = { ms, uses: ops.memory.lookups + ops.changeCount };
+    this.#quietPeriods = this.#lastCheck.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
+    if (this.#quietPeriods !== RELEASE_AFTER_PERIODS) return;
     ops.shrinkMemory();
     this.#options.onIdle();
   }

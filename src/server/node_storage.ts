@@ -30,7 +30,7 @@ import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sql
 import { makeMetadata, type Metadata } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb_export/rdb_files.ts";
-import { type RdbFile, type RdbTask, writeRdbAside } from "./rdb_export/task.ts";
+import { type RdbFile, type RdbTask, writeRdbInWorker } from "./rdb_export/task.ts";
 
 /** A log that is due for compaction fills this many of its databases. */
 const LOG_DATABASES = 4;
@@ -86,7 +86,7 @@ export const SYSTEM_STORAGE: StorageOutside = {
   logWriter: (driver) => new WorkerLogWriter(driver.name),
   stateFile: (options) => new SqliteStateFile(options),
   checkState: checkStateAside,
-  writeRdb: writeRdbAside,
+  writeRdb: writeRdbInWorker,
 };
 
 export interface NodeStorageOptions {
@@ -200,7 +200,7 @@ function reaches(state: SqlDatabase, log: RaftLog, snapshots: SnapshotStore): bo
     if (applied.index >= index) return true;
     if (snapshots.holds(log.snapshot)) return false;
     throw new Error(
-      `${state.path} ends at entry ${applied.index}, the log begins behind ${index}, and there ` +
+      `${state.path} ends at entry ${applied.index}, the log begins after ${index}, and there ` +
         "is no snapshot between them: wipe the data directory and let the node join again",
     );
   } catch (error) {

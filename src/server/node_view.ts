@@ -194,8 +194,8 @@ export class ServerNodeView implements NodeView {
     return waitForReplicas(this.#options, client as Session, wanted, timeoutMs);
   }
 
-  replicate(client: ClientView, place?: readonly [id: Bytes, offset: number]): void {
-    this.#options.server.group.replicas.begin(client as Session, place);
+  replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void {
+    this.#options.server.group.replicas.begin(client as Session, position);
   }
 
   configureReplica(client: ClientView, words: readonly Bytes[]): void {

@@ -446,7 +446,7 @@ export class Server {
 
   /** A loop turn ends: sends everything that was gathered. */
   #turn(): void {
-    this.answers.lookAgain();
+    this.answers.resetTurnClock();
     const startMs = this.monotonicMs();
     this.#turns.guard(() => {
       this.driver.poll();
@@ -458,7 +458,7 @@ export class Server {
     });
     this.metrics.countTurn(this.monotonicMs() - startMs);
     // The next command may come after a long stall.
-    this.answers.lookAgain();
+    this.answers.resetTurnClock();
   }
 
   #pending(session: Session, command: DataCommand, argv: readonly Bytes[]): Pending {
@@ -516,8 +516,8 @@ export class Server {
   #dataChanged(): void {
     const { dataLimits, evictor } = this.group;
     if (dataLimits.all.length === 0 && this.#memoryLimit.heldCount === 0) return;
-    evictor.look();
-    this.#memoryLimit.look();
+    evictor.checkLimits();
+    this.#memoryLimit.resumeWaiting();
   }
 
   #completeLogged(pending: Pending, reply: Reply, durationMs: number): void {

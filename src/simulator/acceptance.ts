@@ -1,6 +1,6 @@
-import type { Prng } from "../../src/base/prng.ts";
-import type { ClusterAnswer, ClusterRequest } from "../../src/commands/server/cluster_view.ts";
-import { isReplica } from "../../src/raft/membership.ts";
+import type { Prng } from "../base/prng.ts";
+import type { ClusterAnswer, ClusterRequest } from "../commands/server/cluster_view.ts";
+import { isReplica } from "../raft/membership.ts";
 import { Elections } from "./elections.ts";
 import { fillDisks } from "./full_disks.ts";
 import { SimClient } from "./clients/client.ts";
@@ -92,7 +92,7 @@ export class Acceptance {
     // An even number of voters has one to spare.
     if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
     // So has a cluster in which a learner becomes a voter meanwhile.
-    const { learners, replicas = [] } = world.truth.configuration!;
+    const { learners, replicas = [] } = world.oracle.configuration!;
     if (learners.some((id) => !replicas.includes(id))) return true;
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
@@ -120,7 +120,7 @@ export class Acceptance {
 
   /** The voters; none while they are about to change. */
   get #voters(): readonly number[] {
-    const { configuration } = this.#options.world.truth;
+    const { configuration } = this.#options.world.oracle;
     return configuration?.votersOutgoing.length === 0 ? configuration.voters : [];
   }
 
@@ -144,24 +144,24 @@ export class Acceptance {
   async #allVote(): Promise<boolean> {
     const { world, within, stuck } = this.#options;
     const doVote = () =>
-      this.#voters.length > 0 && world.truth.configuration!.learners.every(this.#isToStay) &&
+      this.#voters.length > 0 && world.oracle.configuration!.learners.every(this.#isToStay) &&
       this.#voters.every((id) => this.#nodeOf(id) !== undefined);
     // A request may have less time than the pause before the next attempt to connect.
     const isSo = () => doVote() && this.#voters.every((id) => this.#reachesAll(id));
     if (await within(LIMIT_MS, isSo)) return true;
-    const { voters = [], learners = [] } = world.truth.configuration ?? {};
-    const invariant = doVote() ? "all nodes reach one another" : "who is there votes, nobody else";
+    const { voters = [], learners = [] } = world.oracle.configuration ?? {};
+    const invariant = doVote() ? "all nodes reach one another" : "exactly the present nodes vote";
     stuck(invariant, `voters ${voters}, learners ${learners}`);
     return false;
   }
 
   readonly #isToStay = (learner: number): boolean =>
-    isReplica(this.#options.world.truth.configuration!, learner) || this.#isNobody(learner);
+    isReplica(this.#options.world.oracle.configuration!, learner) || this.#isUnusedId(learner);
 
   /** Whether an id is unused: its node asked again, and was removed under its new id. */
-  readonly #isNobody = (id: number): boolean => {
-    const { nodes, truth } = this.#options.world;
-    const addresses = truth.configuration!.addresses;
+  readonly #isUnusedId = (id: number): boolean => {
+    const { nodes, oracle } = this.#options.world;
+    const addresses = oracle.configuration!.addresses;
     const node = nodes.find(({ address }) => address === addresses[id]);
     return node !== undefined && node.id !== 0 && addresses[node.id] === undefined;
   };
@@ -170,7 +170,7 @@ export class Acceptance {
     const { server, core } = this.#nodeOf(id) ?? {};
     if (server === undefined || core === undefined) return false;
     const { members } = core.cluster.view(server).status();
-    return members.every(({ id, isConnected }) => isConnected || this.#isNobody(id));
+    return members.every(({ id, isConnected }) => isConnected || this.#isUnusedId(id));
   }
 
   /** A voter that is asked to lead becomes the leader, while reads continue. */
@@ -186,7 +186,7 @@ export class Acceptance {
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && (attempts > 1 || reads.refused === "")) return true;
     const what = isAnswered ? reads.refused : `${reads.open} wait`;
-    stuck("reads go on as leadership is handed over", what);
+    stuck("reads continue during a leadership transfer", what);
     return false;
   }
 
@@ -202,17 +202,17 @@ export class Acceptance {
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
     if (leader === undefined || others.length === 0) return true;
-    return await this.#handOverBehindWrites(leader, others, "amid writes");
+    return await this.#transferToLaggingVoter(leader, others, "amid writes");
   }
 
-  async #handOverBehindWrites(
+  async #transferToLaggingVoter(
     leader: SimNode,
     others: readonly number[],
     when: string,
   ): Promise<boolean> {
     const { world, workload, random, stuck } = this.#options;
     for (let left = 1 + random.below(4); left > 0; left--) {
-      SimClient.once(world, workload, leader, workload.hunted("write", "linearizable"));
+      SimClient.once(world, workload, leader, workload.probe("write", "linearizable"));
     }
     const id = others[random.below(others.length)];
     const { answer } = await this.#ask({ kind: "transfer", id }, leader);
@@ -235,7 +235,7 @@ export class Acceptance {
     );
     world.network.rules.loseShare = 0;
     if (others.length === 0) return true;
-    return await this.#handOverBehindWrites(leader, others, "amid a change of voters");
+    return await this.#transferToLaggingVoter(leader, others, "amid a change of voters");
   }
 
   get #leader(): SimNode | undefined {
@@ -258,7 +258,7 @@ export class Acceptance {
     world.scheduler.after(random.next() * READS_MS, () => leader.crash(false, "to be replaced"));
     const isAnswered = await within(LIMIT_MS, () => reads.open === 0);
     if (isAnswered && reads.refused === "") return true;
-    stuck("reads go on behind an election", isAnswered ? reads.refused : `${reads.open} wait`);
+    stuck("reads continue after an election", isAnswered ? reads.refused : `${reads.open} wait`);
     return false;
   }
 
@@ -274,7 +274,7 @@ export class Acceptance {
           this.#read(node, (text) => {
             reads.open--;
             // An earlier request may have removed the node in the meantime.
-            const isMember = world.truth.configuration!.addresses[id] !== undefined;
+            const isMember = world.oracle.configuration!.addresses[id] !== undefined;
             if (isMember && text.startsWith("-")) reads.refused = `${node.name}: ${text}`;
           });
         });
@@ -285,7 +285,7 @@ export class Acceptance {
 
   #read(node: SimNode, done: (text: string) => void): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.hunted("read", "linearizable"), done);
+    SimClient.once(world, workload, node, workload.probe("read", "linearizable"), done);
   }
 
   /**
@@ -294,7 +294,7 @@ export class Acceptance {
    */
   async #waitOn(): Promise<boolean> {
     const { world, workload, random, within, stuck } = this.#options;
-    const { scheduler, network, truth } = world;
+    const { scheduler, network, oracle } = world;
     const node = this.#any();
     if (node === undefined) return true;
     for (let left = 2 + random.below(6); left > 0; left--) {
@@ -315,8 +315,8 @@ export class Acceptance {
     network.heal();
     // Messages in progress, and all messages after them, come late.
     await within(SLOW_MS_MAX, () => scheduler.nowMs >= overMs + SLOW_MS_MAX);
-    if (await within(LIMIT_MS, () => truth.reference.waiting.length === 0)) return true;
-    stuck("nobody waits for longer than it said", JSON.stringify(truth.reference.waiting));
+    if (await within(LIMIT_MS, () => oracle.reference.waiting.length === 0)) return true;
+    stuck("no client is blocked beyond its timeout", JSON.stringify(oracle.reference.waiting));
     return false;
   }
 
@@ -351,13 +351,13 @@ export class Acceptance {
     };
     // The timer must not heal the cuts of a later step.
     if (!await within(LIMIT_MS, () => !isCut && doesVote())) {
-      stuck("who has lost its data comes to vote again", `${node.name} as node ${node.id}`);
+      stuck("a node that lost its data becomes a voter again", `${node.name} as node ${node.id}`);
       return false;
     }
     if (random.next() < 0.7) {
       const { answer } = await this.#ask({ kind: "transfer", id: node.id }, this.#leader);
       if (!answer.ok) {
-        stuck("leadership is handed to who joined", `node ${node.id}: ${answer.error}`);
+        stuck("leadership can be transferred to a new node", `node ${node.id}: ${answer.error}`);
         return false;
       }
     }
@@ -392,7 +392,7 @@ export class Acceptance {
     const isIn = await within(LIMIT_MS, () => this.#voters.includes(node.id));
     rules.loseShare = 0;
     if (isIn) return true;
-    stuck("who joins comes to vote", `${node.name} as node ${node.id}`);
+    stuck("a joining node becomes a voter", `${node.name} as node ${node.id}`);
     return false;
   }
 
@@ -405,18 +405,18 @@ export class Acceptance {
     if (random.next() < 0.5) await this.#waitAt(id);
     const { answer } = await this.#ask({ kind: "remove", id });
     // If the answer to an attempt was lost, the next attempt finds the node removed.
-    if (!answer.ok && world.truth.configuration!.addresses[id] !== undefined) {
-      stuck("who is removed leaves", `node ${id}: ${answer.error}`);
+    if (!answer.ok && world.oracle.configuration!.addresses[id] !== undefined) {
+      stuck("a removed node leaves the cluster", `node ${id}: ${answer.error}`);
       return false;
     }
     const node = await this.#someone();
     if (node === undefined) {
-      stuck("who is removed leaves", "the members are not settled");
+      stuck("a removed node leaves the cluster", "the members are not settled");
       return false;
     }
-    const { reference } = world.truth;
+    const { reference } = world.oracle;
     if (!await within(LIMIT_MS, () => reference.waiting.every((each) => each.node !== id))) {
-      stuck("nobody waits who is gone", JSON.stringify(reference.waiting));
+      stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
       return false;
     }
     let isServed = false;
@@ -426,7 +426,7 @@ export class Acceptance {
     };
     read();
     if (await within(LIMIT_MS, () => isServed)) return true;
-    stuck("the others go on without who was removed", node.name);
+    stuck("the cluster continues without a removed node", node.name);
     return false;
   }
 
@@ -438,7 +438,7 @@ export class Acceptance {
     for (let left = 3; left > 0; left--) {
       SimClient.once(world, workload, node, workload.waited("wait", 1));
     }
-    await within(LIMIT_MS, () => world.truth.reference.waiting.length === 3);
+    await within(LIMIT_MS, () => world.oracle.reference.waiting.length === 3);
   }
 
   /** Repeats a request that another change prevented, unless it is for a certain node. */

@@ -1,16 +1,16 @@
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../base/prng.ts";
 import { installCopy } from "../node/restores/new_directory.ts";
-import type { BackupObjects } from "../../src/node/backups/objects.ts";
+import type { BackupObjects } from "../node/backups/objects.ts";
 import { Replay } from "../node/restores/replay.ts";
 import { type Plan, plans } from "../node/restores/selection.ts";
-import type { BackupConfig } from "../../src/server/config.ts";
-import { openNodeStorage } from "../../src/server/node_storage.ts";
-import type { SqliteDriver } from "../../src/storage/sqlite/types.ts";
-import { latestIndex, unrestorable } from "./claims/backups.ts";
+import type { BackupConfig } from "../server/config.ts";
+import { openNodeStorage } from "../server/node_storage.ts";
+import type { SqliteDriver } from "../storage/sqlite/types.ts";
+import { latestIndex, unrestorable } from "./invariants/backups.ts";
 import { keyedObjects, MemoryStore } from "./nodes/backup_store.ts";
 import { MemoryMachine, RealMachine } from "./nodes/machine.ts";
 import { Process } from "./process.ts";
-import { wrongKey } from "./truth/keys.ts";
+import { wrongKey } from "./oracle/keys.ts";
 import type { World } from "./world.ts";
 
 /** The share of seeds whose clusters are backed up. */
@@ -73,9 +73,9 @@ export class SimBackups {
 
   /** Checks the invariants of the location as it is now, and then may cause a fault. */
   #step(): void {
-    const { scheduler, truth } = this.#world;
+    const { scheduler, oracle } = this.#world;
     const random = this.#random;
-    this.#checkClaims().catch((error) => truth.violate("a backup can be read", String(error)));
+    this.#checkInvariants().catch((error) => oracle.violate("a backup can be read", String(error)));
     scheduler.after(CHECK_MS, () => this.#step());
     if (random.next() >= this.#faultShare) return;
     const { objects } = this.#store;
@@ -116,18 +116,18 @@ export class SimBackups {
     );
   }
 
-  async #checkClaims(): Promise<void> {
-    const { truth } = this.#world;
+  async #checkInvariants(): Promise<void> {
+    const { oracle } = this.#world;
     const leader = this.#leader();
     const isInformed = (leader?.server?.leadership.term ?? 0) > this.#disturbedTerm;
     const status = isInformed ? leader?.core?.backup?.status : undefined;
     const objects = keyedObjects(this.#store.copy(), KEYS);
     const problem = await unrestorable(objects);
-    if (problem !== undefined) truth.violate("a listed backup can be restored", problem);
+    if (problem !== undefined) oracle.violate("a listed backup can be restored", problem);
     if (status?.failures !== 0) return;
     const latest = await latestIndex(objects);
     if (typeof latest === "number" && latest >= status.index!) return;
-    truth.violate("a backup that is ok has the latest data", `ok at ${status.index}: ${latest}`);
+    oracle.violate("a backup that is ok has the latest data", `ok at ${status.index}: ${latest}`);
   }
 
   #ask<T>(process: Process, run: () => Promise<T>): Promise<T> {
@@ -154,7 +154,7 @@ export class SimBackups {
     driver: SqliteDriver,
     runUntil: (isReached: () => boolean, ms: number) => Promise<boolean>,
   ): Promise<void> {
-    const { truth } = this.#world;
+    const { oracle } = this.#world;
     this.#failShare = this.#faultShare = this.#outageEndMs = 0;
     const auditMs = AUDIT_INTERVALS * this.config.logEveryMs + AUDIT_REQUESTS_MS;
     if (this.#disturbedTerm > 0) await runUntil(() => false, LATE_MS_MAX + auditMs);
@@ -166,12 +166,12 @@ export class SimBackups {
       return failures === 0 && index >= applied;
     };
     if (!await runUntil(isBackedUp, VERIFY_MS)) {
-      return truth.violate("liveness: the backup has all writes", "it lacks some");
+      return oracle.violate("liveness: the backup has all writes", "it lacks some");
     }
     let wrong: string | null | undefined = null;
     this.#check(driver, applied).then((found) => wrong = found, (error) => wrong = String(error));
     await runUntil(() => wrong !== null, VERIFY_MS);
-    if (wrong !== undefined) truth.violate("a backup gives the data", wrong ?? "no end");
+    if (wrong !== undefined) oracle.violate("a backup gives the data", wrong ?? "no end");
     else this.#world.count("backup restored");
   }
 
@@ -180,7 +180,7 @@ export class SimBackups {
    * the log says. Returns what is wrong.
    */
   async #check(driver: SqliteDriver, applied: number): Promise<string | undefined> {
-    const { scheduler, truth, nodes } = this.#world;
+    const { scheduler, oracle, nodes } = this.#world;
     const random = this.#random;
     const entropy = { bytes: (count: number) => new Uint8Array(count).fill(random.below(256)) };
     const options = { host: "restored", real: driver, random, entropy, die: () => {} };
@@ -191,7 +191,7 @@ export class SimBackups {
       clockRules: { rate: 1, wallOffsetMs: 0 },
       random: () => random.next(),
       entered: () => {},
-      threw: (_, error) => truth.violate("a backup can be restored", String(error)),
+      threw: (_, error) => oracle.violate("a backup can be restored", String(error)),
       mix: () => {},
     });
     const storage = openNodeStorage(machine.driver, {
@@ -212,8 +212,8 @@ export class SimBackups {
       if (!replay.apply(segment, until)) break;
     }
     const { index, digest } = storage.ops.applied;
-    truth.applied(0, index, digest);
-    const key = wrongKey(truth.reference, storage);
+    oracle.applied(0, index, digest);
+    const key = wrongKey(oracle.reference, storage);
     await storage.close();
     machine.wipe();
     if (index !== until.index) return `it ends at ${index}, not at ${until.index}`;

@@ -5,7 +5,7 @@ import type { SimNode } from "./nodes/node.ts";
 /** Limit until there is another leader, or all nodes accept writes again. */
 const LIMIT_MS = 10_000;
 /** How long leadership is watched, and how many terms may begin then: an election or two. */
-const REST_MS = 8000;
+const SETTLE_MS = 8000;
 const TERMS_MAX = 2;
 const PROBE_MS = 250;
 /** Limit for the answer to a read at a node whose disk is full. */
@@ -29,10 +29,10 @@ export async function fillDisks(
   }
   const rests = async (when: string): Promise<boolean> => {
     const before = term();
-    const endMs = scheduler.nowMs + REST_MS;
-    await within(REST_MS, () => scheduler.nowMs >= endMs);
+    const endMs = scheduler.nowMs + SETTLE_MS;
+    await within(SETTLE_MS, () => scheduler.nowMs >= endMs);
     if (term() - before <= TERMS_MAX) return true;
-    stuck("leadership rests while disks are full", `${when}: ${term() - before} terms`);
+    stuck("the leader stays while all disks are full", `${when}: ${term() - before} terms`);
     return false;
   };
   const answersRead = async (node: SimNode): Promise<boolean> => {
@@ -41,7 +41,7 @@ export async function fillDisks(
     SimClient.probe(world, workload, leader() ?? node, () => isWritten = true);
     // Without a majority that writes, the node is not behind.
     if (!await within(LIMIT_MS, () => isWritten)) return true;
-    const read = workload.hunted("read", "linearizable");
+    const read = workload.probe("read", "linearizable");
     SimClient.once(world, workload, node, read, () => isAnswered = true);
     if (await within(READ_MS, () => isAnswered)) return true;
     stuck("a node with a full disk answers or refuses reads at once", node.name);
@@ -62,7 +62,7 @@ export async function fillDisks(
   for (const { machine } of voters) machine.rules.fullShare = 1;
   if (!await rests("all are full")) return false;
 
-  world.note("all disks have room");
+  world.note("all disks have free space");
   for (const { machine } of voters) machine.rules.fullShare = 0;
   const waiting = new Set(voters);
   const probe = (node: SimNode): void => {
@@ -72,6 +72,9 @@ export async function fillDisks(
   };
   for (const node of voters) probe(node);
   if (await within(LIMIT_MS, () => waiting.size === 0)) return true;
-  stuck("all take writes when disks have room", [...waiting].map(({ name }) => name).join());
+  stuck(
+    "all nodes accept writes once there is free space",
+    [...waiting].map(({ name }) => name).join(),
+  );
   return false;
 }

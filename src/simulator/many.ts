@@ -1,8 +1,8 @@
 import { spawn } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { selfCommand } from "../../src/runtime/self_command.ts";
-import { loadSqlite } from "../../src/storage/sqlite/load.ts";
+import { selfCommand } from "../runtime/self_command.ts";
+import { loadSqlite } from "../storage/sqlite/load.ts";
 import { addResult, addTotals, failure, noTotals, type Totals } from "./report.ts";
 import { simulate, type SimulationOptions, type SimulationResult } from "./simulation.ts";
 

@@ -1,11 +1,11 @@
-import type { Prng } from "../../src/base/prng.ts";
-import type { ClusterRequest } from "../../src/commands/server/cluster_view.ts";
-import { Hunts } from "./hunts.ts";
+import type { Prng } from "../base/prng.ts";
+import type { ClusterRequest } from "../commands/server/cluster_view.ts";
+import { Scenarios } from "./scenarios.ts";
 import { RealMachine } from "./nodes/machine.ts";
 import { SETTLES, type SimNode } from "./nodes/node.ts";
-import { isPlaced, move, othersOf } from "./places.ts";
+import { isAddressKnown, move, othersOf } from "./addresses.ts";
 import { simulateReplicas } from "./replica_stream.ts";
-import { Spares } from "./spares.ts";
+import { ExpendableNodes } from "./expendable_nodes.ts";
 import type { Workload } from "./clients/workload.ts";
 import type { World } from "./world.ts";
 
@@ -14,7 +14,7 @@ const YEAR_MS = 365 * 86_400_000;
 /** The average time between two faults of one kind is in this range. */
 const INTERVAL_MS_MIN = 150;
 const INTERVAL_MS_MAX = 4000;
-const HUNTING_SHARE = 0.3;
+const LEADER_SCENARIOS_SHARE = 0.3;
 /** Share of the member changes whose leader is lost before they end. */
 const AMID_CHANGE_SHARE = 0.3;
 /** Share of the joining nodes with which another node lags until they vote. */
@@ -56,16 +56,16 @@ export class Nemesis {
   readonly #world: World;
   readonly #random: Prng;
   readonly #options: NemesisOptions;
-  readonly #hunts: Hunts;
+  readonly #scenarios: Scenarios;
   /** How often an event of `AIMED` is followed by a crash. */
   readonly #aimedShare: number;
-  readonly #spares: Spares;
+  readonly #expendable: ExpendableNodes;
   readonly #aimed = new Set<SimNode>();
   #isOver = false;
 
   constructor(options: NemesisOptions) {
     this.#options = options;
-    this.#hunts = new Hunts({
+    this.#scenarios = new Scenarios({
       ...options,
       later: (delayMs, run) => {
         options.world.scheduler.after(delayMs, () => {
@@ -80,20 +80,24 @@ export class Nemesis {
     options.world.onCrash = (node) => this.#crashed(node);
     options.world.mayRemove = (id) => {
       const node = this.#world.nodes.find(({ ids }) => ids[ids.length - 1] === id);
-      return node === undefined || node.isRetired || node.isDamaged || this.#spares.mayLeave(node);
+      return node === undefined || node.isRetired || node.isDamaged ||
+        this.#expendable.mayLeave(node);
     };
     simulateReplicas(this.#world, () => this.#isOver);
     options.world.onEvent = (node, event) => this.#aim(node, event);
     this.#aimedShare = this.#random.next() < 0.6 ? this.#random.next() * 0.5 : 0;
-    this.#spares = new Spares(this.#world, this.#random.next() < SHRINKING_SHARE ? 1 : 3);
+    this.#expendable = new ExpendableNodes(
+      this.#world,
+      this.#random.next() < SHRINKING_SHARE ? 1 : 3,
+    );
     if (options.world.nodes.length < 3) this.#plan("join", 200 + this.#random.next() * 1000);
     const kinds = Object.keys(this.#faults);
     // A few kinds of faults need time for their effects, while little else goes wrong.
     const share = this.#random.next() < CALM_SHARE ? 0.1 : 0.2 + this.#random.next() * 0.6;
     const random = this.#random;
     // Some seeds do little else than watch leaders that lose their followers.
-    if (random.next() < HUNTING_SHARE) {
-      this.#plan("hunt at an old leader", options.electionTimeoutMs * (5 + random.next() * 8));
+    if (random.next() < LEADER_SCENARIOS_SHARE) {
+      this.#plan("stale leader", options.electionTimeoutMs * (5 + random.next() * 8));
     }
     for (const kind of kinds) {
       if (this.#random.next() >= share) continue;
@@ -191,17 +195,17 @@ export class Nemesis {
     "removal": () => this.#remove(this.#victim()),
     "wipe": () => this.#wipe(this.#any()),
     "wipe unseen": () => this.#wipeUnseen(),
-    "hunt at an old leader": () => this.#hunts.oldLeader(),
-    "short terms": () => this.#hunts.shortTerms(),
-    "emptied": () => this.#hunts.emptied(),
-    "cut off": () => this.#hunts.cutOff(),
-    "left behind": () => this.#hunts.leftBehind(),
-    "come and gone": () => this.#hunts.comeAndGone(),
-    "repeated": () => this.#hunts.repeated(),
-    "waiters": () => this.#hunts.waiters(),
-    "new leader": () => this.#hunts.newLeader(),
-    "tracked": () => this.#hunts.tracked(),
-    "lagging": () => this.#hunts.lagging(this.#leader() ?? this.#any()),
+    "stale leader": () => this.#scenarios.oldLeader(),
+    "short terms": () => this.#scenarios.shortTerms(),
+    "emptied": () => this.#scenarios.emptied(),
+    "cut off": () => this.#scenarios.cutOff(),
+    "left behind": () => this.#scenarios.leftBehind(),
+    "come and gone": () => this.#scenarios.comeAndGone(),
+    "repeated": () => this.#scenarios.repeated(),
+    "waiters": () => this.#scenarios.waiters(),
+    "new leader": () => this.#scenarios.newLeader(),
+    "tracked": () => this.#scenarios.tracked(),
+    "lagging": () => this.#scenarios.lagging(this.#leader() ?? this.#any()),
     "bit flip": () => this.#flip(this.#any()),
     "move": () => {
       const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#any()];
@@ -255,10 +259,10 @@ export class Nemesis {
   #aim(node: SimNode, event: string): void {
     const isPromotion = event === "learner has caught up and becomes a voter";
     if (isPromotion && !this.#isOver && this.#random.next() < AMID_CHANGE_SHARE) {
-      this.#hunts.amidChange(node);
+      this.#scenarios.amidChange(node);
     }
     if (event === "joined as a learner" && !this.#isOver && this.#random.next() < LAGGING_SHARE) {
-      this.#after(300, () => this.#hunts.lagging(this.#leader() ?? this.#any(), node));
+      this.#after(300, () => this.#scenarios.lagging(this.#leader() ?? this.#any(), node));
     }
     if (this.#isOver || !AIMED.has(event) || node.machine.isReal) return;
     if (event === "snapshot received" && this.#random.next() < FILLING_SHARE) {
@@ -422,7 +426,7 @@ export class Nemesis {
   /** Starts a new node. Some crash at their first writes, which come only once in a node's life. */
   #startNew(node: SimNode): void {
     if (this.#random.next() < UNHEARD_SHARE) {
-      this.#hunts.unheardJoiner(node, (id) => {
+      this.#scenarios.unheardJoiner(node, (id) => {
         this.#request({ kind: "remove", id });
         this.#renew(node, id);
       });
@@ -433,19 +437,19 @@ export class Nemesis {
 
   #remove(node: SimNode): boolean {
     const id = node.id;
-    if (id === 0 || !this.#spares.voters()?.includes(id) || !this.#spares.mayLeave(node)) {
+    if (id === 0 || !this.#expendable.voters()?.includes(id) || !this.#expendable.mayLeave(node)) {
       return false;
     }
     const leader = this.#leader() ?? this.#any();
     const chance = this.#random.next();
     // The leader is lost before any node hears of the change, or when some have.
-    if (chance < AMID_CHANGE_SHARE) this.#hunts.unheard(leader);
-    else if (chance < 2 * AMID_CHANGE_SHARE) this.#hunts.amidChange(leader);
+    if (chance < AMID_CHANGE_SHARE) this.#scenarios.unheard(leader);
+    else if (chance < 2 * AMID_CHANGE_SHARE) this.#scenarios.amidChange(leader);
     const isAsked = this.#request({ kind: "remove", id }, leader);
     if (!isAsked) return false;
     this.#after(6000, () => {
       // The node may have come back under another id in the meantime.
-      if (node.id !== id || this.#world.truth.configuration?.addresses[id] !== undefined) return;
+      if (node.id !== id || this.#world.oracle.configuration?.addresses[id] !== undefined) return;
       node.crash(false, "removed");
       node.isRetired = true;
     });
@@ -453,7 +457,7 @@ export class Nemesis {
   }
 
   #wipe(node: SimNode): boolean {
-    if (!this.#spares.isSpare(node) || !isPlaced(this.#world, node)) return false;
+    if (!this.#expendable.isExpendable(node) || !isAddressKnown(this.#world, node)) return false;
     node.crash(true, "to be wiped");
     node.isRetired = true;
     return true;
@@ -463,7 +467,7 @@ export class Nemesis {
   #wipeUnseen(): boolean {
     const leader = this.#leader();
     const spare = this.#world.nodes.filter((each) =>
-      each !== leader && each.id !== 0 && this.#spares.isSpare(each)
+      each !== leader && each.id !== 0 && this.#expendable.isExpendable(each)
     );
     if (leader === undefined || spare.length === 0) return false;
     const node = spare[this.#random.below(spare.length)];
@@ -478,7 +482,7 @@ export class Nemesis {
   /** A node that hears of its admission only after its removal must join again. */
   #renew(node: SimNode, id: number, looks = 400): void {
     this.#world.scheduler.after(50, () => {
-      const isMember = this.#world.truth.configuration?.addresses[id] !== undefined;
+      const isMember = this.#world.oracle.configuration?.addresses[id] !== undefined;
       if (looks > 0 && (isMember || node.id === 0)) return this.#renew(node, id, looks - 1);
       if (node.id !== id || isMember) return;
       node.crash(false, "removed");
@@ -496,7 +500,9 @@ export class Nemesis {
   /** Flips a bit on the disk of a node that is down: its log must detect that, or be unaffected. */
   #flip(node: SimNode): boolean {
     const isDamageable = !(node.machine instanceof RealMachine) && !node.isDamaged;
-    if (!isDamageable || !this.#spares.isSpare(node) || !isPlaced(this.#world, node)) return false;
+    if (
+      !isDamageable || !this.#expendable.isExpendable(node) || !isAddressKnown(this.#world, node)
+    ) return false;
     node.crash(true, "its disk is damaged");
     node.isDamaged = node.machine.flipBit();
     return node.isDamaged;

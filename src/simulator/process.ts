@@ -1,5 +1,5 @@
-import type { Clock, Timer } from "../../src/base/clock.ts";
-import { type BootTime, suspendAware } from "../../src/base/suspend.ts";
+import type { Clock, Timer } from "../base/clock.ts";
+import { type BootTime, suspendAware } from "../base/suspend.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SimSocket } from "./nodes/net.ts";
 

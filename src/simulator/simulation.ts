@@ -1,15 +1,15 @@
-import { Prng } from "../../src/base/prng.ts";
-import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
+import { Prng } from "../base/prng.ts";
+import { STATE_VERSION_NEWEST } from "../constants.ts";
 import { nextForgettingMs } from "../server/metadata.ts";
 import { Acceptance } from "./acceptance.ts";
 import { SimBackups } from "./backups.ts";
 import { type Drain, drainLater, loadDrain } from "./drain.ts";
-import { FREE_DBS } from "./truth/free_databases.ts";
+import { FREE_DBS } from "./oracle/free_databases.ts";
 import { Nemesis } from "./nemesis.ts";
-import { type NodeRules, nodeRules } from "./claims/node_rules.ts";
-import type { Waiter } from "./truth/reference_waiters.ts";
+import { type NodeRules, nodeRules } from "./invariants/node_rules.ts";
+import type { Waiter } from "./oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "./process.ts";
-import { purgedRows, unfinished } from "./rest.ts";
+import { purgedRows, unfinished } from "./idle_checks.ts";
 import type { SimulationOptions, SimulationResult } from "./options.ts";
 import { Scheduler } from "./scheduler.ts";
 import { type ClientRules, SimClient } from "./clients/client.ts";
@@ -17,7 +17,7 @@ import { drawNetRules, SimNetwork } from "./nodes/net.ts";
 import { listOrName } from "./nodes/names.ts";
 import { PEER_PORT, SimNode } from "./nodes/node.ts";
 import { Trace } from "./trace.ts";
-import { Truth } from "./truth/truth.ts";
+import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { World } from "./world.ts";
 
@@ -49,7 +49,7 @@ const LARGE_BYTES = 300;
 const PIECE_MS = 250;
 /** The TTL of a key that must expire, and the time for a node's background work. */
 const LIFE_MS = 50;
-const REST_MS = 20_000;
+const SETTLE_MS = 20_000;
 
 /** Runs one seed to its end. */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
@@ -65,7 +65,7 @@ class Simulation {
   readonly #options: SimulationOptions;
   readonly #random: Prng;
   readonly #scheduler = new Scheduler();
-  readonly #truth = new Truth();
+  readonly #oracle = new Oracle();
   readonly #world: World;
   readonly #workload: Workload;
   readonly #rules: NodeRules;
@@ -96,18 +96,18 @@ class Simulation {
       new Prng(random.nextUint32()),
       drawNetRules(random, this.#rules.regionMs),
     );
-    this.#world = new World(this.#scheduler, network, this.#truth, trace);
+    this.#world = new World(this.#scheduler, network, this.#oracle, trace);
     const checks = new Prng(random.nextUint32());
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
     this.#world.electionTimeoutMs = this.#electionTimeoutMs;
-    this.#world.isLookedInto = (isFlushing) => checks.next() < (isFlushing ? 0.02 : 0.0005);
+    this.#world.isInspected = (isFlushing) => checks.next() < (isFlushing ? 0.02 : 0.0005);
     this.#world.isStateChecked = () => checks.next() < 0.6;
     this.#world.backups = SimBackups.draw(this.#world, seed, this.#isOnFiles);
-    this.#truth.free.isLookedAt = () => checks.next() < 0.25;
+    this.#oracle.free.isSampled = () => checks.next() < 0.25;
     this.#workload = new Workload(
-      this.#truth,
+      this.#oracle,
       new Prng(random.nextUint32()),
       40 + random.below(3000),
     );
@@ -119,7 +119,7 @@ class Simulation {
     this.#found();
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     this.#findOverdue();
-    if (this.#truth.violation === undefined) await this.#recover();
+    if (this.#oracle.violation === undefined) await this.#recover();
     return this.#result();
   }
 
@@ -219,7 +219,7 @@ class Simulation {
   async #runUntil(isReached: () => boolean, limitMs: number): Promise<boolean> {
     const scheduler = this.#scheduler;
     const drainNow = this.#drain;
-    while (this.#truth.violation === undefined) {
+    while (this.#oracle.violation === undefined) {
       if (scheduler.nextMs > limitMs) {
         scheduler.nowMs = Math.max(scheduler.nowMs, limitMs);
         return isReached();
@@ -227,7 +227,7 @@ class Simulation {
       scheduler.take()!();
       if (drainNow !== undefined) drainNow();
       else await drainLater();
-      this.#world.look();
+      this.#world.check();
       if (isReached()) return true;
     }
     return false;
@@ -253,7 +253,7 @@ class Simulation {
     this.#nemesis!.heal();
     for (const client of this.#clients) client.stop();
     // A cluster that is not founded yet needs time for its requests, which may wait for long.
-    const foundedMs = nowMs + (this.#truth.commit === 0 ? CONVERGE_MS : 0);
+    const foundedMs = nowMs + (this.#oracle.commit === 0 ? CONVERGE_MS : 0);
     const leaderByMs = foundedMs + LEADER_TIMEOUTS * 2 * this.#world.baseTimeoutMs;
     const hasLeader = await this.#runUntil(() => this.#leader() !== undefined, leaderByMs);
     if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
@@ -262,8 +262,8 @@ class Simulation {
       return this.#stuck("all nodes converge", this.#standing());
     }
     await this.#serveAll();
-    if (this.#truth.violation === undefined) await this.#accept();
-    if (this.#truth.violation === undefined && await this.#expire()) await this.#rest();
+    if (this.#oracle.violation === undefined) await this.#accept();
+    if (this.#oracle.violation === undefined && await this.#expire()) await this.#rest();
   }
 
   /** Expired keys must be deleted, even if nobody reads or writes; false if they are not. */
@@ -281,20 +281,20 @@ class Simulation {
       }
       this.#stuck("what has expired is deleted", this.#standing());
     }
-    return this.#truth.violation === undefined;
+    return this.#oracle.violation === undefined;
   }
 
   /** All nodes must finish their work, and their data must be what the log says. */
   async #rest(): Promise<void> {
     const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
-    const isAtRest = () => members().every((node) => unfinished(node) === undefined);
-    const isReached = await this.#runUntil(isAtRest, this.#scheduler.nowMs + REST_MS);
+    const isIdle = () => members().every((node) => unfinished(node) === undefined);
+    const isReached = await this.#runUntil(isIdle, this.#scheduler.nowMs + SETTLE_MS);
     this.#purge(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {
       const problem = unfinished(node);
       if (!isReached && problem !== undefined) {
-        this.#stuck("nodes come to rest", `${node.name}: ${problem}`);
+        this.#stuck("nodes become idle", `${node.name}: ${problem}`);
       }
       this.#world.checkState(node, "at the end");
       node.process?.enter(() => this.#forget(node));
@@ -321,7 +321,10 @@ class Simulation {
     ops.reload();
     const { heldBytes } = ops.memory;
     if (heldBytes !== 0) {
-      this.#truth.violate("memory is counted", `${node.name} holds ${heldBytes} bytes of nothing`);
+      this.#oracle.violate(
+        "memory is counted",
+        `${node.name} holds ${heldBytes} bytes without data`,
+      );
     }
     this.#world.checkState(node, "read again at the end");
   }
@@ -385,7 +388,7 @@ class Simulation {
 
   /** No client that is gone may stay blocked, and all others must be served; else false. */
   async #serveWaiters(): Promise<boolean> {
-    const { reference } = this.#truth;
+    const { reference } = this.#oracle;
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
     const isThere = ({ node, incarnation, name }: Waiter) =>
       this.#world.nodes.some((each) =>
@@ -393,7 +396,7 @@ class Simulation {
         each.storage?.log.identity?.incarnation === incarnation
       ) && [...this.#world.unanswered].some((each) => each.isLive && each.waitsAs === name);
     if (!await this.#runUntil(() => reference.waiting.every(isThere), limitMs)) {
-      this.#stuck("nobody waits who is gone", JSON.stringify(reference.waiting));
+      this.#stuck("no disconnected client stays blocked", JSON.stringify(reference.waiting));
       return false;
     }
     const mayBeServed = (client: SimClient) =>
@@ -411,7 +414,7 @@ class Simulation {
     };
     push();
     if (await this.#runUntil(isServed, limitMs)) return true;
-    this.#stuck("who waits is served", JSON.stringify(reference.waiting));
+    this.#stuck("blocked clients are served", JSON.stringify(reference.waiting));
     return false;
   }
 
@@ -428,7 +431,7 @@ class Simulation {
   }
 
   #stuck(invariant: string, detail: string): void {
-    this.#truth.violate(`liveness: ${invariant}`, detail);
+    this.#oracle.violate(`liveness: ${invariant}`, detail);
   }
 
   #leader(): SimNode | undefined {
@@ -444,11 +447,11 @@ class Simulation {
   }
 
   #isMember(node: SimNode): boolean {
-    return this.#truth.configuration?.addresses[node.id] !== undefined && node.id !== 0;
+    return this.#oracle.configuration?.addresses[node.id] !== undefined && node.id !== 0;
   }
 
   #isConverged(): boolean {
-    const { commit, configuration } = this.#truth;
+    const { commit, configuration } = this.#oracle;
     if (configuration === undefined || configuration.votersOutgoing.length > 0) return false;
     return this.#world.nodes.filter((each) => this.#isMember(each)).every(({ server, process }) =>
       server?.driver.raft.status().applied === commit && process?.isBehind === false &&
@@ -464,8 +467,8 @@ class Simulation {
         : `${status.role} ${status.term}, ${status.applied} of ${status.commit}`;
       return `${node.name}/${node.id}: ${where}`;
     });
-    const { voters = [], learners = [] } = this.#truth.configuration ?? {};
-    return `commit ${this.#truth.commit}, voters ${voters}, learners ${learners}; ` +
+    const { voters = [], learners = [] } = this.#oracle.configuration ?? {};
+    return `commit ${this.#oracle.commit}, voters ${voters}, learners ${learners}; ` +
       nodes.join("; ");
   }
 
@@ -473,14 +476,14 @@ class Simulation {
     const { trace, coverage } = this.#world;
     return {
       seed: this.#options.seed,
-      violation: this.#truth.violation,
+      violation: this.#oracle.violation,
       ticks: Math.floor(this.#scheduler.nowMs),
       hash: trace.hash,
       trace,
       counts: {
         ...this.#workload.counts,
-        ...this.#truth.counts,
-        commits: this.#truth.commit,
+        ...this.#oracle.counts,
+        commits: this.#oracle.commit,
         frames: this.#world.network.frames,
       },
       coverage,

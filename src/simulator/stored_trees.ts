@@ -84,7 +84,7 @@ export function storedTrees(query: Query): Map<number, StoredEntry[]> {
     const isCounted = type !== "string" && !isModuleType(String(type));
     check(
       !isCounted || counted.length === JSON.parse(String(details)).size,
-      `another number of elements is there of ${owner}`,
+      `the element count is wrong for ${owner}`,
     );
     trees.set(Number(owner), entries);
   }

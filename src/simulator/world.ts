@@ -1,19 +1,19 @@
-import type { Names } from "../../src/transport/names.ts";
+import type { Names } from "../transport/names.ts";
 import { NO_NAMES } from "./nodes/names.ts";
-import type { ClusterRequest } from "../../src/commands/server/cluster_view.ts";
-import type { Configuration, Message } from "../../src/raft/types.ts";
-import type { NodeStorage } from "../../src/server/node_storage.ts";
+import type { ClusterRequest } from "../commands/server/cluster_view.ts";
+import type { Configuration, Message } from "../raft/types.ts";
+import type { NodeStorage } from "../server/node_storage.ts";
 import type { Change } from "../storage/metadata/changes.ts";
 import type { SimBackups } from "./backups.ts";
-import { disorder } from "./garbage.ts";
-import { wrongKey } from "./truth/keys.ts";
+import { disorder } from "./state_db_checks.ts";
+import { wrongKey } from "./oracle/keys.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SimNetwork } from "./nodes/net.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { Trace } from "./trace.ts";
-import type { Truth } from "./truth/truth.ts";
-import { TimeClaims } from "./claims/time.ts";
+import type { Oracle } from "./oracle/oracle.ts";
+import { TimeInvariants } from "./invariants/time.ts";
 
 const CLUSTER_ID = "5".repeat(32);
 
@@ -41,7 +41,7 @@ export class World {
   readonly nodes: SimNode[] = [];
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
-  readonly truth: Truth;
+  readonly oracle: Oracle;
   readonly trace: Trace;
   /** How often each kind of fault and event has happened. */
   readonly coverage = new Map<string, number>();
@@ -56,7 +56,7 @@ export class World {
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */
   readonly knows = new Map<number, number>();
-  readonly time: TimeClaims;
+  readonly time: TimeInvariants;
   /** Connections with unanswered requests. */
   readonly unanswered = new Set<OpenSession>();
   readonly trackers = new Set<Tracker>();
@@ -65,7 +65,7 @@ export class World {
   mayRemove: (id: number) => boolean = () => true;
   onEvent: (node: SimNode, event: string) => void = () => {};
   /** Whether to check the data of a running node now; most often during a flush. */
-  isLookedInto: (isFlushing: boolean) => boolean = () => false;
+  isInspected: (isFlushing: boolean) => boolean = () => false;
   /** Whether to compare a state found at a start with what it must be: a share of them is. */
   isStateChecked: () => boolean = () => true;
   /** Where the cluster is backed up to; undefined: it is not. */
@@ -74,12 +74,12 @@ export class World {
   #answers: (() => void)[] = [];
   #sessions = 0;
 
-  constructor(scheduler: Scheduler, network: SimNetwork, truth: Truth, trace: Trace) {
+  constructor(scheduler: Scheduler, network: SimNetwork, oracle: Oracle, trace: Trace) {
     this.scheduler = scheduler;
     this.network = network;
-    this.truth = truth;
+    this.oracle = oracle;
     this.trace = trace;
-    this.time = new TimeClaims((...broken) => truth.violate(...broken));
+    this.time = new TimeInvariants((...broken) => oracle.violate(...broken));
   }
 
   /** The longest of the nodes' shortest election timeouts, which follow their recent delays. */
@@ -104,13 +104,13 @@ export class World {
   /** The cluster has confirmed a request: its effect must be committed, permanently. */
   carriedOut(request: ClusterRequest, id: number): void {
     this.count(`${request.kind} done`);
-    if (request.kind === "transfer" && !this.truth.hasLed(id)) {
-      this.truth.violate("who is said to lead does", `node ${id}`);
+    if (request.kind === "transfer" && !this.oracle.hasLed(id)) {
+      this.oracle.violate("the reported leader is a leader", `node ${id}`);
     }
     this.answered(() => {
-      const isMember = "id" in request && this.truth.configuration?.addresses[request.id];
+      const isMember = "id" in request && this.oracle.configuration?.addresses[request.id];
       if (request.kind !== "remove" || isMember === undefined) return;
-      this.truth.violate("who was removed is no member", `node ${request.id}`);
+      this.oracle.violate("a removed node is not a member", `node ${request.id}`);
     });
   }
 
@@ -150,18 +150,18 @@ export class World {
   }
 
   /** Checks all nodes on which something has happened. */
-  look(): void {
+  check(): void {
     for (const node of this.#touched) {
       const { server, process } = node;
       if (server !== undefined) {
         const status = server.driver.raft.status();
-        this.truth.look(status);
+        this.oracle.check(status);
         const { version } = server.ops.applied;
         if (version > node.knows) {
-          this.truth.violate("nodes know the version of the log", `${node.name}: ${version}`);
+          this.oracle.violate("nodes know the version of the log", `${node.name}: ${version}`);
         }
         this.trace.mix(status.commit * 31 + status.term);
-        if (this.isLookedInto(node.storage?.ops.flusher.isActive === true)) {
+        if (this.isInspected(node.storage?.ops.flusher.isActive === true)) {
           process?.enter(() => this.checkState(node, "while it runs"));
         }
       }
@@ -195,19 +195,19 @@ export class World {
     const { storage } = node;
     if (storage === undefined || !this.isStateChecked()) return;
     const { ops } = storage;
-    this.truth.metadata.found(node.id, storage);
-    this.truth.free.found(node.id, storage);
+    this.oracle.metadata.found(node.id, storage);
+    this.oracle.free.found(node.id, storage);
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
     const wrong = ops.flusher.isActive || state === undefined ? undefined : disorder(state);
     if (wrong !== undefined) {
-      this.truth.violate("state.db is in order", `${node.name}, ${when}: ${wrong}`);
+      this.oracle.violate("state.db is in order", `${node.name}, ${when}: ${wrong}`);
     }
     const { index, digest } = ops.applied;
-    this.truth.applied(node.id, index, digest);
-    const key = wrongKey(this.truth.reference, storage);
+    this.oracle.applied(node.id, index, digest);
+    const key = wrongKey(this.oracle.reference, storage);
     if (key === undefined) return;
     const detail = `${node.name} (node ${node.id}), ${when}: ${key} differs at index ${index}`;
-    this.truth.violate("state machine safety", detail);
+    this.oracle.violate("state machine safety", detail);
   }
 }
 

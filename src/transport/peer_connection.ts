@@ -57,8 +57,10 @@ const TOO_SLOW = "the handshake took too long";
 
 /** The peer has proven none of the secrets that the other side accepts. */
 export const WRONG_SECRET = "it does not know the cluster's secret";
+/** The peer has the cluster's ID and secret, but was removed. Earlier releases send this text too. */
+export const NOT_A_MEMBER = "it is no member of this cluster";
 
-const NOBODY: PeerIdentity = Object.freeze({
+const UNKNOWN_PEER: PeerIdentity = Object.freeze({
   clusterId: "",
   nodeId: 0,
   incarnation: 0,
@@ -79,7 +81,7 @@ type State = "hello" | "challenge" | "proof" | "welcome" | "welcomed" | "establi
 export class PeerConnection {
   readonly dialed: boolean;
   purpose: Purpose = "messages";
-  remote: PeerIdentity = NOBODY;
+  remote: PeerIdentity = UNKNOWN_PEER;
   readonly remoteAddress: string;
   /** Pings sent since the peer was last heard. The owner of the connection counts them. */
   pingsUnheard = 0;
@@ -157,7 +159,7 @@ export class PeerConnection {
   send(type: number, payload: Uint8Array): boolean {
     if (this.#state !== "established") return false;
     if (this.#socket.writableLength > OUTBOX_BYTES_MAX) {
-      this.close("it takes nothing of what is sent");
+      this.close("it does not read what is sent");
       return false;
     }
     this.#write(type, payload);
@@ -198,7 +200,7 @@ export class PeerConnection {
 
   #handshake({ type, payload }: Frame): void {
     if (type === FRAME.refusal && this.dialed) {
-      return this.close(`it refuses: ${parseRefusal(payload).reason}`);
+      return this.close(explainRefusal(parseRefusal(payload).reason));
     }
     if (this.#state === "hello" && type === FRAME.hello) return this.#takeHello(payload);
     if (this.#state === "challenge" && type === FRAME.challenge) {
@@ -206,7 +208,7 @@ export class PeerConnection {
     }
     if (this.#state === "proof" && type === FRAME.proof) return this.#takeProof(payload);
     if (this.#state === "welcome" && type === FRAME.welcome) return this.#takeWelcome(payload);
-    throw new HandshakeError("it does not keep to the handshake");
+    throw new HandshakeError("it violates the handshake protocol");
   }
 
   #takeHello(payload: Buffer): void {
@@ -282,4 +284,15 @@ export class PeerConnection {
     this.#socket.end();
     this.close(reason);
   }
+}
+
+/** Words a peer's refusal for the log of the refused node, with the remedy where one is known. */
+function explainRefusal(reason: string): string {
+  if (reason === NOT_A_MEMBER) {
+    return "This node was removed from the cluster. To rejoin, start it with an empty data directory.";
+  }
+  if (reason === WRONG_SECRET) {
+    return `the peer refused this node: ${reason} (set the same --cluster-secret on all nodes)`;
+  }
+  return `the peer refused this node: ${reason}`;
 }

@@ -10,6 +10,7 @@ import { type Net, type PeerListener, type PeerSocket, STRANGERS_MAX } from "./n
 import {
   type ConnectionOptions,
   HANDSHAKE_TIMEOUT_MS,
+  NOT_A_MEMBER,
   PeerConnection,
   SPEAKS_TLS,
   WRONG_SECRET,
@@ -129,7 +130,7 @@ export class Peers {
       if (addresses.has(id)) continue;
       if (member.connection !== undefined && awaited(id)) continue;
       // Close it while the node is still a member, so that its end is reported like any other.
-      member.connection?.close("it is no member any more");
+      member.connection?.close("it is no longer a member");
       this.#members.delete(id);
       member.timer?.cancel();
     }
@@ -280,12 +281,12 @@ export class Peers {
     const closed = (connection: PeerConnection, reason: string) => {
       const isTls = connection.mayHaveFailedByTls(reason);
       const why = isTls && reason === "" ? TLS_ENDED : reason;
-      const isNextTried = others.length > 0 && reason.endsWith(WRONG_SECRET);
+      const isNextTried = others.length > 0 && reason.includes(WRONG_SECRET);
       const isClearNext = isTls && net.tls === "optional";
       if (this.#stopped || !(isNextTried || isClearNext)) return options.closed(connection, why);
       this.#connections.delete(connection);
       if (isClearNext) {
-        this.#warn("no TLS with a node: going on in clear", { address, reason: why });
+        this.#warn("TLS with a node failed: continuing in plaintext", { address, reason: why });
       }
       const secrets = isNextTried ? others : options.secrets;
       this.#dial(address, to, { ...options, secrets }, isClear || isClearNext);
@@ -331,7 +332,7 @@ export class Peers {
     const reason = this.#options.refuse(remote, purpose);
     if (reason !== undefined || purpose !== "messages") return reason;
     const isLetIn = this.#members.has(remote.nodeId) || this.#options.mayBeNew(remote.nodeId);
-    return isLetIn ? undefined : "it is no member of this cluster";
+    return isLetIn ? undefined : NOT_A_MEMBER;
   }
 
   #established(connection: PeerConnection): void {
@@ -346,7 +347,7 @@ export class Peers {
     let member = this.#members.get(nodeId);
     if (member === undefined) {
       if (!this.#options.mayBeNew(nodeId)) {
-        return connection.close("it is no member of this cluster");
+        return connection.close(NOT_A_MEMBER);
       }
       // Keep the node until the next `setMembers`, which either confirms or removes it.
       member = this.#newMember(nodeId, address);
@@ -434,7 +435,7 @@ export class Peers {
     const word = this.#options.word();
     for (const { connection } of this.#members.values()) {
       if (connection === undefined) continue;
-      if (connection.pingsUnheard >= PINGS_UNHEARD_MAX) connection.close("nothing is heard of it");
+      if (connection.pingsUnheard >= PINGS_UNHEARD_MAX) connection.close("it does not respond");
       else if (connection.send(FRAME.ping, word)) connection.pingsUnheard++;
     }
   }

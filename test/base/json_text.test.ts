@@ -30,11 +30,11 @@ test("parseJsonText says where it is wrong, and what to change", () => {
   );
   expect(problem("{\n 'a': 1}")).toBe('line 2, column 2: put the name in double quotes ("…")');
   expect(problem('{"a": \u201cb\u201d}')).toBe(
-    'line 1, column 7: \u201c is no quote in JSON: write "',
+    'line 1, column 7: \u201c is not a valid quote in JSON: write "',
   );
   expect(problem('{"a": yes}')).toContain("neither a number, true nor false: put text in quotes");
-  expect(problem('{"a": True}')).toBe("line 1, column 7: write true in small letters");
-  expect(problem('{"a" = 1}')).toBe("line 1, column 6: a colon is missing behind the name");
+  expect(problem('{"a": True}')).toBe("line 1, column 7: write true in lower case");
+  expect(problem('{"a" = 1}')).toBe("line 1, column 6: a colon is missing after the name");
   expect(problem('{"a": }')).toBe("line 1, column 7: a value is missing");
   expect(problem('{"a": 007}')).toContain("line 1, column 7: neither a number");
   expect(problem('{"a": "b\n}')).toContain(
@@ -45,13 +45,15 @@ test("parseJsonText says where it is wrong, and what to change", () => {
   expect(problem('\n{"a": [1, 2')).toBe(
     "line 2, column 12: a ] is missing: the [ of line 2, column 7 is not closed",
   );
-  expect(problem("{} {}")).toBe("line 1, column 4: more stands behind the end");
+  expect(problem("{} {}")).toBe("line 1, column 4: there is text after the end of the JSON value");
   expect(problem("[".repeat(100_000))).toContain("nested too deep");
   expect(problem("{\0}")).toMatch(/U\+0000.*save the text as UTF-8$/);
 });
 
 test("jsonProblem holds to JSON", () => {
-  expect(jsonProblem('["a",]')).toBe("line 1, column 6: a comma stands before the ]: leave it out");
+  expect(jsonProblem('["a",]')).toBe(
+    "line 1, column 6: there is a comma before the ]: leave it out",
+  );
   expect(jsonProblem('["a"] // b')).toBe("line 1, column 7: JSON has no comments: leave it out");
   expect(jsonProblem('["a",\u00a0"b"]')).toContain("line 1, column 6: the character U+00A0");
 });
@@ -66,7 +68,7 @@ test("whatever JSON.parse takes or refuses, the strict reader does too", () => {
       } catch {
         isJson = false;
       }
-      expect([text, jsonProblem(text) === "it is no JSON"]).toEqual([text, isJson]);
+      expect([text, jsonProblem(text) === "it is not valid JSON"]).toEqual([text, isJson]);
     }
   }
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { itemsAt, orderTexts, places } from "../../src/base/order.ts";
+import { identityOrder, itemsAt, orderTexts } from "../../src/base/order.ts";
 import { Prng } from "../../src/base/prng.ts";
 
 /** Texts of few different characters, so that many begin alike, end early or are the same. */
@@ -20,7 +20,7 @@ test("texts come in the order of their bytes, and the same ones stay in theirs",
   for (let seed = 0; seed < 60; seed++) {
     const texts = someTexts(new Prng(seed), seed * 40, seed % 2 === 0 ? "" : "element:");
     for (const descending of [false, true]) {
-      const order = places(texts.length);
+      const order = identityOrder(texts.length);
       let steps = 0;
       const step = (count: number) => steps += count;
       orderTexts({ texts, order, descending, step }, 0, order.length);
@@ -35,7 +35,7 @@ test("texts come in the order of their bytes, and the same ones stay in theirs",
 
 test("only a part of the places is sorted", () => {
   const texts = ["d", "c", "b", "a"];
-  const order = places(4);
+  const order = identityOrder(4);
   orderTexts({ texts, order, descending: false, step: () => {} }, 1, 3);
   expect(itemsAt(texts, order)).toEqual(["d", "b", "c", "a"]);
 });
@@ -44,7 +44,7 @@ test("texts that end one after the other need no deep calls", () => {
   const count = 2000;
   const texts = Array.from({ length: count }, (_, at) => "a".repeat(4 * (at * 7 % count)));
   for (const descending of [false, true]) {
-    const order = places(count);
+    const order = identityOrder(count);
     let levels = 0;
     orderTexts({ texts, order, descending, step: () => levels++ }, 0, count);
     const lengths = itemsAt(texts, order).map((text) => text.length / 4);
@@ -56,7 +56,7 @@ test("texts that end one after the other need no deep calls", () => {
 test("a long sort tells of its steps while it lasts", () => {
   const texts = Array.from({ length: 200_000 }, (_, at) => `element:${at}`);
   const told: number[] = [];
-  const order = places(texts.length);
+  const order = identityOrder(texts.length);
   orderTexts({ texts, order, descending: false, step: (count) => told.push(count) }, 0, 200_000);
   expect(Math.max(...told.slice(0, 7))).toBeLessThan(50_000);
   expect(told.slice(0, 7).reduce((sum, count) => sum + count)).toBe(texts.length);

@@ -99,11 +99,11 @@ for (const [name, [model, steps]] of Object.entries(bad)) {
     if (verdict.kind !== "violation") throw new Error(verdict.kind);
     const { operations, before } = verdict;
     expect(checkKey(operations, stateOf(before?.result)).kind).toBe("violation");
-    expect(explain(verdict)).toContain("(nothing else was under way)");
+    expect(explain(verdict)).toContain("(nothing else was in progress)");
   });
 }
 
-test("a write that is under way may have been seen", () => {
+test("a write that is in progress may have been seen", () => {
   const recorder = new Recorder();
   const write = recorder.call(requestOf("register", "set", "1"));
   recorder.call(requestOf("register", "get")).end({ kind: "done", result: "1" });

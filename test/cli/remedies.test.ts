@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "../../cli/serve/flags.ts";
+import { freePort } from "../system/harness.ts";
 import { withDirectory } from "./dev/run_dev.ts";
 import { runBalsa, startBalsa, startNode } from "./run_balsa.ts";
 
@@ -18,6 +19,12 @@ describe("with a running node", () => {
       expect(stderr).toContain("If this is a plain port, omit --tls");
       expect(code).toBe(1);
     }
+  });
+
+  test("an HTTP port names the RESP port", async () => {
+    const { code, stderr } = await runBalsa(["status", "-p", `${server.httpPort}`]);
+    expect(stderr).toContain("This is an HTTP port: connect to the server's --port");
+    expect(code).toBe(1);
   });
 
   test("status without a password names the flag and the variable", async () => {
@@ -45,6 +52,26 @@ describe("with a running node", () => {
 
   test("the banner has the URL of the console", () => {
     expect(server.output).toContain(`console on http://127.0.0.1:${server.httpPort}/console\n`);
+  });
+});
+
+test("a TLS port names the missing --tls, and then the missing --cacert", async () => {
+  await withDirectory(async (directory) => {
+    expect((await runBalsa(["certs", "--out", directory, "--host", "node"])).code).toBe(0);
+    const port = `${await freePort()}`;
+    const server = await startNode([
+      ...["--tls-port", port],
+      ...["--tls-cert-file", join(directory, "node.pem")],
+      ...["--tls-key-file", join(directory, "node.key")],
+    ]);
+    try {
+      const ping = (flags: string[]) => runBalsa(["cli", "-p", port, ...flags, "PING"]);
+      expect((await ping([])).stderr).toContain("If this is a TLS port, add --tls");
+      expect((await ping(["--tls"])).stderr).toContain("the server's CA with --cacert");
+      expect((await ping(["--tls", "--cacert", join(directory, "ca.pem")])).stdout).toBe("PONG\n");
+    } finally {
+      await server.dispose();
+    }
   });
 });
 

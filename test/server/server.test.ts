@@ -70,7 +70,7 @@ beforeEach(() => {
     requestTimeoutMs: 10_000,
     unwritten: () => unwritten,
     diskState: () => "ample",
-    diskSpace: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, tidyUp: () => {} },
+    diskSpace: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, requestShrink: () => {} },
     view: (server) => ({
       pauseClients: (timeoutMs, mode) =>
         server.connections.pause.set(

@@ -174,7 +174,10 @@ test("a wrong secret, another cluster and another node are refused, each with it
   await until(() => /peer refused.*another cluster/.test(one.log), "the second refusal");
   // A wrong cluster is reported before a wrong node.
   foreigner.peers.setMembers(new Map([[7, one.address]]));
-  await until(() => /it refuses: another cluster/.test(foreigner.log), "the same again");
+  await until(
+    () => /the peer refused this node: another cluster/.test(foreigner.log),
+    "the same again",
+  );
   const lost = await start(3);
   one.meet(stranger, lost);
   lost.peers.setMembers(new Map([[7, one.address]]));
@@ -198,7 +201,10 @@ test("who is no member is refused, and comes back ever more slowly", async () =>
   const [one, two, removed] = [await start(1), await start(2), await start(3)];
   one.meet(two);
   removed.meet(one);
-  await until(() => /it refuses: it is no member of this cluster/.test(removed.log), "a refusal");
+  await until(
+    () => /This node was removed from the cluster. To rejoin/.test(removed.log),
+    "a refusal",
+  );
   await sleep(300);
   expect(removed.connects).toBe(0);
   expect(one.log.match(/no member/g)?.length).toBeLessThan(6);

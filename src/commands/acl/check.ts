@@ -30,12 +30,12 @@ export function denialOf(
   for (const selector of user.selectors) {
     const denial = denialBy(catalog, selector, command, argv, db);
     if (denial === undefined) return undefined;
-    if (worst === undefined || saysMore(denial, worst)) worst = denial;
+    if (worst === undefined || isMoreSpecific(denial, worst)) worst = denial;
   }
   return worst;
 }
 
-function saysMore(denial: Denial, than: Denial): boolean {
+function isMoreSpecific(denial: Denial, than: Denial): boolean {
   const more = REASONS.indexOf(denial.reason) - REASONS.indexOf(than.reason);
   return more > 0 || (more === 0 && denial.at > than.at);
 }

@@ -251,7 +251,7 @@ function combine(sources: readonly Bytes[], operation: string): Bytes {
     case "diff":
     case "diff1":
     case "andor":
-      return besideOthers(sources, operation);
+      return combineWithUnion(sources, operation);
     default:
       return combined(sources, operation);
   }
@@ -284,7 +284,7 @@ function combined(sources: readonly Bytes[], operation: string): Bytes {
 }
 
 /** Combines the first source with the union of the other sources. */
-function besideOthers(
+function combineWithUnion(
   [source, ...others]: readonly Bytes[],
   operation: "diff" | "diff1" | "andor",
 ): Bytes {

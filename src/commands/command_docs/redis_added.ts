@@ -196,7 +196,7 @@ export const addedCommands: Descriptions = {
     access: ["RW", "update", "delete"],
   },
   xnack: {
-    summary: "Gives pending entries back to their consumer group, for any consumer to claim.",
+    summary: "Returns pending entries to their consumer group, for any consumer to claim.",
     since: "8.8.0",
     group: "stream",
     complexity: "O(1) for each entry.",
@@ -225,7 +225,7 @@ export const addedCommands: Descriptions = {
     access: ["RW", "update"],
   },
   xidmprecord: {
-    summary: "Makes an entry of a stream that of a producer's id.",
+    summary: "Associates a stream entry with a producer's idempotent ID.",
     since: "8.6.2",
     group: "stream",
     complexity: "O(1)",

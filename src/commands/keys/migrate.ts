@@ -21,14 +21,14 @@ const KEY_AND_KEYS = err(
 );
 
 /** An option of a request, with the index of its name and of its last argument. */
-interface PlacedOption {
+interface OptionSpan {
   readonly name: string;
   readonly at: number;
   readonly last: number;
 }
 
 /** Yields the options of a request. KEYS, if present, is the last one. */
-function* optionsOf(argv: readonly Bytes[]): Generator<PlacedOption> {
+function* optionsOf(argv: readonly Bytes[]): Generator<OptionSpan> {
   for (let at = FIRST_OPTION; at < argv.length; at++) {
     const name = optionName(argv[at]);
     const last = at + (ARGUMENT_COUNTS.get(name) ?? 0);

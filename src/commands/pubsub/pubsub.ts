@@ -19,7 +19,7 @@ function subscribe(word: Bytes, space: ChannelSpace): LocalRun {
     const reply = new SequenceReply(
       argv.slice(1).map((name) => {
         subscription.add(space, name);
-        return new PushReply([word, name, countBeside(subscription, space)]);
+        return new PushReply([word, name, subscriptionCount(subscription, space)]);
       }),
     );
     const announced = subscription.announced();
@@ -37,15 +37,15 @@ function unsubscribe(word: Bytes, space: ChannelSpace): LocalRun {
     const names = argv.length > 1 ? argv.slice(1) : subscription.names(space);
     const replies = names.map((name) => {
       subscription.remove(space, name);
-      return new PushReply([word, name, countBeside(subscription, space)]);
+      return new PushReply([word, name, subscriptionCount(subscription, space)]);
     });
     if (replies.length > 0) return new SequenceReply(replies);
-    return new SequenceReply([new PushReply([word, null, countBeside(subscription, space)])]);
+    return new SequenceReply([new PushReply([word, null, subscriptionCount(subscription, space)])]);
   };
 }
 
 /** The subscription count in replies: channels and patterns together, or only shard channels. */
-function countBeside(subscription: SubscriptionView, space: ChannelSpace): number {
+function subscriptionCount(subscription: SubscriptionView, space: ChannelSpace): number {
   return space === "shard"
     ? subscription.count("shard")
     : subscription.count("channel") + subscription.count("pattern");

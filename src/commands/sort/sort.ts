@@ -1,6 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
-import { itemsAt, orderNumbers, orderTexts, places, type TextOrder } from "../../base/order.ts";
+import {
+  identityOrder,
+  itemsAt,
+  orderNumbers,
+  orderTexts,
+  type TextOrder,
+} from "../../base/order.ts";
 import {
   err,
   ErrorReply,
@@ -149,7 +155,7 @@ function sortByNumber(
     if (weight === undefined) return NOT_DOUBLE;
     weights[at] = weight;
   }
-  const order = places(elements.length);
+  const order = identityOrder(elements.length);
   const texts = textOrder(context, elements, order, descending);
   const keys = ranksOf(weights, descending);
   orderNumbers(order, keys, 0, (_, from, to) => orderTexts(texts, from, to));

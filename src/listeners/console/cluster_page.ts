@@ -9,7 +9,7 @@ import { type HttpExecutor, HttpProblem } from "../http/types.ts";
 /** Proxies end requests that take much longer. */
 const WAIT_MAX_MS = 30_000;
 /** How often a waiting request looks for a change. An election takes longer. */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const WRONG_WAIT = new HttpProblem(400, "ERR wait is not a time in milliseconds");
 
 /**
@@ -47,7 +47,7 @@ export class ClusterPage {
   async #changed(known: string, waitMs: number): Promise<HttpResponse> {
     const endMs = SYSTEM_CLOCK.monotonicMs() + waitMs;
     for (;;) {
-      await sleep(SYSTEM_CLOCK, LOOK_MS);
+      await sleep(SYSTEM_CLOCK, POLL_MS);
       const status = this.#executor.cluster();
       const isOver = this.#isStopping || SYSTEM_CLOCK.monotonicMs() >= endMs;
       if (isOver || status === undefined || stateOf(status) !== known) return this.#respond(status);

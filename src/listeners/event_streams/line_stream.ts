@@ -4,7 +4,7 @@ import type { EventSource } from "./event_stream.ts";
 const WAITING_CHARS_MAX = 1024 * 1024;
 
 /** The last event for a client that was too slow, as missed events are not stored. */
-const TOO_SLOW = "event: dropped\ndata: too slow: what was not read is gone\n\n";
+const TOO_SLOW = "event: dropped\ndata: too slow: unread events were dropped\n\n";
 
 /** A stream of one-line events. The events are not stored, so a slow client is dropped. */
 export class LineStream implements EventSource {

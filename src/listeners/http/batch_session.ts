@@ -3,7 +3,11 @@ import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts"
 import type { Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
-import { type HeldReply, NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
+import {
+  type HeldReply,
+  NO_SPACE_NOW,
+  type OnNoSpace,
+} from "../../server/clients/unread_replies.ts";
 import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
@@ -75,14 +79,14 @@ export class BatchSession extends Session {
     });
   }
 
-  override deliver(reply: Reply, lack?: OnLack): boolean {
+  override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     const { answers: { unread }, metrics } = this.#server;
     const bytes = memoryBytes(reply);
     const isLong = this.#heldBytes + bytes > OUTPUT_CHUNK_BYTES;
-    const refusal = isLong && lack
-      ? unread.insteadOf(reply, bytes, lack, this.#heldBytes)
+    const refusal = isLong && onNoSpace
+      ? unread.insteadOf(reply, bytes, onNoSpace, this.#heldBytes)
       : undefined;
-    if (refusal === NO_SPACE_NOW && lack === "wait") return false;
+    if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
     this.#readBytes += bytes;
     if (this.#readBytes > OUTPUT_HIGH_WATER_BYTES) this.#pause();
     if (refusal !== undefined) {

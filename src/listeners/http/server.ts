@@ -48,7 +48,7 @@ const TIMEOUTS: HttpTimeouts = {
   reader: HTTP_UNREAD_TIMEOUT_MS,
   end: HTTP_LINGER_MS,
 };
-const LOOK_MS_MAX = 1000;
+const CHECK_MS_MAX = 1000;
 /** How long pending requests may take after stop(). */
 const STOP_GRACE_MS = 5_000;
 const TOO_MANY_BODY = errorJson("ERR too many connections, try again later");
@@ -62,7 +62,7 @@ export class HttpServer {
   readonly #net: StreamServer;
   readonly #connections = new Set<HttpConnection>();
   readonly #surroundings: HttpSurroundings;
-  readonly #lookMs: number;
+  readonly #checkMs: number;
   readonly #timer: ReturnType<typeof setInterval>;
   #date = new Date().toUTCString();
   #isStopping = false;
@@ -82,8 +82,8 @@ export class HttpServer {
       refusal: () => TOO_MANY,
       evict: () => this.#evict(),
     }, options.tls);
-    this.#lookMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), LOOK_MS_MAX);
-    this.#timer = setInterval(() => this.#look(), this.#lookMs);
+    this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
+    this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs);
   }
 
   /** Starts listening. Rejects with a ListenError. */
@@ -172,13 +172,13 @@ export class HttpServer {
   }
 
   /** Closes the connections that exceeded their time limit. */
-  #look(): void {
+  #checkTimeouts(): void {
     this.#date = new Date().toUTCString();
     for (const connection of this.#connections) {
       connection.looks++;
       const { waitsFor } = connection;
       if (waitsFor === "answer") continue;
-      if (connection.looks * this.#lookMs <= this.#timeouts[waitsFor]) continue;
+      if (connection.looks * this.#checkMs <= this.#timeouts[waitsFor]) continue;
       if (waitsFor === "request") connection.endIfIdle();
       else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");
       else connection.cut();

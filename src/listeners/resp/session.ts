@@ -17,7 +17,7 @@ import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
 import { unknownCommand } from "../../commands/table.ts";
 import type { Limits } from "../../server/limits.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
-import { NO_SPACE_NOW, type OnLack } from "../../server/clients/unread_replies.ts";
+import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputTurns } from "../output_turns.ts";
@@ -153,19 +153,19 @@ export class RespSession extends Session {
     this.dropDeferred();
   }
 
-  override deliver(reply: Reply, lack?: OnLack): boolean {
+  override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     if (this.closed || this.#isCutOff) return true;
-    if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, lack);
+    if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, onNoSpace);
     if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
     return true;
   }
 
   /** Delivers a long reply without encoding it as a whole. */
-  #deliverLong(reply: Reply, lack: OnLack | undefined): boolean {
+  #deliverLong(reply: Reply, onNoSpace: OnNoSpace | undefined): boolean {
     const { metrics, answers } = this.#server;
     const heldBytes = memoryBytes(reply);
-    const refusal = lack && answers.unread.insteadOf(reply, heldBytes, lack);
-    if (refusal === NO_SPACE_NOW && lack === "wait") return false;
+    const refusal = onNoSpace && answers.unread.insteadOf(reply, heldBytes, onNoSpace);
+    if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
       return this.deliver(refusal);

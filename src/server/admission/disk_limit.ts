@@ -7,12 +7,12 @@ import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { DISK_FULL, NO_SPACE_FOR_IT } from "../errors.ts";
 import { addsData } from "./adds_data.ts";
 import { commandBytes } from "../entries/batch.ts";
-import { type DiskSpace, type DiskState, TIDYING_MS } from "../cluster/disk_guard.ts";
+import { type DiskSpace, type DiskState, SHRINK_WAIT_MS } from "../cluster/disk_guard.ts";
 import type { Writes } from "../writes/writes.ts";
 
 export interface DiskLimitOptions {
   readonly diskState: () => DiskState;
-  readonly diskSpace: Pick<DiskSpace, "tidyUp">;
+  readonly diskSpace: Pick<DiskSpace, "requestShrink">;
   readonly cluster: ClusterSpace;
   readonly writes: Pick<Writes, "waitingBytes">;
   /** Makes a session retry its waiting command, later in this turn or in the next. */
@@ -71,8 +71,8 @@ export class DiskLimit {
       if (this.#held.size > 0) this.#held.delete(session);
       return false;
     }
-    this.#options.diskSpace.tidyUp();
-    if (!this.#held.has(session)) this.#held.set(session, nowMs + TIDYING_MS);
+    this.#options.diskSpace.requestShrink();
+    if (!this.#held.has(session)) this.#held.set(session, nowMs + SHRINK_WAIT_MS);
     return true;
   }
 

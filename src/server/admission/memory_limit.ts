@@ -3,7 +3,7 @@ import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { isSilentScript, needsSpace } from "../reads/script_reads.ts";
+import { isScriptWithoutFlags, needsSpace } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
 import { addsData } from "./adds_data.ts";
 import { asFull } from "../entries/run_as.ts";
@@ -76,7 +76,7 @@ export class MemoryLimit {
     // Commands after MULTI run with EXEC.
     if (session.transaction !== undefined && command.name !== "exec") return false;
     const mayAdd = addsData(session, command, argv) || needsSpace(scripting, command, argv) ||
-      isSilentScript(scripting, command, argv);
+      isScriptWithoutFlags(scripting, command, argv);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
     if (state === "free" || state === "full" || isOverdue) {
@@ -94,7 +94,9 @@ export class MemoryLimit {
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     const { limits, scripting } = this.#options;
-    if (limits.all.length === 0 || !isSilentScript(scripting, command, argv)) return undefined;
+    if (limits.all.length === 0 || !isScriptWithoutFlags(scripting, command, argv)) {
+      return undefined;
+    }
     const state = this.#stateOf(session.db);
     return state === "full" || state === "evicting"
       ? asFull(command as DataCommand, argv)
@@ -102,7 +104,7 @@ export class MemoryLimit {
   }
 
   /** Entries were applied, or time has passed: sessions that wait may try again. */
-  look(): void {
+  resumeWaiting(): void {
     for (const session of this.#held.keys()) {
       if (session.closed) this.#held.delete(session);
       else this.#options.resume(session);

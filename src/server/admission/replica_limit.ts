@@ -8,7 +8,7 @@ import type { NodeId } from "../../raft/types.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Session } from "../clients/session.ts";
-import { isSilentScript, promisesToRead } from "../reads/script_reads.ts";
+import { isScriptWithoutFlags, promisesToRead } from "../reads/script_reads.ts";
 
 const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
 
@@ -70,7 +70,7 @@ export class ReplicaLimit {
 
   #isSilent(command: RunnableCommand, argv: readonly Bytes[]): boolean {
     // Scripts of restricted users and idempotent ones have other arguments, and are refused whole.
-    return /^eval(sha)?$/i.test(argv[0]) && isSilentScript(this.#scripting, command, argv);
+    return /^eval(sha)?$/i.test(argv[0]) && isScriptWithoutFlags(this.#scripting, command, argv);
   }
 }
 

@@ -7,7 +7,7 @@ import type { Session } from "../clients/session.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 /** Pause between checks on this leader, and between requests to another leader. */
-const LOOK_MS = 10;
+const POLL_MS = 10;
 const ASK_MS = 50;
 
 export interface ReplicaWaitOptions {
@@ -62,7 +62,7 @@ export async function waitForReplicas(
       if (ended === "error") return UNBLOCKED;
       const isOver = ended !== undefined || clock.monotonicMs() >= endMs;
       if (count >= wanted || isOver) return count;
-      await nap(isLeader ? LOOK_MS : ASK_MS);
+      await nap(isLeader ? POLL_MS : ASK_MS);
     }
   } finally {
     session.blocked = undefined;

@@ -37,7 +37,7 @@ const GROUPED_MS = 60_000;
 /** … if it is among this many latest entries. */
 const GROUPED_ENTRIES = 10;
 /** A dummy hash, compared for unknown users so that the check takes the same time. */
-const NOBODY = hashPassword("");
+const DUMMY_HASH = hashPassword("");
 
 /**
  * Authentication and ACL checks on this node. Users are part of the state, but not the node's own
@@ -110,7 +110,7 @@ export class AccessControl {
     if (user?.isOn && user.noPass) return true;
     const given = Buffer.from(hashPassword(password));
     let isRight = false;
-    for (const hash of user?.passwords ?? [NOBODY]) {
+    for (const hash of user?.passwords ?? [DUMMY_HASH]) {
       if (timingSafeEqual(given, Buffer.from(hash))) isRight = true;
     }
     return isRight && user?.isOn === true;

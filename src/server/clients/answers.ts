@@ -8,10 +8,10 @@ import { Metrics } from "../metrics/metrics.ts";
 import { SampleTimer } from "../metrics/call_timer.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
-import { type OnLack, UnreadReplies } from "./unread_replies.ts";
+import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
 import { OwnMessages } from "./own_messages.ts";
 
-const CALLS_PER_LOOK = 16;
+const CALLS_PER_CLOCK_READ = 16;
 
 /**
  * Called with each command that ran, how long it ran, without the time that it waited, and what it
@@ -59,8 +59,8 @@ export class Answers {
   revoked: (pending: Pending) => ErrorReply | undefined = () => undefined;
   readonly #options: AnswersOptions;
   readonly #timer: SampleTimer;
-  #looks = 0;
-  #lookedMs = 0;
+  #clockCalls = 0;
+  #cachedClockMs = 0;
   /** Sessions with new replies since the last flush. */
   #touched: Session[] = [];
 
@@ -188,7 +188,7 @@ export class Answers {
     pending: Pending,
     reply: Reply,
     durationMs: number,
-    lack: OnLack = pending.command.path === "read" ? "refuse" : "lose",
+    onNoSpace: OnNoSpace = pending.command.path === "read" ? "refuse" : "lose",
   ): boolean {
     const { session } = pending;
     const command = pending.command.tries ?? pending.command;
@@ -196,7 +196,7 @@ export class Answers {
       reply = this.revoked(pending) ?? reply;
     }
     const isHeard = !pending.silent && !session.localRunning;
-    if (isHeard && session.deliver(reply, lack) === false) return false;
+    if (isHeard && session.deliver(reply, onNoSpace) === false) return false;
     const waiting = session.answered();
     for (let i = 0; i < waiting.length; i++) session.deliver(waiting[i]);
     this.touch(session);
@@ -217,13 +217,15 @@ export class Answers {
    * quick command.
    */
   turnMs(): number {
-    if (this.#looks++ % CALLS_PER_LOOK === 0) this.#lookedMs = this.#options.clock.monotonicMs();
-    return this.#lookedMs;
+    if (this.#clockCalls++ % CALLS_PER_CLOCK_READ === 0) {
+      this.#cachedClockMs = this.#options.clock.monotonicMs();
+    }
+    return this.#cachedClockMs;
   }
 
   /** A loop turn begins: `turnMs` reads the clock again. */
-  lookAgain(): void {
-    this.#looks = 0;
+  resetTurnClock(): void {
+    this.#clockCalls = 0;
   }
 
   /** Flushes a session at the end of this turn. */
@@ -236,7 +238,7 @@ export class Answers {
 
   /** Sends the delivered replies, then resumes the sessions that waited for that. */
   flush(): void {
-    this.lookAgain();
+    this.resetTurnClock();
     const touched = this.#touched;
     if (touched.length === 0) return;
     this.#touched = [];

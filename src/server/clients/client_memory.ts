@@ -2,7 +2,7 @@ import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
 
 /** Clients are measured at least this often. */
-const LOOK_MS = 100;
+const CHECK_MS = 100;
 /** Growth of less than this per client does not trigger an early measurement. */
 const BYTES_PER_CLIENT = 64;
 
@@ -15,7 +15,7 @@ export class ClientMemory {
   evicted = 0;
   readonly #sessions: Map<number, Session>;
   #maxBytes = 0;
-  #lookedMs = -Infinity;
+  #measuredMs = -Infinity;
   /** The clients' memory at the last measurement, and an upper bound of its growth since. */
   #usedBytes = 0;
   #grownBytes = 0;
@@ -32,13 +32,13 @@ export class ClientMemory {
   set maxBytes(bytes: number) {
     const isLower = bytes > 0 && (this.#maxBytes === 0 || bytes < this.#maxBytes);
     this.#maxBytes = bytes;
-    if (isLower) this.#look();
+    if (isLower) this.#measure();
   }
 
   tick(nowMs: number): void {
-    if (this.#maxBytes === 0 || nowMs - this.#lookedMs < LOOK_MS) return;
-    this.#lookedMs = nowMs;
-    this.#look();
+    if (this.#maxBytes === 0 || nowMs - this.#measuredMs < CHECK_MS) return;
+    this.#measuredMs = nowMs;
+    this.#measure();
   }
 
   /** A client's buffers have grown. Measures immediately if the limit may be exceeded. */
@@ -46,10 +46,10 @@ export class ClientMemory {
     if (this.#maxBytes === 0) return;
     this.#grownBytes += bytes;
     if (this.#usedBytes + this.#grownBytes <= this.#maxBytes) return;
-    if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#look();
+    if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#measure();
   }
 
-  #look(): void {
+  #measure(): void {
     const clients = [...this.#sessions.values()]
       .filter((session) => !session.closed && !session.noEvict)
       .map((session) => ({ session, bytes: memoryOf(session) }));

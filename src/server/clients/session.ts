@@ -9,7 +9,7 @@ import type { Subscription } from "./pubsub.ts";
 import { Transaction } from "./transaction.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
-import type { OnLack } from "./unread_replies.ts";
+import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
@@ -103,7 +103,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * reply that does not fit in memory; without it, the reply is always accepted. Returns false if
    * the reply must wait until other clients have read theirs.
    */
-  abstract deliver(reply: Reply, lack?: OnLack): boolean | void;
+  abstract deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean | void;
   /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
   /** No command is in progress any more: a refused one may be tried again. */

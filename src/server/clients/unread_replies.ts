@@ -13,7 +13,7 @@ const WRITES_SHARE = 1 / 2;
  * command was not executed ("refuse") or that it was ("lose"), or the read is retried when there is
  * space ("wait").
  */
-export type OnLack = "refuse" | "wait" | "lose";
+export type OnNoSpace = "refuse" | "wait" | "lose";
 
 /** Refuses a reply that would have space if other clients had read theirs. */
 export const NO_SPACE_NOW = new ErrorReply(
@@ -78,8 +78,13 @@ export class UnreadReplies {
   }
 
   /** The error that replaces a reply without space; undefined if there is space. */
-  insteadOf(reply: Reply, bytes: number, lack: OnLack, ownBytes = 0): ErrorReply | undefined {
-    if (lack !== "lose") return this.refusalOf(reply, bytes, ownBytes);
+  insteadOf(
+    reply: Reply,
+    bytes: number,
+    onNoSpace: OnNoSpace,
+    ownBytes = 0,
+  ): ErrorReply | undefined {
+    if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }
 

@@ -16,14 +16,14 @@ const CHECK_INTERVAL_MS_MIN = 10;
 /** Share of the margin: after this much new data, free space is checked immediately. */
 const CHECK_SHARE = 1 / 8;
 /** The number of parts of the reserve file that are reallocated at each check. */
-const PARTS_PER_LOOK = 16;
+const PARTS_PER_CHECK = 16;
 /** Data that state.db does not have yet is written twice, as it goes through the -wal file. */
 export const WRITES_OF_A_FLUSH = 2;
 /** A command is written twice to the log, and then twice to state.db. */
 const WRITES_OF_A_COMMAND = 4;
 
 /** The longest time that writes wait for the node to shrink its files. */
-export const TIDYING_MS = 3000;
+export const SHRINK_WAIT_MS = 3000;
 /** Multiple of the margin: with this much free, a shortage of space is over. */
 const WELL_SHARE = 1.25;
 
@@ -55,7 +55,7 @@ export interface DiskSpace {
   /** Whether an entry of this size can be written and then flushed, ignoring the margin. */
   takes(bytes: number): boolean;
   /** Asks the node to shrink its files soon, because a command waits for space. */
-  tidyUp(): void;
+  requestShrink(): void;
 }
 
 export interface DiskGuardOptions {
@@ -112,7 +112,7 @@ export class DiskGuard implements DiskSpace {
     return bytes * WRITES_OF_A_FLUSH < bytesMax;
   }
 
-  tidyUp(): void {
+  requestShrink(): void {
     this.#isWanted = true;
   }
 
@@ -133,10 +133,10 @@ export class DiskGuard implements DiskSpace {
     if (nowMs - this.#checkedAtMs < intervalMs && !this.isOutdated) return;
     this.#checkedAtMs = nowMs;
     this.#checkedAtBytes = this.loggedBytes;
-    this.#diskState = this.#look(nowMs);
+    this.#diskState = this.#measure(nowMs);
   }
 
-  #look(nowMs: number): DiskState {
+  #measure(nowMs: number): DiskState {
     const { disk, path, reserve, unflushedBytes, growthBytes, isTidy } = this.#options;
     const free = this.freeBytes = disk.freeBytes(path);
     const growth = growthBytes();
@@ -145,7 +145,7 @@ export class DiskGuard implements DiskSpace {
     const isWanted = this.#isWanted;
     this.#isWanted = false;
     if (free > this.#keptFree + reserve.missingBytes) {
-      for (let left = PARTS_PER_LOOK; left > 0 && reserve.restore(); left--);
+      for (let left = PARTS_PER_CHECK; left > 0 && reserve.restore(); left--);
     }
     const share = free / this.#keptFree;
     // A quota shows only in the writes that it has refused. And without space for a checkpoint,
@@ -154,9 +154,9 @@ export class DiskGuard implements DiskSpace {
       growth <= free;
     if (isWell) this.#crowdedSinceMs = Infinity;
     else if (this.#crowdedSinceMs === Infinity) this.#crowdedSinceMs = nowMs;
-    const mayTidyUp = !isShort(this.#diskState) && !isTidy() &&
-      nowMs - this.#crowdedSinceMs < TIDYING_MS;
-    if (!isWell && mayTidyUp) return "crowded";
+    const mayShrink = !isShort(this.#diskState) && !isTidy() &&
+      nowMs - this.#crowdedSinceMs < SHRINK_WAIT_MS;
+    if (!isWell && mayShrink) return "crowded";
     if (share < EXHAUSTED_SHARE) return "exhausted";
     if (!isWell) return "low";
     if (left < this.#keptFree) return "crowded";

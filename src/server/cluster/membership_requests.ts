@@ -330,7 +330,7 @@ export class Cluster implements ClusterView {
       return await this.#transfer(request.id, deadlineMs);
     }
     if (request.kind === "set_address" && !this.#isAt(request.id, request.address)) {
-      return { ok: false, error: NOT_MET };
+      return { ok: false, error: NOT_CONNECTED };
     }
     const admission = this.#admissions.find(request, status);
     // The id comes from the index of the entry that admits the node, so no id is ever given twice.
@@ -396,7 +396,7 @@ export class Cluster implements ClusterView {
       if (role === "leader" && transferTarget === 0) break;
       await sleep(this.#options.clock, 5);
     }
-    return { ok: false, error: "the transfer was given up: the target did not catch up in time" };
+    return { ok: false, error: "the transfer was aborted: the target did not catch up in time" };
   }
 }
 
@@ -411,13 +411,13 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
 const REPLICAS_SINCE = 2;
 const TOO_EARLY_FOR_REPLICAS =
   `replicas need version ${REPLICAS_SINCE} of the data: upgrade all nodes of the cluster first`;
-const NOT_MET = "the leader has not met it there yet";
+const NOT_CONNECTED = "the leader has not reached it at that address yet";
 const UNCONFIRMED = "not confirmed in time: it may still take effect";
 const TEXTS: Record<Refusal, string> = {
   not_leader: "not the leader",
   transferring: "leadership is being transferred",
   window_full: "too many writes are waiting",
-  change_pending: "another change of the members is under way",
+  change_pending: "another membership change is in progress",
   no_own_term_commit: "the leader was just elected",
   invalid: "the members do not allow this change",
 };
@@ -427,9 +427,10 @@ const RETRIED = new Set([
   TEXTS.transferring,
   TEXTS.change_pending,
   TEXTS.no_own_term_commit,
-  NOT_MET,
+  NOT_CONNECTED,
 ]);
 
+/** Nodes compare this text with the answers of other releases, so it must not change. */
 function noMember(id: NodeId): string {
   return `node ${id} is no member`;
 }
@@ -446,7 +447,7 @@ function refusalText(
   if (kind === "add") return isMember ? `node ${id} is a member already` : TEXTS.invalid;
   if (kind === "transfer" && id === 0) return "there is no other voter to lead";
   if (!isMember) return noMember(id);
-  if (kind === "transfer") return `node ${id} is no voter`;
+  if (kind === "transfer") return `node ${id} is not a voter`;
   if (isReplica(configuration, id)) return `node ${id} is a replica: it never votes`;
   if (kind === "promote") return `node ${id} is a voter already`;
   return voters.length === 1 ? "the last voter cannot be removed" : TEXTS.invalid;

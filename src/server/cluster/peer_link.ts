@@ -13,7 +13,7 @@ export interface PeerLink {
   /** Sends the digest of this leader's state at an applied index, for comparison. */
   announceDigest(to: NodeId, index: number, digest: number): void;
   /** Reports the space on this node's disk: see ClusterSpace. */
-  reportSpace(to: NodeId, said: number): void;
+  reportSpace(to: NodeId, report: number): void;
   /** Reports which keys clients have read on this node, by their hashes. */
   reportReads(to: NodeId, hashes: Uint32Array): void;
   /** Sends a pub/sub message, as encoded arguments; false if the node is out of reach. */

@@ -17,7 +17,7 @@ export interface SignsOfLifeOptions {
  */
 export class SignsOfLife {
   readonly #options: SignsOfLifeOptions;
-  #givenMs = -Infinity;
+  #sentMs = -Infinity;
 
   constructor(options: SignsOfLifeOptions) {
     this.#options = options;
@@ -27,8 +27,8 @@ export class SignsOfLife {
   give(): void {
     const { raft, link, clock, onSent } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#givenMs < RAFT_DEFAULTS.heartbeatMs) return;
-    this.#givenMs = nowMs;
+    if (nowMs - this.#sentMs < RAFT_DEFAULTS.heartbeatMs) return;
+    this.#sentMs = nowMs;
     link.send(raft.signsOfLife());
     onSent(nowMs);
   }

@@ -34,7 +34,7 @@ export const RAISE: DataCommand = {
 };
 
 /** How long a request waits for members that have yet to connect and report their version. */
-const STRANGERS_WAIT_MS = 5000;
+const UNKNOWN_VERSION_WAIT_MS = 5000;
 
 /** A request that waits for its version of the state machine. */
 interface Early {
@@ -150,7 +150,7 @@ export class StateVersions {
       .map((id) => this.knownBy(id) ?? Infinity);
     this.#early = this.#early.filter((early) => {
       const { version, resolve } = early;
-      early.untilMs ??= nowMs + STRANGERS_WAIT_MS;
+      early.untilMs ??= nowMs + UNKNOWN_VERSION_WAIT_MS;
       if (version > this.current && version <= minOf(known) && nowMs < early.untilMs) {
         return true;
       }
@@ -166,7 +166,7 @@ export class StateVersions {
 
   #knownByAll(): number {
     const members = memberIds(this.#options.raft.status().configuration);
-    assert(members.length > 0, "who leads is a member, or was one");
+    assert(members.length > 0, "a leader is a member, or was one");
     return minOf(members.map((id) => this.knownBy(id) ?? 0));
   }
 }

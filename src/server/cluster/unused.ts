@@ -10,7 +10,7 @@ import { decodeBatch, type Segment } from "../entries/batch.ts";
 type Data = Pick<NodeStorage, "log" | "ops" | "metadata">;
 
 /** The node id of the leader's own commands. A client's command has the id of its node. */
-const NOBODY = 0;
+const LEADER_ITSELF = 0;
 const READ_BYTES = 1024 * 1024;
 
 /**
@@ -28,7 +28,7 @@ export function isUnused(data: Data): boolean {
   if (!isAlone(members) || !holdsNothing(data)) return false;
   for (let next = Math.max(index + 1, log.firstIndex); next <= log.lastIndex;) {
     const entries = log.entries(next, log.lastIndex + 1, READ_BYTES) ?? [];
-    assert(entries.length > 0, "entries behind the applied one are there");
+    assert(entries.length > 0, "the entries after the applied one exist");
     for (const { kind, data } of entries) {
       if (kind === "configuration" && !isAlone(decodeConfiguration(data))) return false;
       if (kind === "normal" && !decodeBatch(data).segments.every(changesNoData)) return false;
@@ -46,5 +46,5 @@ function holdsNothing({ ops, metadata }: Data): boolean {
 }
 
 function changesNoData({ node, commands }: Segment): boolean {
-  return node === NOBODY || commands.every(({ argv }) => argv[0] === SETTINGS_NAME);
+  return node === LEADER_ITSELF || commands.every(({ argv }) => argv[0] === SETTINGS_NAME);
 }

@@ -108,7 +108,7 @@ function runAs(
 ): Reply {
   const argv = words.slice(2);
   const command = resolve(argv);
-  assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at before");
+  assert(!(command instanceof ErrorReply) && command.path === "write", "it was checked before");
   // A user that was deleted in the meantime may do nothing.
   const user = context.users?.find(words[1]) ?? NEW_USER;
   return runFor(context, command, argv, { name: words[1], user, refused });

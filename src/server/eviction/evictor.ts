@@ -62,7 +62,7 @@ export class Evictor {
   }
 
   /** Asks for a turn if there is work. Call it after applied entries, and occasionally. */
-  look(): void {
+  checkLimits(): void {
     if (this.#isDue && this.#limits.all.some((limit) => this.#excess(limit) > 0)) {
       this.#options.schedule();
     }

@@ -77,7 +77,7 @@ class Rows {
   }
 
   /** The rows after a time, each with its time first. */
-  behind(time: number): number[][] {
+  after(time: number): number[][] {
     const rows: number[][] = [];
     for (let i = Math.max(0, this.#count - ROWS_MAX); i < this.#count; i++) {
       const at = i % ROWS_MAX;
@@ -133,7 +133,7 @@ export class History {
 
   /** The rows after a time, and the age of each node's last row, as JSON. */
   json(time: number): string {
-    const nodes = Object.fromEntries([...this.#nodes].map(([id, rows]) => [id, rows.behind(time)]));
+    const nodes = Object.fromEntries([...this.#nodes].map(([id, rows]) => [id, rows.after(time)]));
     const agesMs = Object.fromEntries(
       [...this.#nodes].map(([id, { receivedMs }]) => [id, Math.round(this.#nowMs - receivedMs)]),
     );

@@ -9,7 +9,7 @@ import type { RdbFile, RdbTask } from "./task.ts";
 
 /** How long a file may wait until state.db has all entries applied so far. */
 const FLUSH_WAIT_MS = 30_000;
-const FLUSH_LOOK_MS = 2;
+const FLUSH_POLL_MS = 2;
 
 export interface RdbFilesOptions {
   readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
@@ -77,7 +77,7 @@ export class RdbFiles {
     const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
     while (ops.durable.index < index) {
       ops.schedule.isUrgent = true;
-      await sleep(clock, FLUSH_LOOK_MS);
+      await sleep(clock, FLUSH_POLL_MS);
       if (Atomics.load(new Int32Array(stop), 0) !== 0) throw new Error("the node stops");
       if (clock.monotonicMs() < deadlineMs) continue;
       const code = ops.diskFull ? "SQLITE_FULL" : "SQLITE_BUSY";

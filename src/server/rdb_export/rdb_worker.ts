@@ -5,7 +5,7 @@ import { errnoOf } from "../../storage/files.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { type RdbTask, type RdbTaskResult, writeRdbNow } from "./task.ts";
 
-// The thread of writeRdbAside. It writes one file, answers and ends.
+// The thread of writeRdbInWorker. It writes one file, answers and ends.
 assert(parentPort !== null, "the RDB worker is started as a worker");
 const port = parentPort;
 giveWay();

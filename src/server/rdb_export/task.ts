@@ -48,7 +48,7 @@ export type RdbTaskResult =
   | { readonly code: string; readonly message: string };
 
 /** Writes the file on another thread. Rejects with SqliteError, also for system errors. */
-export function writeRdbAside(task: RdbTask): Promise<RdbFile> {
+export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
   return new Promise((resolve, reject) => {
     const worker = startWorker("rdb_worker.ts", task, import.meta.url);
     worker.once("message", (result: RdbTaskResult) => {
@@ -78,7 +78,9 @@ export function writeRdbNow(
     try {
       let position = 0;
       const output = new RdbOutput((chunk) => {
-        if (Atomics.load(flag, 0) !== 0) throw new Error("the node stops or gets other data");
+        if (Atomics.load(flag, 0) !== 0) {
+          throw new Error("the node is stopping or installing a snapshot");
+        }
         for (let done = 0; done < chunk.length;) {
           const length = Math.min(SYNC_BYTES, chunk.length - done);
           done += disk.write(fd, chunk, done, length, position + done);

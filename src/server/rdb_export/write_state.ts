@@ -282,6 +282,6 @@ class StateWriter {
 function checkCount({ key, record: { type } }: ViewedKey, left: number): void {
   if (left === 0) return;
   throw new Error(
-    `state.db is damaged: a ${type} has not as many elements as its key says: ${key}`,
+    `state.db is damaged: a ${type} has a different number of elements than its key records: ${key}`,
   );
 }

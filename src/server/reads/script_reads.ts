@@ -87,7 +87,7 @@ function bounded(command: DataCommand, unread: UnreadReplies): Pending["command"
 }
 
 /** Whether a request runs a script without a shebang, which does not say what it does. */
-export function isSilentScript(
+export function isScriptWithoutFlags(
   scripting: ScriptSurroundings,
   command: RunnableCommand,
   request: readonly Bytes[],

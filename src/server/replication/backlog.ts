@@ -72,7 +72,7 @@ export class Backlog {
    * The position in the stream after an entry that was applied since `hold`. Undefined if more has
    * come since than is kept.
    */
-  offsetBehind(index: number, present: number): number | undefined {
+  offsetAfter(index: number, present: number): number | undefined {
     if (this.#droppedIndex > index) return undefined;
     const next = this.#kept.find((each) => each.index > index);
     return next?.offset ?? present;

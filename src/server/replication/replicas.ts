@@ -16,7 +16,7 @@ import type { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
 
 const NEWLINE_MS = 1000;
-const LOOK_MS = 2;
+const CHECK_MS = 2;
 const PIECE_BYTES = 256 * 1024;
 
 /** A connected replica. */
@@ -228,7 +228,7 @@ export class Replicas {
     try {
       const { id } = this;
       if (stream.state.run !== run || id === undefined) throw new Error("the data were replaced");
-      const offset = backlog.offsetBehind(file.index, this.offset);
+      const offset = backlog.offsetAfter(file.index, this.offset);
       if (offset === undefined) throw new Error("too much was written meanwhile");
       if (isPsync) session.sendBytes(`+FULLRESYNC ${id} ${offset}\r\n`);
       session.sendBytes(`$${file.bytes}\r\n`);
@@ -272,7 +272,7 @@ export class Replicas {
         if (length === 0) throw new Error("its file is cut off");
         at += length;
         session.sendBytes(fromUint8Array(piece.subarray(0, length)));
-        do await sleep(this.#options.clock, LOOK_MS); while (session.outputBlocked);
+        do await sleep(this.#options.clock, CHECK_MS); while (session.outputBlocked);
         if (session.closed) throw new Error("it has closed the connection");
       }
     } finally {

@@ -169,7 +169,7 @@ export class SourceLink {
     const problem = isExpected ? error.message : utf8Encode(`unexpected error: ${String(error)}`);
     this.#stopReason = problem;
     const { host, port } = this.table.state;
-    this.#options.logger.error("following has stopped: REPLICAOF begins anew", {
+    this.#options.logger.error("replication has stopped: send REPLICAOF to restart it", {
       host: utf8Decode(host),
       port,
       problem,

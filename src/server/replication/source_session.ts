@@ -163,7 +163,7 @@ export class SourceSession {
     }
     await this.#submit("loaded", [load, id, offset, String(data.db), ...data.libraries]);
     if (data.skippedModules.size > 0) {
-      this.#options.logger.warn("module data beside the keys, such as indexes, are not copied", {
+      this.#options.logger.warn("module data other than keys, such as indexes, are not copied", {
         modules: [...data.skippedModules].join(" "),
       });
     }
@@ -180,7 +180,7 @@ export class SourceSession {
       const position = [id, String(this.#offset), String(offset), String(db)];
       const count = Number(words[1] ?? 0);
       const what = describeWrite(words.slice(2, 2 + count)) +
-        (words.length > 2 + count ? ", with the writes behind it," : "");
+        (words.length > 2 + count ? ", with the writes after it," : "");
       await this.#submit("commands", [...position, ...words], what);
       this.#offset = offset;
     };
@@ -216,7 +216,7 @@ export class SourceSession {
     const reply = await this.#runWhenReady([step, String(this.run), ...words]);
     if (reply === STALE) throw new Superseded();
     if (!(reply instanceof ErrorReply)) return reply;
-    if (IS_PASSING.test(reply.text)) throw new SourceError(`the log takes nothing: ${reply.text}`);
+    if (IS_PASSING.test(reply.text)) throw new SourceError(`the log refuses writes: ${reply.text}`);
     if (isTooMuchMemory(reply)) {
       throw new CannotFollow(tooLargeToCopy(what, this.#options.limitBytes()));
     }

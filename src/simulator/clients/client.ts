@@ -1,5 +1,5 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
 import {
   DoubleReply,
   ErrorReply,
@@ -11,11 +11,11 @@ import {
   SetReply,
   Status,
   TransactionReply,
-} from "../../../src/resp/reply.ts";
-import { Session } from "../../../src/server/clients/session.ts";
+} from "../../resp/reply.ts";
+import { Session } from "../../server/clients/session.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
-import { COMMANDS_MAX, endOf, type Position } from "../truth/reference.ts";
-import { waitName } from "../truth/reference_waiters.ts";
+import { COMMANDS_MAX, endOf, type Position } from "../oracle/reference.ts";
+import { waitName } from "../oracle/reference_waiters.ts";
 import type { Operation, Workload } from "./workload.ts";
 import type { Process } from "../process.ts";
 import type { SimNode } from "../nodes/node.ts";
@@ -182,7 +182,7 @@ interface Kept {
 
 /** A client must be notified of a change within this many checks. */
 const HEARING_MS = 50;
-const HEARING_LOOKS = 3;
+const INVALIDATION_CHECKS = 3;
 
 /** One connection of a client to a process. */
 class SimSession extends Session {
@@ -279,17 +279,19 @@ class SimSession extends Session {
       if (kind === "swap") continue;
       for (const each of kind === "flush" ? this.#kept.keys() : [key]) {
         const kept = this.#kept.get(each);
-        if (kept !== undefined && kept.at < index) this.#mustHear(each, kept, HEARING_LOOKS);
+        if (kept !== undefined && kept.at < index) {
+          this.#expectInvalidation(each, kept, INVALIDATION_CHECKS);
+        }
       }
     }
   }
 
-  #mustHear(key: Bytes, kept: Kept, looks: number): void {
+  #expectInvalidation(key: Bytes, kept: Kept, looks: number): void {
     this.#world.scheduler.after(HEARING_MS, () => {
       if (!this.#isServed || this.#kept.get(key) !== kept) return;
-      if (looks > 1) return this.#mustHear(key, kept, looks - 1);
+      if (looks > 1) return this.#expectInvalidation(key, kept, looks - 1);
       const what = `client ${this.id} has ${kept.text} of ${key} as of ${kept.at}`;
-      this.#world.truth.violate("a client is told of what changes", what);
+      this.#world.oracle.violate("a tracking client is notified of changes", what);
     });
   }
 
@@ -306,7 +308,7 @@ class SimSession extends Session {
     this.#world.scheduler.after(50, () => {
       if (!this.#isServed || this.#invalidations > before) return;
       const what = `client ${this.id} has ${kept} of ${key}, and reads ${text}`;
-      this.#world.truth.violate("a client is told of what changes", what);
+      this.#world.oracle.violate("a tracking client is notified of changes", what);
     });
   }
 
@@ -322,7 +324,7 @@ class SimSession extends Session {
     this.#oldestMs = this.#world.scheduler.nowMs;
     if (this.operations.length === 0) this.#world.unanswered.delete(this);
     if (operation === undefined) {
-      this.#world.truth.violate("a reply for a request", `${replyText(reply)} answers nothing`);
+      this.#world.oracle.violate("a reply for a request", `${replyText(reply)} answers nothing`);
       return;
     }
     if (this.closed) return;
@@ -353,7 +355,7 @@ class SimSession extends Session {
       if (
         text.startsWith("-MISCONF") && !this.#world.nodes.some(({ machine }) => machine.wasFull)
       ) {
-        this.#world.truth.violate("only a full disk is reported as one", text);
+        this.#world.oracle.violate("only a full disk is reported as one", text);
       }
       // A node that installed a snapshot has not seen what has changed.
       const isBlind = this.node.snapshotsInstalled !== this.#snapshots;

@@ -1,9 +1,9 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { ageMaxMs } from "../../../src/commands/read_level.ts";
-import type { NodeId } from "../../../src/raft/types.ts";
-import type { Session } from "../../../src/server/clients/session.ts";
-import type { WatchedKey } from "../../../src/server/clients/watches.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
+import { ageMaxMs } from "../../commands/read_level.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { Session } from "../../server/clients/session.ts";
+import type { WatchedKey } from "../../server/clients/watches.ts";
 import {
   endOf,
   justBefore,
@@ -11,13 +11,13 @@ import {
   tokenOf,
   type Version,
   versionAt,
-} from "../truth/reference.ts";
-import { FREE_DBS } from "../truth/free_databases.ts";
-import { readAll } from "../truth/reference_collections.ts";
-import { noopKeys, noopReply, NOTHING_DONE } from "../truth/reference_noops.ts";
-import { waitName } from "../truth/reference_waiters.ts";
+} from "../oracle/reference.ts";
+import { FREE_DBS } from "../oracle/free_databases.ts";
+import { readAll } from "../oracle/reference_collections.ts";
+import { noopKeys, noopReply, NOTHING_DONE } from "../oracle/reference_noops.ts";
+import { waitName } from "../oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "../process.ts";
-import type { Truth } from "../truth/truth.ts";
+import type { Oracle } from "../oracle/oracle.ts";
 import {
   briefWords,
   chanceSequence,
@@ -54,7 +54,7 @@ export interface Operation {
 }
 
 /** `fill` writes to the database that `empty` empties. */
-export type HuntedKind = "read" | "write" | "replicas" | "fill" | "empty";
+export type ProbeKind = "read" | "write" | "replicas" | "fill" | "empty";
 
 /** An age by the clock of a node may be this many times as long. */
 const SLOWEST = 1 / (1 - DRIFT_MAX);
@@ -75,7 +75,7 @@ export class Workload {
     reads: 0,
     stale: 0,
   };
-  readonly #truth: Truth;
+  readonly #oracle: Oracle;
   readonly #random: Prng;
   readonly #valueBytesMax: number;
   readonly #focus: string;
@@ -88,8 +88,8 @@ export class Workload {
   readonly #before: { readonly atMs: number; readonly known: Position; readonly commit: number }[] =
     [];
 
-  constructor(truth: Truth, random: Prng, valueBytesMax: number) {
-    this.#truth = truth;
+  constructor(oracle: Oracle, random: Prng, valueBytesMax: number) {
+    this.#oracle = oracle;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
     this.#focus = drawFocus(random);
@@ -171,7 +171,7 @@ export class Workload {
    * Requests on few keys, so that a read of old data is noticed. With `mayPoll`, some take elements
    * from a queue, and must not miss any, or add them.
    */
-  hunted(kind: HuntedKind, consistency: Session["consistency"], mayPoll = false): Operation {
+  probe(kind: ProbeKind, consistency: Session["consistency"], mayPoll = false): Operation {
     const token = `t${this.#next++}`;
     const key = `r${this.#random.below(2)}`;
     const isPoll = mayPoll && this.#random.next() < 0.3;
@@ -224,7 +224,7 @@ export class Workload {
       operation.floor = before?.known ?? 0;
       operation.indexMin = before?.commit;
     }
-    this.#before.push({ atMs: nowMs, known: this.#known, commit: this.#truth.commit });
+    this.#before.push({ atMs: nowMs, known: this.#known, commit: this.#oracle.commit });
     this.counts.operations++;
   }
 
@@ -232,51 +232,51 @@ export class Workload {
   reads({ argv, consistency, indexMin = 0 }: Operation, index: number): void {
     if (!READS.test(argv[0]) || index >= indexMin) return;
     const what = `${argv.join(" ")} (${consistency}) is answered at ${index}, not ${indexMin}`;
-    this.#truth.violate("stale reads are within their age", what);
+    this.#oracle.violate("stale reads are within their age", what);
   }
 
   /** A client watches a key as it was at a position, which must not be in the client's past. */
   watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
-    const { reference } = this.#truth;
+    const { reference } = this.#oracle;
     reference.watches(db, key, version, at);
     if (consistency === "stale") return;
     const missed = reference.versions(db, key).find((each) => each.at > at && each.at <= floor);
     if (missed === undefined) return;
     const what = `${key} is watched as of ${at}; it changed at ${missed.at}, before ${floor}`;
-    this.#truth.violate(`linearizable (${consistency})`, what);
+    this.#oracle.violate(`linearizable (${consistency})`, what);
   }
 
   /** An EXEC did nothing: one of the watched keys must have changed. */
   mustHaveChanged({ db, token }: Operation, held: ReadonlyMap<Bytes, Position>): void {
-    const { reference } = this.#truth;
+    const { reference } = this.#oracle;
     for (const [key, since] of held) {
       if (reference.versions(db, key).some(({ at }) => at > since)) return;
     }
     const what = `that of ${token} did nothing, and nothing has changed of ${[...held.keys()]}`;
-    this.#truth.violate("EXEC does what it can", what);
+    this.#oracle.violate("EXEC succeeds if no watched key changed", what);
   }
 
   /** An EXEC was carried out: its node saw no change of a watched key, not even an undone one. */
   mustBeUnchanged({ db, token, takenAt }: Operation, held: ReadonlyMap<Bytes, Position>): void {
     for (const [key, since] of held) {
-      const changes = this.#truth.reference.versions(db, key);
+      const changes = this.#oracle.reference.versions(db, key);
       // A key that had expired when it was watched did not exist, and its deletion is not a change.
       const mayBeDue = (i: number) =>
         changes[i].value === undefined && Number.isFinite(changes[i - 1]?.expireAtMs);
       const seen = changes.find(({ at }, i) => at > since && at <= endOf(takenAt) && !mayBeDue(i));
       if (seen === undefined) continue;
       const what = `that of ${token} is carried out, and ${key} had changed at ${seen.at}`;
-      this.#truth.violate("EXEC does nothing behind a change", what);
+      this.#oracle.violate("EXEC fails after a watched key changed", what);
     }
   }
 
   /** A node says how many others hold what it has applied, as WAIT does. */
   holds(node: NodeId, index: number, reply: string): void {
     const count = Number(reply.slice(1));
-    const holders = this.#truth.holders(index, node);
+    const holders = this.#oracle.holders(index, node);
     if (index === 0 || count <= holders) return;
     const what = `node ${node} says ${count} others hold ${index}, which ${holders} do`;
-    this.#truth.violate("WAIT counts those that hold it", what);
+    this.#oracle.violate("WAIT counts those that hold it", what);
   }
 
   /** Checks a reply. Returns the first position that it may come from. */
@@ -287,7 +287,7 @@ export class Workload {
     const isOnce = operation.argv[0] === "IDEMPOTENT";
     if (operation.argv[0] === "WAIT" || operation.argv[0] === "CONFIG") return 0;
     if (operation.argv[0] === "DISCARD") {
-      this.#truth.reference.neverDone(operation.token);
+      this.#oracle.reference.neverDone(operation.token);
       return 0;
     }
     if (UNKNOWN.test(reply)) {
@@ -298,14 +298,14 @@ export class Workload {
     if (NOT_DONE.test(reply) || isWait && reply === "nil") {
       counts.refused++;
       const name = isWait ? waitName(operation.argv) : operation.token;
-      if (!isRead && !isOnce) this.#truth.reference.neverDone(name);
+      if (!isRead && !isOnce) this.#oracle.reference.neverDone(name);
       return 0;
     }
     if (operation.argv[0] === "SRANDMEMBER") return 0;
     if (isRead) return this.#checkRead(operation, reply, staleFloor);
     if (operation.argv[0] === "EXEC" && reply === "nil") {
       // A watched key has changed.
-      this.#truth.reference.neverDone(operation.token);
+      this.#oracle.reference.neverDone(operation.token);
       return 0;
     }
     const { reads = [] } = operation;
@@ -318,24 +318,24 @@ export class Workload {
     const [read, ...written] = reply.slice(1, -1).split(",");
     const at = this.#checkWrite(operation, `[${written.join()}]`);
     const before = valueText(
-      this.#truth.reference.versions(operation.db, reads[0]),
+      this.#oracle.reference.versions(operation.db, reads[0]),
       justBefore(at),
     );
     if (at > 0 && read !== before) {
       const what = `${operation.token} reads ${read} of ${reads[0]} at ${at}, where ${before} was`;
-      this.#truth.violate("EXEC is one step", what);
+      this.#oracle.violate("EXEC is one step", what);
     }
     return at;
   }
 
   /** Whenever it was carried out, its reply counts as of now, after everything known before. */
   #checkOnce({ argv, floor }: Operation, reply: string): number {
-    const answers = this.#truth.reference.once.get(argv[1]) ?? [];
+    const answers = this.#oracle.reference.once.get(argv[1]) ?? [];
     const found = answers.find((each) => each.at > floor && each.reply === reply);
-    if (found === undefined || found.at > endOf(this.#truth.commit)) {
+    if (found === undefined || found.at > endOf(this.#oracle.commit)) {
       const what = `${argv.join(" ")} was answered ${reply}, and by the log ` +
         `${answers.map(({ at, reply }) => `${reply} at ${at}`)}, sent after ${floor}`;
-      this.#truth.violate("the reply is that of the log", what);
+      this.#oracle.violate("the reply is that of the log", what);
       return 0;
     }
     this.#known = Math.max(this.#known, found.at);
@@ -347,7 +347,7 @@ export class Workload {
     const name = argv[0] === "BLPOP" ? waitName(argv) : tokenOf(argv, reply);
     // A command that counts or takes an element is identified by its reply, any other by its token.
     const named = argv[0] === "EXEC" || name === token ? token : name;
-    const outcome = named === undefined ? undefined : this.#truth.reference.outcomes.get(named);
+    const outcome = named === undefined ? undefined : this.#oracle.reference.outcomes.get(named);
     if (outcome === undefined && NOTHING_DONE.test(reply)) {
       const keys = noopKeys(argv);
       if (keys !== undefined) return this.#checkNoop(operation, keys, reply);
@@ -355,18 +355,18 @@ export class Workload {
     // RENAME, FLUSHDB and others have no name: instead, the state that they leave is compared.
     if (named === undefined) return 0;
     const what = `${argv.join(" ").slice(0, 80)} was answered ${reply.slice(0, 60)}`;
-    if (outcome === undefined || outcome.at > endOf(this.#truth.commit)) {
-      this.#truth.violate("no acknowledged write is lost", `${what}, and is not in the log`);
+    if (outcome === undefined || outcome.at > endOf(this.#oracle.commit)) {
+      this.#oracle.violate("no acknowledged write is lost", `${what}, and is not in the log`);
       return 0;
     }
     if (outcome.reply !== reply) {
-      this.#truth.violate(
+      this.#oracle.violate(
         "the reply is that of the log",
         `${what}: it is ${outcome.reply} at ${outcome.at}`,
       );
     }
     if (outcome.at <= floor) {
-      this.#truth.violate("linearizable", `${what} at ${outcome.at}, sent after ${floor}`);
+      this.#oracle.violate("linearizable", `${what} at ${outcome.at}, sent after ${floor}`);
     }
     this.#known = Math.max(this.#known, outcome.at);
     return outcome.at;
@@ -375,7 +375,7 @@ export class Workload {
   /** A write that did nothing needs no entry, but there must have been nothing to do. */
   #checkNoop({ argv, db, floor }: Operation, keys: readonly Bytes[], reply: string): number {
     this.counts.noops++;
-    const histories = keys.map((key) => this.#truth.reference.versions(db, key));
+    const histories = keys.map((key) => this.#oracle.reference.versions(db, key));
     const found = this.#firstMatch(
       histories,
       reply,
@@ -385,8 +385,8 @@ export class Workload {
     );
     if (found === undefined) {
       const what = `${argv.join(" ").slice(0, 80)} was answered ${reply}, ` +
-        `which was true at no place from ${floor} to ${this.#truth.commit}`;
-      this.#truth.violate("a write does nothing where there is nothing to do", what);
+        `which was true at no position from ${floor} to ${this.#oracle.commit}`;
+      this.#oracle.violate("a write does nothing where there is nothing to do", what);
       return 0;
     }
     this.#known = Math.max(this.#known, found);
@@ -401,7 +401,7 @@ export class Workload {
     const isMany = argv[0] === "MGET";
     const keys = isMany ? argv.slice(1) : [argv[1]];
     const text = argv[0] === "GET" || isMany ? valueText : collectionReply;
-    const histories = keys.map((key) => this.#truth.reference.versions(db, key));
+    const histories = keys.map((key) => this.#oracle.reference.versions(db, key));
     const found = this.#firstMatch(histories, reply, from, isStale, (at) => {
       const texts = histories.map((versions) => text(versions, at));
       return isMany ? `[${texts.join()}]` : texts[0];
@@ -413,8 +413,8 @@ export class Workload {
         ? "stale reads are within their age"
         : `linearizable (${consistency})`;
       const detail = `${argv.join(" ")} was answered ${reply.slice(0, 80)}, ` +
-        `which was true at no place from ${from} to ${this.#truth.commit}`;
-      this.#truth.violate(invariant, detail);
+        `which was true at no position from ${from} to ${this.#oracle.commit}`;
+      this.#oracle.violate(invariant, detail);
       return 0;
     }
     if (!isStale) this.#known = Math.max(this.#known, found);
@@ -436,7 +436,7 @@ export class Workload {
       }
     }
     for (const at of [...starts].sort((a, b) => a - b)) {
-      if (at > endOf(this.#truth.commit)) break;
+      if (at > endOf(this.#oracle.commit)) break;
       if (textAt(at) === reply) return at;
       // A key may expire by the node's clock before it does in the log.
       if (isStale && /nil|^\[\]$/.test(reply) && this.#mayHaveExpired(histories, at)) return at;

@@ -1,6 +1,6 @@
-import { BackupObjects } from "../../../src/node/backups/objects.ts";
-import { KeyError, type Sealer } from "../../../src/node/backups/sealer.ts";
-import type { BackupStore, StoredObject } from "../../../src/node/backups/store.ts";
+import { BackupObjects } from "../../node/backups/objects.ts";
+import { KeyError, type Sealer } from "../../node/backups/sealer.ts";
+import type { BackupStore, StoredObject } from "../../node/backups/store.ts";
 
 /** Carries out a request to a store, or delays or fails it. */
 export type Transport = <T>(run: () => Promise<T>) => Promise<T>;

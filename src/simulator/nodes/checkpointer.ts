@@ -1,9 +1,9 @@
-import { sleep } from "../../../src/base/clock.ts";
-import type { Checkpointer } from "../../../src/storage/flush/checkpointer.ts";
-import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import type { FlushPart, FlushWriter } from "../../../src/storage/flush/writer.ts";
-import { type SqlDatabase, SqliteError } from "../../../src/storage/sqlite/types.ts";
-import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
+import { sleep } from "../../base/clock.ts";
+import type { Checkpointer } from "../../storage/flush/checkpointer.ts";
+import { FlushRunner } from "../../storage/flush/runner.ts";
+import type { FlushPart, FlushWriter } from "../../storage/flush/writer.ts";
+import { type SqlDatabase, SqliteError } from "../../storage/sqlite/types.ts";
+import { WorkerOutcome } from "../../storage/workers/outcome.ts";
 import type { Process } from "../process.ts";
 
 const ROWS_MIN_MAX = 12;

@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import type { Disk } from "../../../src/storage/disk_interface.ts";
+import type { Disk } from "../../storage/disk_interface.ts";
 import type { MemoryDatabase } from "./sqlite.ts";
 
 /** A file: its bytes as the process sees them, and as they are on the disk. */

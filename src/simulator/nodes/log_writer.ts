@@ -1,6 +1,6 @@
-import { assert } from "../../../src/base/assert.ts";
-import type { LogDatabase } from "../../../src/storage/log/database.ts";
-import type { LogJob, LogWriter } from "../../../src/storage/log/types.ts";
+import { assert } from "../../base/assert.ts";
+import type { LogDatabase } from "../../storage/log/database.ts";
+import type { LogJob, LogWriter } from "../../storage/log/types.ts";
 import type { Process } from "../process.ts";
 
 const USUAL_MS_MAX = 3;

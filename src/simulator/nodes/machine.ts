@@ -1,24 +1,20 @@
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Clock, sleep } from "../../../src/base/clock.ts";
-import { LogMeta } from "../../../src/storage/log/meta.ts";
-import { databasePath } from "../../../src/storage/log/rotation.ts";
-import type { Entropy } from "../../../src/base/entropy.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type NodeStorageOptions, type StorageOutside } from "../../../src/server/node_storage.ts";
-import { type Checkpointer, InlineCheckpointer } from "../../../src/storage/flush/checkpointer.ts";
-import { openDataDirectory } from "../../../src/storage/data_directory.ts";
-import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
-import { type Disk } from "../../../src/storage/disk_interface.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
+import { LogMeta } from "../../storage/log/meta.ts";
+import { databasePath } from "../../storage/log/rotation.ts";
+import type { Entropy } from "../../base/entropy.ts";
+import type { Prng } from "../../base/prng.ts";
+import { type NodeStorageOptions, type StorageOutside } from "../../server/node_storage.ts";
+import { type Checkpointer, InlineCheckpointer } from "../../storage/flush/checkpointer.ts";
+import { openDataDirectory } from "../../storage/data_directory.ts";
+import { SYSTEM_DISK } from "../../storage/disk.ts";
+import { type Disk } from "../../storage/disk_interface.ts";
 import { writeRdbNow } from "../../server/rdb_export/task.ts";
-import { checkState } from "../../../src/storage/snapshots/check.ts";
-import { SqliteStateFile } from "../../../src/storage/snapshots/state_file.ts";
-import {
-  type SqlDatabase,
-  type SqliteDriver,
-  SqliteError,
-} from "../../../src/storage/sqlite/types.ts";
+import { checkState } from "../../storage/snapshots/check.ts";
+import { SqliteStateFile } from "../../storage/snapshots/state_file.ts";
+import { type SqlDatabase, type SqliteDriver, SqliteError } from "../../storage/sqlite/types.ts";
 import { type Process, ProcessDied } from "../process.ts";
 import { type DiskFaults, SimDisk, systemError } from "./disk.ts";
 import { SimCheckpointer } from "./checkpointer.ts";

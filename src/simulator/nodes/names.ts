@@ -1,6 +1,6 @@
-import { Prng } from "../../../src/base/prng.ts";
-import { splitAddress } from "../../../src/transport/address.ts";
-import type { Names } from "../../../src/transport/names.ts";
+import { Prng } from "../../base/prng.ts";
+import { splitAddress } from "../../transport/address.ts";
+import type { Names } from "../../transport/names.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { World } from "../world.ts";
 
@@ -19,13 +19,13 @@ export const NO_NAMES: Names = {
  * simulated DNS.
  */
 export function listOrName(
-  places: readonly string[],
+  addresses: readonly string[],
   { seed, ticks }: { readonly seed: number; readonly ticks: number },
   world: World,
 ): readonly string[] {
   const random = new Prng(seed ^ 0x6d2b79f5);
-  if (random.next() >= BY_NAME_SHARE) return places;
-  world.names = faultyNames(places, random, world.scheduler, ticks);
+  if (random.next() >= BY_NAME_SHARE) return addresses;
+  world.names = faultyNames(addresses, random, world.scheduler, ticks);
   return [FOUNDERS_NAME];
 }
 
@@ -34,12 +34,12 @@ export function listOrName(
  * nodes, or none comes. Each node gets a different answer.
  */
 function faultyNames(
-  places: readonly string[],
+  addresses: readonly string[],
   random: Prng,
   scheduler: Scheduler,
   untilMs: number,
 ): Names {
-  const nodes = places.map(splitAddress);
+  const nodes = addresses.map(splitAddress);
   const share = 0.3 + random.next() * 0.7;
   return {
     ...NO_NAMES,

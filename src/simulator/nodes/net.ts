@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { HostPort } from "../../../src/transport/address.ts";
-import { FRAME } from "../../../src/transport/frame.ts";
-import type { Net, PeerListener, PeerSocket } from "../../../src/transport/net.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { HostPort } from "../../transport/address.ts";
+import { FRAME } from "../../transport/frame.ts";
+import type { Net, PeerListener, PeerSocket } from "../../transport/net.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Process } from "../process.ts";
 import { WAITING_WORDS } from "../workload/free_databases.ts";

@@ -1,20 +1,20 @@
-import type { Logger } from "../../../src/base/log.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { STATE_VERSION_NEWEST, TICK_MS } from "../../../src/constants.ts";
-import { NodeCore } from "../../../src/node/core.ts";
-import { JOINED_ID_BASE } from "../../../src/server/cluster/membership_requests.ts";
-import type { ServeConfig } from "../../../src/server/config.ts";
-import { type NodeStorage, openNodeStorage } from "../../../src/server/node_storage.ts";
-import type { Server } from "../../../src/server/server.ts";
-import type { Uptime } from "../../../src/base/uptime.ts";
-import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
-import { LogCorruptError } from "../../../src/storage/errors.ts";
-import { isDiskFull } from "../../../src/storage/files.ts";
+import type { Logger } from "../../base/log.ts";
+import { Prng } from "../../base/prng.ts";
+import { STATE_VERSION_NEWEST, TICK_MS } from "../../constants.ts";
+import { NodeCore } from "../../node/core.ts";
+import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
+import type { ServeConfig } from "../../server/config.ts";
+import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import type { Server } from "../../server/server.ts";
+import type { Uptime } from "../../base/uptime.ts";
+import type { SqliteDriver } from "../../storage/sqlite/types.ts";
+import { LogCorruptError } from "../../storage/errors.ts";
+import { isDiskFull } from "../../storage/files.ts";
 import { MemoryMachine, RealMachine } from "./machine.ts";
-import type { NodeRules } from "../claims/node_rules.ts";
+import type { NodeRules } from "../invariants/node_rules.ts";
 import { type ClockRules, Process, ProcessDied } from "../process.ts";
-import { ShadowLog } from "../claims/shadow_log.ts";
-import { watch } from "../watch.ts";
+import { ShadowLog } from "../invariants/shadow_log.ts";
+import { watch } from "../observe.ts";
 import { DEFECT_KEY } from "../workload/commands.ts";
 import type { World } from "../world.ts";
 
@@ -250,13 +250,13 @@ export class SimNode {
     const { world } = this.#options;
     const { nodeId } = storage.log.identity;
     if (!this.ids.includes(nodeId)) this.ids.push(nodeId);
-    if (nodeId > JOINED_ID_BASE) world.truth.joined(nodeId);
+    if (nodeId > JOINED_ID_BASE) world.oracle.joined(nodeId);
     world.knows.set(nodeId, this.knows);
-    world.truth.opened(nodeId, shadowOf(storage));
+    world.oracle.opened(nodeId, shadowOf(storage));
     const { index } = storage.ops.applied;
-    world.truth.restarted(nodeId, index, 0);
+    world.oracle.restarted(nodeId, index, 0);
     world.checkState(this, "found at a start");
-    core.run((server) => watch(nodeId, server, core, storage, world.truth, world));
+    core.run((server) => watch(nodeId, server, core, storage, world.oracle, world));
     const tick = () => {
       if (this.#isClosing) return;
       process.clock.after(TICK_MS, tick);
@@ -273,7 +273,7 @@ export class SimNode {
       (this.isDamaged && error instanceof LogCorruptError);
     if (!isExpected) {
       const detail = error instanceof Error ? error.stack ?? error.message : String(error);
-      world.truth.violate("no unexpected error", `${this.name}: ${detail}`);
+      world.oracle.violate("no unexpected error", `${this.name}: ${detail}`);
     }
     const message = error instanceof Error ? error.message : String(error);
     if (error instanceof LogCorruptError) this.isRetired = true;
@@ -336,9 +336,9 @@ export class SimNode {
   #judgeEnd(other: unknown, reason: unknown): void {
     const { world } = this.#options;
     const silentMs = world.scheduler.nowMs - (this.heardMs.get(other as number) ?? 0);
-    if (reason !== "nothing is heard of it" || silentMs > SILENCE_MS_MIN) return;
+    if (reason !== "it does not respond" || silentMs > SILENCE_MS_MIN) return;
     const what = `${this.name} of node ${other}, heard ${silentMs.toFixed(0)} ms before`;
-    world.truth.violate("who is heard is not cut off", what);
+    world.oracle.violate("a responsive peer is not disconnected", what);
   }
 
   /** An id that the leader removes as lost must not be the one under which the machine runs. */
@@ -347,7 +347,7 @@ export class SimNode {
     const node = world.nodes.find(({ id }) => id !== 0 && id === lost);
     if (node === undefined) return;
     const what = `${this.name} removes node ${lost}, as which ${node.name} runs`;
-    world.truth.violate("who is replaced is gone", what);
+    world.oracle.violate("only a lost node is replaced", what);
   }
 
   #logger(): Logger {
@@ -355,7 +355,7 @@ export class SimNode {
     const note: Logger["info"] = (message, fields) => {
       world.counted(this, message);
       if (typeof fields?.thrown === "string" && !fields.thrown.includes(PLANTED)) {
-        world.truth.violate("no command throws", `${this.name}: ${fields.thrown}`);
+        world.oracle.violate("no command throws", `${this.name}: ${fields.thrown}`);
       }
       if (message === "disconnected") this.#judgeEnd(fields?.node, fields?.reason);
       if (message === "replaced by a new node at its address") this.#judgeReplaced(fields?.node);

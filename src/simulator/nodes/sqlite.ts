@@ -7,7 +7,7 @@ import {
   type SqlRow,
   type SqlStatement,
   type SqlValue,
-} from "../../../src/storage/sqlite/types.ts";
+} from "../../storage/sqlite/types.ts";
 import type { DiskFaults, Inode, SimDisk } from "./disk.ts";
 
 /** The part of its machine that the simulated SQLite needs. */

@@ -1,7 +1,7 @@
-import { assert } from "../../../src/base/assert.ts";
-import { type Clock, sleep } from "../../../src/base/clock.ts";
-import { readAppliedState } from "../../../src/storage/flush/tables.ts";
-import type { StateFile } from "../../../src/storage/snapshots/state_file.ts";
+import { assert } from "../../base/assert.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
+import { readAppliedState } from "../../storage/flush/tables.ts";
+import type { StateFile } from "../../storage/snapshots/state_file.ts";
 import { dump, type SqliteMachine } from "./sqlite.ts";
 
 /** Makes some snapshots larger than one chunk of a transfer. */

@@ -1,6 +1,6 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { besideWords, KEY_READS, keyWords } from "./keys.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
+import { KEY_READS, keyWords, metadataWords } from "./keys.ts";
 
 /** A script that calls the given command. */
 const CALL = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))";
@@ -58,7 +58,7 @@ export function replicaWords(random: Prng): readonly Bytes[] {
 /** A request that writes, named by `token`. */
 export function writeWords(random: Prng, token: string, db: number, bytesMax: number): Bytes[] {
   if (random.next() < 0.3) return keyWords(random, token, db);
-  if (random.next() < 0.06) return besideWords(random);
+  if (random.next() < 0.06) return metadataWords(random);
   if (random.next() < 0.01) {
     return ["MSET", `r${random.below(4)}`, token, DEFECT_KEY, token, `r${random.below(4)}`, token];
   }

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
 import { DEFECT_KEY } from "./commands.ts";
 import { JSON_READS, jsonWords } from "./json_words.ts";
 import { LARGE_LETTERS, largeWords } from "./large_values.ts";

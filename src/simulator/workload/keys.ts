@@ -1,5 +1,5 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
 
 /** Collections that are renamed, copied, moved and expire. Their first letter gives their type. */
 const KEYS = ["a0", "a1", "k0", "k1", "m0", "m1", "y0", "y1"];
@@ -82,7 +82,7 @@ function listWords(random: Prng, token: string, key: string): Bytes[] {
 }
 
 /** A write to the parts of the state that are not keys, which are compared between nodes. */
-export function besideWords(random: Prng): Bytes[] {
+export function metadataWords(random: Prng): Bytes[] {
   const user = `u${random.below(3)}`;
   const library = `lib${random.below(2)}`;
   switch (random.below(8)) {

@@ -1,5 +1,5 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
 
 /**
  * For each letter of keys, the Lua that adds the element `e` with the number `i`, and the Lua that

@@ -1,5 +1,5 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
 
 /** Values that depend on a run's address in memory, and on how much it has taken. */
 const SEEN = "{collectgarbage('count'), tostring({}), #redis.call('PING')}";

@@ -107,7 +107,9 @@ test(
         const stranger = start(1, "two", "--join", `${peer(0)},${peer(2)}`);
         nodes.push(stranger);
         const told = await stranger.log("still looking for the cluster");
-        expect(told).toMatch(new RegExp(`${peer(0)}: it refuses: [^;]*secret`));
+        expect(told).toMatch(
+          new RegExp(`${peer(0)}: the peer refused this node: [^;]*--cluster-secret`),
+        );
         expect(told).toMatch(new RegExp(`${peer(2)}: .*ECONNREFUSED`));
         const again = async (i: number, ...more: string[]) => {
           nodes[i].kill("SIGKILL");

@@ -68,7 +68,7 @@ describe("parseCommand", () => {
   test("says where a body is wrong, unless that would take long", () => {
     const wrong = (items: number) => Buffer.from(`[${Array(items).fill('"a"').join()},]`);
     expect(problem(parseCommand(wrong(1)))).toBe(
-      "ERR failed to parse command: line 1, column 6: a comma stands before the ]: leave it out",
+      "ERR failed to parse command: line 1, column 6: there is a comma before the ]: leave it out",
     );
     expect(problem(parseCommand(wrong(100_000)))).not.toContain("column");
   });

@@ -7,7 +7,7 @@ import { listBackups } from "../../../src/node/backups/overview.ts";
 import type { Selection } from "../../../src/node/restores/selection.ts";
 import { verify } from "../../../src/node/backups/verify.ts";
 import { listChains } from "../../../src/node/backups/layout.ts";
-import { listedMoments, readBackup } from "../../../src/simulator/claims/backups.ts";
+import { listedMoments, readBackup } from "../../../src/simulator/invariants/backups.ts";
 import { keyedObjects } from "../../../src/simulator/nodes/backup_store.ts";
 import { testSeed } from "../../seeds.ts";
 import {

@@ -40,8 +40,8 @@ test("it keeps the end of the stream, and all of it during a full sync", () => {
 
 test("it knows the place behind an entry, unless that was dropped", () => {
   const { backlog } = filled(5, "abc", "de", "fg");
-  expect([1, 2, 3, 9].map((index) => backlog.offsetBehind(index, 7))).toEqual([3, 5, 7, 7]);
-  expect(backlog.offsetBehind(0, 7)).toBeUndefined();
+  expect([1, 2, 3, 9].map((index) => backlog.offsetAfter(index, 7))).toEqual([3, 5, 7, 7]);
+  expect(backlog.offsetAfter(0, 7)).toBeUndefined();
 });
 
 test("an entry that is applied again adds nothing; a gap begins anew", () => {

@@ -10,7 +10,7 @@ import {
   freeWords,
   WAITING_WORDS,
 } from "../../../src/simulator/workload/free_databases.ts";
-import { besideWords } from "../../../src/simulator/workload/keys.ts";
+import { metadataWords } from "../../../src/simulator/workload/keys.ts";
 import { ApplyingNode, removeAll } from "./applying_node.ts";
 import { Defects } from "./defects.ts";
 
@@ -22,7 +22,7 @@ afterAll(removeAll);
 function randomArgv(random: Prng, focus: string): Bytes[] {
   const chance = random.next();
   const argv = chance < 0.1
-    ? besideWords(random)
+    ? metadataWords(random)
     : chance < 0.2
     ? idempotentWords(random, String(random.below(9)))
     : freeWords(random, 2, focus);

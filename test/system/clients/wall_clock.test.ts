@@ -18,7 +18,7 @@ async function metric(server: Server, name: string): Promise<number> {
 }
 
 test(
-  "keys live as long as they are given while the wall clock is set, times of day follow it",
+  "keys live for their TTL while the wall clock is set, times of day follow it",
   async () => {
     // As on a machine that treats local time as UTC.
     const clock = new TestClock(-HOUR_MS);

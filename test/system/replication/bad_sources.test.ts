@@ -73,7 +73,7 @@ test("an unknown command stops the following, and is named", async () => {
   expect(info.master_link_state).toBe("stopped");
   expect(await client.command("MGET", "a", "c")).toEqual(["1", null]);
   expect(await client.command("SET", "a", "2")).toBeInstanceOf(RespError);
-  expect(balsa.output()).toContain("following has stopped");
+  expect(balsa.output()).toContain("replication has stopped");
 });
 
 test("a lost connection goes on from the logged place; what comes twice is applied once", async () => {

@@ -1,4 +1,4 @@
-import type { NodeStorage } from "../../../src/server/node_storage.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
 import type { EntryChanges } from "../../storage/metadata/changes.ts";
 import type { Reference } from "./reference.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
@@ -7,7 +7,7 @@ import { CHANCE_KEY } from "../workload/commands.ts";
  * The parts of the state that are not keys, the counts of keys, and the changes in the feed. All
  * nodes must have the same of them as of one entry, even after a restart or a snapshot.
  */
-export class MetadataTruth {
+export class MetadataOracle {
   /** By index. */
   readonly #texts: string[] = [];
   readonly #changes = new Map<number, string>();
@@ -67,12 +67,18 @@ export class MetadataTruth {
       ) {
         continue;
       }
-      this.#violate("what has changed is told", `node ${id} at ${index}: not ${key}`);
+      this.#violate(
+        "the change feed lists exactly the changed keys",
+        `node ${id} at ${index}: not ${key}`,
+      );
     }
     for (const { kind, db, key } of changes) {
       const isFollowed = db < 2 && key !== CHANCE_KEY && kind !== "flush";
       if (!isFollowed || may.has(`${db}/${key}`)) continue;
-      this.#violate("what has changed is told", `node ${id} at ${index}: ${db}/${key} has not`);
+      this.#violate(
+        "the change feed lists exactly the changed keys",
+        `node ${id} at ${index}: ${db}/${key} has not`,
+      );
     }
   }
 
@@ -81,7 +87,10 @@ export class MetadataTruth {
     const known = this.#texts[index];
     if (known === undefined) this.#texts[index] = text;
     else if (known !== text) {
-      this.#violate("the same beside the keys", `node ${id} at ${index}: ${text}, not ${known}`);
+      this.#violate(
+        "nodes have the same metadata",
+        `node ${id} at ${index}: ${text}, not ${known}`,
+      );
     }
   }
 }

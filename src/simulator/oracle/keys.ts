@@ -1,5 +1,5 @@
-import type { NodeStorage } from "../../../src/server/node_storage.ts";
-import type { KeyRecord, RedisOperations } from "../../../src/storage/redis_operations.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 import { endOf, type Reference, type Version, versionAt } from "./reference.ts";
 import { collectionText, sizeOf } from "./reference_collections.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
@@ -8,7 +8,7 @@ import { CHANCE_KEY } from "../workload/commands.ts";
  * A key, "db/key", that differs on a node from what the log says, or "some keys"; undefined: none.
  */
 export function wrongKey(reference: Reference, { ops }: NodeStorage): string | undefined {
-  const expected = reference.behind(ops.applied.index);
+  const expected = reference.stateAfter(ops.applied.index);
   for (const db of [0, 1]) expected.delete(`${db}/${CHANCE_KEY}`);
   let count = 0;
   for (const db of [0, 1]) {

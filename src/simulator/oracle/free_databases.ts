@@ -1,5 +1,5 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import type { NodeStorage } from "../../../src/server/node_storage.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
 import { FREE_KEYS } from "../workload/free_databases.ts";
 import { keyText } from "./key_text.ts";
 
@@ -20,11 +20,11 @@ const NAMES = FREE_DBS.flatMap((db) => FREE_KEYS.map((key) => `${db}/${key}`));
  * The keys of the free databases. All nodes must have the same of a key as of one entry, however
  * they got it, until the next entry that changes it.
  */
-export class FreeTruth {
+export class FreeOracle {
   readonly #versions = new Map<string, Seen[]>();
   readonly #violate: (invariant: string, detail: string) => void;
   /** Whether to check a node that has just applied an entry. */
-  isLookedAt: () => boolean = () => true;
+  isSampled: () => boolean = () => true;
 
   constructor(violate: (invariant: string, detail: string) => void) {
     this.#violate = violate;
@@ -41,10 +41,10 @@ export class FreeTruth {
       if (kind !== "flush" && kind !== "swap") names.add(`${db}/${key}`);
       else for (const name of NAMES) names.add(name);
     }
-    const isLooked = names.size > 0 && this.isLookedAt();
+    const isChecked = names.size > 0 && this.isSampled();
     for (const name of names) {
       const seen = this.#seenAt(name, index);
-      if (isLooked) this.#compare(id, index, storage, name, seen);
+      if (isChecked) this.#compare(id, index, storage, name, seen);
     }
   }
 
@@ -75,6 +75,6 @@ export class FreeTruth {
     if (seen.text === text) return;
     const detail = `node ${id} at ${index} has another ${name} than there was at ${seen.at}: ` +
       `${text.slice(0, 300)}, not ${seen.text.slice(0, 300)}`;
-    this.#violate("the same in the free databases", detail);
+    this.#violate("nodes have the same free databases", detail);
   }
 }

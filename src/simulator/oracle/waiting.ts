@@ -1,10 +1,10 @@
-import { type Bytes, toBuffer } from "../../../src/base/bytes.ts";
-import type { Pending } from "../../../src/server/clients/session.ts";
-import { decodeArguments } from "../../../src/server/entries/batch.ts";
-import { splitUser } from "../../../src/server/entries/run_as.ts";
-import type { NodeStorage } from "../../../src/server/node_storage.ts";
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import type { Pending } from "../../server/clients/session.ts";
+import { decodeArguments } from "../../server/entries/batch.ts";
+import { splitUser } from "../../server/entries/run_as.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
-import { compareIds, type StreamId } from "../../../src/storage/streams/id.ts";
+import { compareIds, type StreamId } from "../../storage/streams/id.ts";
 import type { OpenSession } from "../world.ts";
 
 /** The type of data that a command waits for, by the command's name. */

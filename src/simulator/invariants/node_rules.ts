@@ -1,7 +1,7 @@
-import type { Prng } from "../../../src/base/prng.ts";
-import type { RaftOptions } from "../../../src/raft/types.ts";
-import type { WorkLimits } from "../../../src/storage/keys/options.ts";
-import type { LogWriterMode } from "../../../src/storage/log/types.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { RaftOptions } from "../../raft/types.ts";
+import type { WorkLimits } from "../../storage/keys/options.ts";
+import type { LogWriterMode } from "../../storage/log/types.ts";
 
 /** Settings that all nodes of a run have in common. */
 export interface NodeRules {

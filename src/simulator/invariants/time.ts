@@ -17,7 +17,7 @@ interface Point {
  * Log time counts elapsed time, whatever the wall clocks do. Otherwise keys would live for less
  * than their TTL, or for longer.
  */
-export class TimeClaims {
+export class TimeInvariants {
   /** How far clocks drift apart, as a share. */
   drift = 0;
   /** Between regions: a node hears log time this much later, and may be the first to lead. */
@@ -71,7 +71,7 @@ export class TimeClaims {
     if (!isLate && !isEarly) return;
     const what = `log time is ${behindMs.toFixed(0)} ms behind in term ${term}, after ` +
       `${(atMs - start.atMs).toFixed(0)} ms`;
-    this.#violate("keys live as long as they are given", what);
+    this.#violate("keys live for their TTL", what);
   }
 
   #mostBehindMs(): number {

@@ -1,7 +1,7 @@
-import type { Message, NodeId, RaftCore, Ready, VoteRequest } from "../../../src/raft/types.ts";
+import type { Message, NodeId, RaftCore, Ready, VoteRequest } from "../../raft/types.ts";
 
 /** What the invariants about a follower are checked against. */
-export interface FollowerClaimsOptions {
+export interface FollowerInvariantsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
   readonly violate: (invariant: string, detail: string) => void;
@@ -12,8 +12,8 @@ export interface FollowerClaimsOptions {
  * to the last new entry of an append and no further. So it commits and acknowledges no more than
  * that, whatever its log holds.
  */
-export class FollowerClaims {
-  readonly #options: FollowerClaimsOptions;
+export class FollowerInvariants {
+  readonly #options: FollowerInvariantsOptions;
   /** How far appends have come since answers were last handed out. */
   #compared = 0;
   /** "from/term/preVote" of requests for a vote: what the candidate's log lacks; "": nothing. */
@@ -22,7 +22,7 @@ export class FollowerClaims {
   #reportedIn = 0;
 
   /** Observes what goes into the core and comes out of it. */
-  constructor(options: FollowerClaimsOptions) {
+  constructor(options: FollowerInvariantsOptions) {
     this.#options = options;
     const { raft } = options;
     const step = raft.step.bind(raft);
@@ -86,7 +86,7 @@ export class FollowerClaims {
     const { role, leader, term: own } = raft.status();
     if (own !== term || role === "leader" || (role === "follower" && leader === from)) return;
     const what = `node ${id} is ${role} of ${leader} at ${type} of term ${term} from ${from}`;
-    violate("who hears a leader of its term follows it", what);
+    violate("a node follows the leader of its term", what);
   }
 
   #take({ prevIndex, entries }: Extract<Message, { type: "append" }>, step: () => void): void {
@@ -110,7 +110,7 @@ export class FollowerClaims {
     if (before === after) return;
     const what =
       `node ${id} takes part in ${from}'s election of term ${term}: ${before} -> ${after}`;
-    violate("who hears a leader ignores candidates", what);
+    violate("a node with a live leader ignores candidates", what);
   }
 
   /** A pre-vote is a question: it changes nothing (section 9.6 of the thesis). */
@@ -132,7 +132,7 @@ export class FollowerClaims {
     const after = standing(raft);
     if (before === after) return;
     const what = `node ${id} takes ${type} of term ${term} from ${from}: ${before} -> ${after}`;
-    violate("an earlier term counts no more", what);
+    violate("messages of an earlier term are ignored", what);
   }
 
   #judge({ messages, messagesAfterPersist }: Ready): void {
@@ -141,8 +141,8 @@ export class FollowerClaims {
     const { commit } = raft.status();
     for (const message of [...messages, ...messagesAfterPersist]) {
       if (message.type === "vote" && message.transfer && message.term !== this.#reportedIn + 1) {
-        const what = `node ${id} in ${message.term}, told to in ${this.#reportedIn}`;
-        violate("only who is told to stands against a lease", what);
+        const what = `node ${id} in ${message.term}, requested in ${this.#reportedIn}`;
+        violate("only a transfer target campaigns during a lease", what);
       }
       if (message.type === "vote_response" && message.granted) {
         const { to, term, preVote } = message;

@@ -1,9 +1,9 @@
 // What a backup location promises, checked by reading the objects that a restore would read.
-import { BackupError } from "../../../src/node/backups/copy_file.ts";
-import type { BackupObjects } from "../../../src/node/backups/objects.ts";
-import { listBackups } from "../../../src/node/backups/overview.ts";
+import { BackupError } from "../../node/backups/copy_file.ts";
+import type { BackupObjects } from "../../node/backups/objects.ts";
+import { listBackups } from "../../node/backups/overview.ts";
 import { type Plan, plans, type Selection } from "../../node/restores/selection.ts";
-import type { Entry } from "../../../src/raft/types.ts";
+import type { Entry } from "../../raft/types.ts";
 
 /** What a restore would install, and the entries that it could apply. */
 export interface Read {

@@ -1,4 +1,4 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 
 /** The keys of the reference, each under "db/key". */
 export interface ReferenceKeys {

@@ -1,4 +1,4 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 import { change } from "./reference_collections.ts";
 import type { Version } from "./reference.ts";
 

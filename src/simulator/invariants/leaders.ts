@@ -1,7 +1,7 @@
-import type { NodeId, RaftCore, RaftStatus } from "../../../src/raft/types.ts";
+import type { NodeId, RaftCore, RaftStatus } from "../../raft/types.ts";
 
 /** What the invariants about a leader are checked against. */
-export interface LeaderClaimsOptions {
+export interface LeaderInvariantsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
   readonly electionTimeoutMs: number;
@@ -23,8 +23,8 @@ const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_resp
  * accepts nothing. A leader that hears no quorum steps down and says so (section 6.2 of Ongaro's
  * thesis): otherwise a leader that is heard, but hears nothing, prevents an election.
  */
-export class LeaderClaims {
-  readonly #options: LeaderClaimsOptions;
+export class LeaderInvariants {
+  readonly #options: LeaderInvariantsOptions;
   readonly #heardMs = new Map<NodeId, number>();
   /** When each node last answered in the present term. */
   readonly #answeredMs = new Map<NodeId, number>();
@@ -38,7 +38,7 @@ export class LeaderClaims {
   #leadership = "";
 
   /** Observes what goes into the core. */
-  constructor(options: LeaderClaimsOptions) {
+  constructor(options: LeaderInvariantsOptions) {
     this.#options = options;
     const { raft, electionTimeoutMs } = options;
     const step = raft.step.bind(raft);
@@ -125,6 +125,6 @@ export class LeaderClaims {
     for (const half of [voters, votersOutgoing]) {
       if (half.length > 0 && half.filter(isHeard).length <= half.length / 2) return;
     }
-    violate("who hears a quorum leads on", `node ${id} gives up term ${term}`);
+    violate("a leader with a quorum stays the leader", `node ${id} gives up term ${term}`);
   }
 }

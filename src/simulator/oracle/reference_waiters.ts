@@ -1,4 +1,4 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 
 /** Identifies a command in the log. */
 export interface Origin {
@@ -9,7 +9,7 @@ export interface Origin {
 
 /** A blocked command, and its name. */
 export interface Waiter extends Origin {
-  readonly place: number;
+  readonly position: number;
   readonly keys: readonly Bytes[];
   readonly name: string;
 }
@@ -19,7 +19,7 @@ export class ReferenceWaiters {
   #waiters: Waiter[] = [];
   #last = 0;
   /** By a command's name in the log: the queue position that it keeps when it is blocked again. */
-  readonly #places = new Map<string, number>();
+  readonly #positions = new Map<string, number>();
 
   get all(): readonly Waiter[] {
     return this.#waiters;
@@ -27,8 +27,8 @@ export class ReferenceWaiters {
 
   add(origin: Origin, db: number, argv: readonly Bytes[]): void {
     const keys = argv.slice(1, -1).map((key) => `${db}/${key}`);
-    this.#waiters.push({ ...origin, keys, name: waitName(argv), place: ++this.#last });
-    this.#places.set(nameInLog(origin), this.#last);
+    this.#waiters.push({ ...origin, keys, name: waitName(argv), position: ++this.#last });
+    this.#positions.set(nameInLog(origin), this.#last);
   }
 
   /** Removes the first command that waits for a key; its name, or undefined if there is none. */
@@ -52,13 +52,20 @@ export class ReferenceWaiters {
       this.#keep((each) => each.incarnation >= before(each.node));
     } else if (name === "\0rewait") {
       const before = nameInLog({ node, incarnation, sequence: Number(words[1]) });
-      const place = this.#places.get(before) ?? Infinity;
-      this.#places.set(nameInLog({ node, incarnation, sequence }), place);
+      const position = this.#positions.get(before) ?? Infinity;
+      this.#positions.set(nameInLog({ node, incarnation, sequence }), position);
       const end = 3 + Number(words[2]);
       const keys = words.slice(3, end).map((key) => `${db}/${key}`);
-      const waiter = { node, incarnation, sequence, keys, name: waitName(words.slice(end)), place };
+      const waiter = {
+        node,
+        incarnation,
+        sequence,
+        keys,
+        name: waitName(words.slice(end)),
+        position,
+      };
       this.#waiters.push(waiter);
-      this.#waiters.sort((a, b) => a.place - b.place);
+      this.#waiters.sort((a, b) => a.position - b.position);
     } else return name === "\0retry";
     return true;
   }

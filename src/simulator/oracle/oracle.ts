@@ -1,4 +1,4 @@
-import { decodeConfiguration, isReplica, memberIds } from "../../../src/raft/membership.ts";
+import { decodeConfiguration, isReplica, memberIds } from "../../raft/membership.ts";
 import type {
   Configuration,
   Entry,
@@ -6,14 +6,14 @@ import type {
   Message,
   NodeId,
   RaftStatus,
-} from "../../../src/raft/types.ts";
-import { isVoter } from "../../../src/raft/quorum.ts";
-import { MetadataTruth } from "./metadata.ts";
-import { Claims, configurationText } from "../claims/claims.ts";
-import { FreeTruth } from "./free_databases.ts";
+} from "../../raft/types.ts";
+import { isVoter } from "../../raft/quorum.ts";
+import { MetadataOracle } from "./metadata.ts";
+import { configurationText, Invariants } from "../invariants/raft_invariants.ts";
+import { FreeOracle } from "./free_databases.ts";
 import { Reference } from "./reference.ts";
-import { ShadowLog, sumOf } from "../claims/shadow_log.ts";
-import { unelected, wrongVote } from "../claims/votes.ts";
+import { ShadowLog, sumOf } from "../invariants/shadow_log.ts";
+import { unelected, wrongVote } from "../invariants/votes.ts";
 
 /** The broken invariant, and how it was broken. */
 export interface Violation {
@@ -40,14 +40,14 @@ const TERMS = 2 ** 22;
 const LAG_MAX = 70;
 
 /** Everything known about a cluster from outside, which the cluster may never contradict. */
-export class Truth {
+export class Oracle {
   violation: Violation | undefined;
   readonly reference = new Reference((invariant, detail) => this.violate(invariant, detail));
-  readonly metadata = new MetadataTruth(
+  readonly metadata = new MetadataOracle(
     this.reference,
     (invariant, detail) => this.violate(invariant, detail),
   );
-  readonly free = new FreeTruth((invariant, detail) => this.violate(invariant, detail));
+  readonly free = new FreeOracle((invariant, detail) => this.violate(invariant, detail));
   readonly committed: Committed[] = [];
   /** By index: the memory that the first node to apply an entry has counted for it. */
   readonly countedBytes: number[] = [];
@@ -66,7 +66,7 @@ export class Truth {
   /** The address of each node that was ever a member. */
   readonly #addressOf = new Map<NodeId, string>();
   readonly #configurationIndexes = new Map<NodeId, number[]>();
-  readonly #claims = new Claims({
+  readonly #invariants = new Invariants({
     shadow: (id) => this.shadow(id),
     leaderOf: (term) => this.#leaders.get(term),
     commit: () => this.commit,
@@ -194,7 +194,7 @@ export class Truth {
 
   sending(messages: readonly Message[]): void {
     for (const message of messages) {
-      const broken = this.#claims.sending(message);
+      const broken = this.#invariants.sending(message);
       if (broken !== undefined) this.violate(...broken);
       const problem = this.#revealed(message);
       if (problem === undefined) continue;
@@ -246,7 +246,7 @@ export class Truth {
   }
 
   /** Checks the status of a node after something happened on it. */
-  look(status: RaftStatus): void {
+  check(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
     let reached = this.#reached.get(id);
     if (reached === undefined) {
@@ -262,7 +262,7 @@ export class Truth {
     if (status.role === "leader") this.#lead(status);
     while (this.commit < commit) this.#commitNext(status);
     if (applied > reached.applied) this.#checkApplied(status, reached.applied);
-    const broken = this.#claims.looking(status);
+    const broken = this.#invariants.looking(status);
     if (broken !== undefined) this.violate(...broken);
     reached.term = term;
     reached.commit = commit;
@@ -284,7 +284,7 @@ export class Truth {
       !isVoter(configuration, id) && commit >= this.#changedAt && this.configuration &&
       configurationText(configuration) === configurationText(this.configuration)
     ) {
-      this.violate("who was removed does not lead", `node ${id}, term ${term}, commit ${commit}`);
+      this.violate("a removed node does not lead", `node ${id}, term ${term}, commit ${commit}`);
     }
     const open = this.#configurationIndexes.get(id)?.filter((index) => index > commit) ?? [];
     // The leader may have inherited two changes, but must not have added the second.
@@ -409,7 +409,7 @@ export class Truth {
   /** A machine takes an id as its own: the cluster must have admitted it. */
   joined(id: NodeId): void {
     if (this.configuration?.addresses[id] !== undefined || this.#addressOf.has(id)) return;
-    this.violate("who joins is a member", `node ${id} is in no committed configuration`);
+    this.violate("a joined node is a member", `node ${id} is in no committed configuration`);
   }
 
   /** A learner becomes a voter, by the entry at this index. */
@@ -417,7 +417,7 @@ export class Truth {
     const { lastIndex } = this.shadow(id);
     if (lastIndex >= index - LAG_MAX) return;
     const what = `node ${id} has entries up to ${lastIndex}, and votes from ${index} on`;
-    this.violate("who becomes a voter has caught up", what);
+    this.violate("a promoted learner has caught up", what);
   }
 
   /** The log's start moves to `index`. `durable`: what the node's state.db certainly holds. */

@@ -1,4 +1,4 @@
-import type { HardState, NodeId, RaftStatus } from "../../../src/raft/types.ts";
+import type { HardState, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "./shadow_log.ts";
 
 /** What is wrong with the term and vote that a node is about to write to its disk. */

@@ -5,13 +5,13 @@ import type {
   RaftCore,
   RaftStatus,
   Ready,
-} from "../../../src/raft/types.ts";
+} from "../../raft/types.ts";
 
-import type { PeerLink } from "../../../src/server/cluster/peer_link.ts";
-import type { Server } from "../../../src/server/server.ts";
+import type { PeerLink } from "../../server/cluster/peer_link.ts";
+import type { Server } from "../../server/server.ts";
 
 /** What the invariants about reads are checked against. */
-export interface ReadClaimsOptions {
+export interface ReadInvariantsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
   readonly server: Server;
@@ -40,8 +40,8 @@ interface Asked {
  * What makes reads linearizable (section 6.4 of Ongaro's thesis). It is checked at each read point
  * and at each moment of a lease, not only where a client happens to read a wrong value.
  */
-export class ReadClaims {
-  readonly #options: ReadClaimsOptions;
+export class ReadInvariants {
+  readonly #options: ReadInvariantsOptions;
   readonly #asked = new Map<number, Asked>();
   /** The commit index when another node asked for a read point. */
   readonly #requested = new Map<string, number>();
@@ -55,7 +55,7 @@ export class ReadClaims {
   #handedOverIn = 0;
 
   /** Observes what goes into the core and comes out of it. */
-  constructor(options: ReadClaimsOptions) {
+  constructor(options: ReadInvariantsOptions) {
     this.#options = options;
     const { raft, server, link } = options;
     const readIndex = raft.readIndex.bind(raft);
@@ -131,8 +131,8 @@ export class ReadClaims {
     }
     for (const id of readsFailed) this.#asked.delete(id);
     if (roleChange !== undefined && roleChange.role !== "leader" && this.#asked.size > 0) {
-      const what = `node ${this.#options.id} leads no more, and keeps ${[...this.#asked.keys()]}`;
-      this.#options.violate("who leads no more gives reads back", what);
+      const what = `node ${this.#options.id} no longer leads, and keeps ${[...this.#asked.keys()]}`;
+      this.#options.violate("a deposed leader fails its pending reads", what);
     }
     for (const message of messages) {
       if (message.type === "timeout_now") this.#handedOverIn = message.term;
@@ -152,7 +152,7 @@ export class ReadClaims {
     // A node that has just stepped down may hand out a point that it confirmed before.
     if ((role === "leader" || this.#points.has(index)) && index >= commit) return;
     const what = `node ${id}, ${role}, answers ${index}, when ${commit} was committed before`;
-    violate("a leader gives read points, not behind what was committed", what);
+    violate("only a leader gives read points, at or after the commit index", what);
   }
 
   #isAnswered({ round, answered }: Asked, { voters, votersOutgoing }: Configuration): boolean {
@@ -168,7 +168,7 @@ export class ReadClaims {
     const { round, commit, answered } = asked;
     if (index < commit) {
       const what = `node ${id} gives ${index}, when ${commit} was committed before it was asked`;
-      violate("a read point is not behind what was committed", what);
+      violate("a read point is not before the commit index", what);
     }
     // The members may have changed since the answer that confirmed the point.
     if (asked.isConfirmed || this.#isAnswered(asked, raft.status().configuration)) return;
@@ -188,7 +188,7 @@ export class ReadClaims {
     if (!status.leaseValid) return;
     if (status.term === this.#handedOverIn) {
       // The message may arrive at any time, and leases do not hold from then on.
-      const what = `node ${id} has it in term ${status.term}, and told another to stand`;
+      const what = `node ${id} has it in term ${status.term}, and started a leadership transfer`;
       violate("a lease ends with a transfer", what);
     }
     if (status.commit < commit()) {
@@ -210,6 +210,6 @@ export class ReadClaims {
     if (holds(voters) || votersOutgoing.length > 0 && holds(votersOutgoing)) return;
     const what = `node ${id} has it in term ${status.term}, and of ${voters} only ` +
       `${voters.filter(refuses)} would refuse another candidate their votes`;
-    violate("a lease stands on a quorum that refuses votes", what);
+    violate("a lease has a quorum that refuses votes", what);
   }
 }

@@ -1,5 +1,5 @@
-import { encodeConfiguration } from "../../../src/raft/membership.ts";
-import type { Configuration, Message, NodeId, RaftStatus } from "../../../src/raft/types.ts";
+import { encodeConfiguration } from "../../raft/membership.ts";
+import type { Configuration, Message, NodeId, RaftStatus } from "../../raft/types.ts";
 import type { ShadowLog } from "./shadow_log.ts";
 
 /** What the invariants are checked against. */
@@ -30,7 +30,7 @@ interface Sent {
  * The steps of Raft's proof, each checked where it is made. A broken step breaks safety only if
  * much else comes together, so these checks find a bug long before.
  */
-export class Claims {
+export class Invariants {
   readonly #known: Known;
   /** "leader/follower": how far that leader has sent its log, in its latest term. */
   readonly #sent = new Map<string, Sent>();
@@ -46,7 +46,7 @@ export class Claims {
     const what = `node ${from} to ${to}, ${type} of term ${message.term}`;
     if (type === "append") this.#noteSent(message.from, to, message);
     if (LEADERS.has(type) && this.#known.leaderOf(message.term) !== from) {
-      return ["only a leader sends what leaders do", what];
+      return ["only a leader sends a leader's messages", what];
     }
     if ((type === "vote" || type === "vote_response") && this.#known.isReplica(from)) {
       return ["a replica never votes", what];

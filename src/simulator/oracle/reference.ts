@@ -1,9 +1,9 @@
 import { Buffer } from "node:buffer";
-import type { Bytes } from "../../../src/base/bytes.ts";
-import { decodeConfiguration, memberIds } from "../../../src/raft/membership.ts";
-import type { Entry } from "../../../src/raft/types.ts";
-import { decodeArguments, decodeBatch } from "../../../src/server/entries/batch.ts";
-import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
+import type { Entry } from "../../raft/types.ts";
+import { decodeArguments, decodeBatch } from "../../server/entries/batch.ts";
+import { PIECE_NAME } from "../../server/writes/pieces.ts";
 import { FREE_DBS } from "./free_databases.ts";
 import { change, elementsOf } from "./reference_collections.ts";
 import { changeKey, type ReferenceKeys } from "./reference_keys.ts";
@@ -117,7 +117,7 @@ export class Reference {
         seen = { incarnation, sequence: 0, pieces: "" };
       }
       if (node === 0 && firstSequence !== seen.sequence + 1) {
-        const what = `entry ${entry.index} has ${firstSequence} behind ${seen.sequence}`;
+        const what = `entry ${entry.index} has ${firstSequence} after ${seen.sequence}`;
         this.#violate("what a leader drops is dropped", what);
       }
       if (firstSequence > seen.sequence + 1) continue;
@@ -151,7 +151,9 @@ export class Reference {
   /** A client got the reply that this command was not done, and never will be. */
   neverDone(token: string): void {
     this.#never.add(token);
-    if (this.outcomes.has(token)) this.#violate("an error tells the truth", `${token} was done`);
+    if (this.outcomes.has(token)) {
+      this.#violate("a refused command has no effect", `${token} was done`);
+    }
   }
 
   /** The blocked commands. */
@@ -200,7 +202,7 @@ export class Reference {
   }
 
   /** All keys that exist after an entry: "db/key" -> version. */
-  behind(index: number): Map<string, Version> {
+  stateAfter(index: number): Map<string, Version> {
     const found = new Map<string, Version>();
     for (const [key, versions] of this.#versions) {
       const version = versionAt(versions, endOf(index));
@@ -250,7 +252,9 @@ export class Reference {
       const where = `at ${before.at} and at ${this.#at}`;
       this.#violate("no duplicate apply", `${token} is applied ${where}`);
     }
-    if (this.#never.has(token)) this.#violate("an error tells the truth", `${token} is done`);
+    if (this.#never.has(token)) {
+      this.#violate("a refused command has no effect", `${token} is done`);
+    }
     this.outcomes.set(token, { at: this.#at, reply });
   }
 
@@ -356,7 +360,7 @@ export class Reference {
       return changed.reply;
     }
     if (name === "flushdb") {
-      for (const each of this.behind(Math.floor(this.#at)).keys()) {
+      for (const each of this.stateAfter(Math.floor(this.#at)).keys()) {
         if (each.startsWith(`${db}/`)) this.#put(each, undefined);
       }
       return "+OK";

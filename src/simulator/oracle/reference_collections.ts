@@ -1,4 +1,4 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 
 /**
  * The effect of commands on collections, in a second implementation. A value is text: the letter of
@@ -124,25 +124,25 @@ function bulk(value: Bytes | undefined): string {
   return value === undefined ? "nil" : `$${value}`;
 }
 
-function placeOf(pairs: Elements, name: Bytes): number {
+function indexOfName(pairs: Elements, name: Bytes): number {
   for (let at = 0; at < pairs.length; at += 2) if (pairs[at] === name) return at;
   return -1;
 }
 
 function pairOf(pairs: Elements, name: Bytes): Bytes | undefined {
-  const at = placeOf(pairs, name);
+  const at = indexOfName(pairs, name);
   return at < 0 ? undefined : pairs[at + 1];
 }
 
 function setPair(pairs: Elements, name: Bytes, value: Bytes): number {
-  const at = placeOf(pairs, name);
+  const at = indexOfName(pairs, name);
   if (at < 0) pairs.push(name, value);
   else pairs[at + 1] = value;
   return at < 0 ? 1 : 0;
 }
 
 function removePair(pairs: Elements, name: Bytes): number {
-  const at = placeOf(pairs, name);
+  const at = indexOfName(pairs, name);
   if (at >= 0) pairs.splice(at, 2);
   return at < 0 ? 0 : 1;
 }

@@ -1,6 +1,6 @@
-import type { Bytes } from "../../../src/base/bytes.ts";
-import { moduleType } from "../../../src/commands/module_types.ts";
-import type { KeyRecord, RedisOperations } from "../../../src/storage/redis_operations.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { moduleType } from "../../commands/module_types.ts";
+import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 
 /** The whole content of a key of any type, in the order of storage; "" if there is no key. */
 export function keyText(ops: RedisOperations, db: number, key: Bytes): string {

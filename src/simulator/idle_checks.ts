@@ -1,8 +1,8 @@
-import type { RedisOperations } from "../../src/storage/redis_operations.ts";
-import { dueMs } from "../../src/storage/wall_offsets.ts";
+import type { RedisOperations } from "../storage/redis_operations.ts";
+import { dueMs } from "../storage/wall_offsets.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimNode } from "./nodes/node.ts";
-import { FREE_DBS } from "./truth/free_databases.ts";
+import { FREE_DBS } from "./oracle/free_databases.ts";
 
 /** For a slow follower, the log may be this many times as long as when purging begins. */
 const LOG_SHARE_MAX = 4;
@@ -64,7 +64,7 @@ export function unfinished(node: SimNode): string | undefined {
     if (bytes !== log.bytes) return `its log has ${bytes} bytes, and counts ${log.bytes}`;
   }
   const hold = node.core?.cluster.snapshotHold() ?? Infinity;
-  if (hold !== Infinity) return `its log is kept behind ${hold}`;
+  if (hold !== Infinity) return `its log is held back after ${hold}`;
   // The next start removes what an error has left behind.
   if (machine instanceof MemoryMachine && machine.hasFailed) return undefined;
   const current = snapshots.current?.sha256.slice(0, 16) ?? "none";

@@ -1,21 +1,21 @@
-import type { MemoryMeter } from "../../src/storage/meters/memory_meter.ts";
-import type { NodeCore } from "../../src/node/core.ts";
-import type { NodeView } from "../../src/commands/local_context.ts";
-import type { NodeStorage } from "../../src/server/node_storage.ts";
-import { waitForReplicas } from "../../src/server/blocked_clients/replica_wait.ts";
-import { ConfigStore } from "../../src/commands/config/store.ts";
-import { Settings } from "../../src/server/settings.ts";
-import type { AppendOutcome } from "../../src/storage/log/types.ts";
-import type { Server } from "../../src/server/server.ts";
-import type { Session } from "../../src/server/clients/session.ts";
-import { DurableClaims } from "./claims/durable.ts";
-import { FollowerClaims } from "./claims/followers.ts";
-import { wrongChange } from "./truth/keys.ts";
-import { LeaderClaims } from "./claims/leaders.ts";
-import { ProposalClaims } from "./claims/proposals.ts";
-import { ReadClaims } from "./claims/reads.ts";
-import type { Truth } from "./truth/truth.ts";
-import { noteBlocked, unread, unserved } from "./truth/waiting.ts";
+import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
+import type { NodeCore } from "../node/core.ts";
+import type { NodeView } from "../commands/local_context.ts";
+import type { NodeStorage } from "../server/node_storage.ts";
+import { waitForReplicas } from "../server/blocked_clients/replica_wait.ts";
+import { ConfigStore } from "../commands/config/store.ts";
+import { Settings } from "../server/settings.ts";
+import type { AppendOutcome } from "../storage/log/types.ts";
+import type { Server } from "../server/server.ts";
+import type { Session } from "../server/clients/session.ts";
+import { DurableInvariants } from "./invariants/durable.ts";
+import { FollowerInvariants } from "./invariants/followers.ts";
+import { wrongChange } from "./oracle/keys.ts";
+import { LeaderInvariants } from "./invariants/leaders.ts";
+import { ProposalInvariants } from "./invariants/proposals.ts";
+import { ReadInvariants } from "./invariants/reads.ts";
+import type { Oracle } from "./oracle/oracle.ts";
+import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 
@@ -25,17 +25,17 @@ const ACL = { nodePassword: "", newUserChannels: "resetchannels" } as NodeView["
 const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
 
 /**
- * Reports to `Truth` what passes between the parts of a node. Returns the view for local commands.
+ * Reports to `Oracle` what passes between the parts of a node. Returns the view for local commands.
  */
 export function watch(
   id: number,
   server: Server,
   { cluster }: NodeCore,
   storage: NodeStorage,
-  truth: Truth,
+  oracle: Oracle,
   world: World,
 ): NodeView {
-  watchLog(id, storage, truth);
+  watchLog(id, storage, oracle);
   const { raft } = server.driver;
   const node = world.nodes.find((each) => each.storage === storage)!;
   watchState(id, node, storage, world);
@@ -51,27 +51,27 @@ export function watch(
   // that commits, which may die in its next write.
   const ready = raft.ready.bind(raft);
   raft.ready = () => {
-    truth.look(raft.status());
+    oracle.check(raft.status());
     const made = ready();
-    if (made !== undefined) truth.look(raft.status());
+    if (made !== undefined) oracle.check(raft.status());
     return made;
   };
   const core = {
     id,
     raft,
-    violate: (invariant: string, detail: string) => truth.violate(invariant, detail),
+    violate: (invariant: string, detail: string) => oracle.violate(invariant, detail),
   };
-  new ReadClaims({
+  new ReadInvariants({
     ...core,
     server,
     link: cluster.link,
-    commit: () => truth.commit,
+    commit: () => oracle.commit,
     areClocksFair: world.areClocksFair,
     statusOf: (other) =>
       world.nodes.find((node) => node.id === other)?.server?.driver.raft.status(),
   });
-  new FollowerClaims(core);
-  new ProposalClaims({
+  new FollowerInvariants(core);
+  new ProposalInvariants({
     ...core,
     server,
     nowMs: () => clock.wallMs(),
@@ -99,32 +99,32 @@ export function watch(
     noteBlocked(storage, pending);
     return reply;
   };
-  const termAt = (index: number) => truth.shadow(id).termAt(index);
-  new LeaderClaims({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
-  new DurableClaims({ ...core, termAt });
+  const termAt = (index: number) => oracle.shadow(id).termAt(index);
+  new LeaderInvariants({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
+  new DurableInvariants({ ...core, termAt });
   const change = server.changeMembership.bind(server);
   server.changeMembership = (wanted) => {
-    truth.look(raft.status());
+    oracle.check(raft.status());
     if (wanted.kind === "remove" && !world.mayRemove(wanted.id)) {
       // This refusal says nothing about who is a member, and the request is not repeated.
       return { ok: false, reason: "window_full" };
     }
     const changed = change(wanted);
-    if (wanted.kind === "promote" && changed.ok) truth.promoted(wanted.id, changed.index);
+    if (wanted.kind === "promote" && changed.ok) oracle.promoted(wanted.id, changed.index);
     return changed;
   };
   // Called in a turn in which the node has become the leader and applies what it had.
   const signsOfLife = raft.signsOfLife.bind(raft);
   raft.signsOfLife = () => {
-    truth.look(raft.status());
+    oracle.check(raft.status());
     return signsOfLife();
   };
   const { link } = cluster;
   const send = link.send.bind(link);
   link.send = (messages) => {
     // Heartbeats are sent between two checks, even from a node that has just won alone.
-    truth.look(raft.status());
-    truth.sending(messages);
+    oracle.check(raft.status());
+    oracle.sending(messages);
     if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
     send(messages);
   };
@@ -136,13 +136,13 @@ export function watch(
   } as NodeView;
 }
 
-function watchLog(id: number, { log, ops }: NodeStorage, truth: Truth): void {
+function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // Entries that a thread writes at the end of the log, until the oracle knows that it has ended.
   let underWay: { readonly appended: () => void; readonly lastIndex: number } | undefined;
   const append = log.append.bind(log);
   log.append = (entries, hardState, written) => {
-    truth.appending(id, entries, hardState);
-    const appended = () => truth.appended(id, entries, hardState);
+    oracle.appending(id, entries, hardState);
+    const appended = () => oracle.appended(id, entries, hardState);
     const ended = (outcome: AppendOutcome) => {
       if (outcome === "durable") underWay?.appended();
       underWay = undefined;
@@ -163,18 +163,18 @@ function watchLog(id: number, { log, ops }: NodeStorage, truth: Truth): void {
   const compact = log.compact.bind(log);
   log.compact = (meta) => {
     settle();
-    truth.purged(id, meta.index, ops.durable.index, ops.applied.index);
-    truth.moving(id, (shadow) => shadow.compact(meta));
+    oracle.purged(id, meta.index, ops.durable.index, ops.applied.index);
+    oracle.moving(id, (shadow) => shadow.compact(meta));
     compact(meta);
-    truth.moved(id, (shadow) => shadow.compact(meta));
+    oracle.moved(id, (shadow) => shadow.compact(meta));
   };
   const reset = log.reset.bind(log);
   log.reset = (meta) => {
-    truth.counts.snapshots++;
+    oracle.counts.snapshots++;
     settle();
-    truth.moving(id, (shadow) => shadow.reset(meta));
+    oracle.moving(id, (shadow) => shadow.reset(meta));
     reset(meta);
-    truth.moved(id, (shadow) => shadow.reset(meta));
+    oracle.moved(id, (shadow) => shadow.reset(meta));
   };
 }
 
@@ -199,7 +199,7 @@ function watchState(
   storage: NodeStorage,
   world: World,
 ): void {
-  const { truth } = world;
+  const { oracle } = world;
   const { ops } = storage;
   const setApplied = ops.setApplied.bind(ops);
   const counted = watchMemory(ops.work.memory);
@@ -207,13 +207,15 @@ function watchState(
   ops.setApplied = (state) => {
     setApplied(state);
     const bytes = counted();
-    if ((truth.countedBytes[state.index] ??= bytes) !== bytes) {
-      const detail = `entry ${state.index}: ${bytes} bytes, not ${truth.countedBytes[state.index]}`;
-      truth.violate("nodes count the same memory", `${node.name}, ${detail}`);
+    if ((oracle.countedBytes[state.index] ??= bytes) !== bytes) {
+      const detail = `entry ${state.index}: ${bytes} bytes, not ${
+        oracle.countedBytes[state.index]
+      }`;
+      oracle.violate("nodes count the same memory", `${node.name}, ${detail}`);
     }
-    truth.applied(id, state.index, state.digest);
-    truth.metadata.applied(id, state.index, storage);
-    truth.free.applied(id, state.index, storage);
+    oracle.applied(id, state.index, state.digest);
+    oracle.metadata.applied(id, state.index, storage);
+    oracle.free.applied(id, state.index, storage);
     const [entry] = storage.metadata.changes.read(state.index - 1);
     if (entry?.index === state.index) world.changed(node, entry.index, entry.changes);
     const sessions = [...world.unanswered].filter((each) => each.node === node);
@@ -222,11 +224,14 @@ function watchState(
     newest = Math.max(newest, state.index);
     const waiting = unserved(storage) ?? (isNew ? unread(storage, sessions) : undefined);
     if (waiting !== undefined) {
-      truth.violate("who can be served does not wait", `node ${id} at ${state.index}: ${waiting}`);
+      oracle.violate(
+        "a command that can be served is not blocked",
+        `node ${id} at ${state.index}: ${waiting}`,
+      );
     }
-    const key = wrongChange(truth.reference, storage);
+    const key = wrongChange(oracle.reference, storage);
     if (key === undefined) return;
     const what = `node ${id}: ${key} is not as entry ${state.index} leaves it`;
-    truth.violate("a key is as the log says", what);
+    oracle.violate("a key is as the log says", what);
   };
 }

@@ -1,12 +1,12 @@
-import { memberIds } from "../../../src/raft/membership.ts";
-import type { Entry, NodeId, Ready } from "../../../src/raft/types.ts";
-import { decodeBatch, decodeSegment, type Segment } from "../../../src/server/entries/batch.ts";
-import { RAISE_NAME } from "../../../src/server/cluster/state_versions.ts";
-import type { Server } from "../../../src/server/server.ts";
-import { SEGMENTS_PER_ENTRY_MAX } from "../../../src/server/writes/writes.ts";
+import { memberIds } from "../../raft/membership.ts";
+import type { Entry, NodeId, Ready } from "../../raft/types.ts";
+import { decodeBatch, decodeSegment, type Segment } from "../../server/entries/batch.ts";
+import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
+import type { Server } from "../../server/server.ts";
+import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
 
 /** What the invariants about a leader's proposals are checked against. */
-export interface ProposalClaimsOptions {
+export interface ProposalInvariantsOptions {
   readonly id: NodeId;
   readonly server: Server;
   /** The node's clock, and the log's time as far as this node has applied it. */
@@ -26,8 +26,8 @@ const TERMS = 2 ** 22;
  * its term. It must have all that follow a node's earlier commands, as these would otherwise wait
  * forever. The proposer learns the outcome: the entry is applied, or never will be.
  */
-export class ProposalClaims {
-  readonly #options: ProposalClaimsOptions;
+export class ProposalInvariants {
+  readonly #options: ProposalInvariantsOptions;
   /** Segments received for the leader of `#term`. */
   #received = new Set<string>();
   /** By node: the segment that must be in the next entry with other nodes' commands. */
@@ -37,7 +37,7 @@ export class ProposalClaims {
   readonly #open = new Set<number>();
 
   /** Observes what comes from other nodes, and what goes into the log. */
-  constructor(options: ProposalClaimsOptions) {
+  constructor(options: ProposalInvariantsOptions) {
     this.#options = options;
     const { server } = options;
     const { raft } = server.driver;
@@ -76,8 +76,10 @@ export class ProposalClaims {
     for (const key of this.#open) {
       if (key >= (end + 1) * TERMS) continue;
       this.#open.delete(key);
-      const what = `node ${this.#options.id} is not told of its entry ${Math.floor(key / TERMS)}`;
-      this.#options.violate("who proposes is told of the outcome", what);
+      const what = `node ${this.#options.id} does not learn the outcome of its entry ${
+        Math.floor(key / TERMS)
+      }`;
+      this.#options.violate("a proposer learns the outcome", what);
     }
   }
 
@@ -106,7 +108,10 @@ export class ProposalClaims {
     const { server, knownBy, violate } = this.#options;
     for (const id of memberIds(server.driver.raft.status().configuration)) {
       if (knownBy(id) >= version) continue;
-      violate("the log is raised to what all know", `node ${id} does not know ${version}`);
+      violate(
+        "the version is raised only if all members support it",
+        `node ${id} does not know ${version}`,
+      );
     }
   }
 
@@ -125,7 +130,7 @@ export class ProposalClaims {
       if (segment.node === id || segment.node === 0 || this.#received.has(nameOf(segment))) {
         continue;
       }
-      const what = `node ${id} takes ${nameOf(segment)}, which nobody sent it in ${this.#term}`;
+      const what = `node ${id} takes ${nameOf(segment)}, which it did not receive in ${this.#term}`;
       violate("commands are for the leader of the term", what);
     }
     // Entries without commands, or with the leader's own, are proposed separately.
@@ -136,7 +141,7 @@ export class ProposalClaims {
     // Segments without space in an entry come with the next one.
     if (segments.length >= SEGMENTS_PER_ENTRY_MAX) return;
     for (const due of this.#due.values()) {
-      violate("a leader takes what follows", `node ${id} leaves out ${nameOf(due)}`);
+      violate("a leader appends a node's next commands", `node ${id} leaves out ${nameOf(due)}`);
     }
     this.#due = new Map();
   }

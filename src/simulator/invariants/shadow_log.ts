@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
-import type { Entry, HardState, SnapshotMeta } from "../../../src/raft/types.ts";
-import { configurationText } from "../claims/claims.ts";
+import type { Entry, HardState, SnapshotMeta } from "../../raft/types.ts";
+import { configurationText } from "../invariants/raft_invariants.ts";
 
 /** What a node's disk must hold, as its log store has confirmed it. */
 export class ShadowLog {

@@ -2,7 +2,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 
 /** Decides which nodes a cluster can lose or remove. */
-export class Spares {
+export class ExpendableNodes {
   readonly #world: World;
   /** The minimum number of voters that must remain. */
   readonly #votersMin: number;
@@ -14,7 +14,7 @@ export class Spares {
 
   /** The voters; undefined while they change. */
   voters(): readonly number[] | undefined {
-    const configuration = this.#world.truth.configuration;
+    const configuration = this.#world.oracle.configuration;
     if (configuration === undefined || configuration.votersOutgoing.length > 0) return undefined;
     const isSettled = this.#world.nodes.every((node) => {
       if (!configuration.voters.includes(node.ids[node.ids.length - 1])) return true;
@@ -37,7 +37,7 @@ export class Spares {
   }
 
   /** Whether the cluster can lose this node forever while it is still a member. */
-  isSpare(node: SimNode): boolean {
+  isExpendable(node: SimNode): boolean {
     const others = this.#othersOf(node);
     return others !== undefined && others.length >= 2 &&
       others.length > this.voters()!.length / 2;

@@ -4,13 +4,9 @@ import {
   DELIVERIES,
   GROUPS,
   PENDING,
-} from "../../src/storage/streams/layout.ts";
+} from "../storage/streams/layout.ts";
 import { type StoredEntry, storedTrees } from "./stored_trees.ts";
-import {
-  type SqlDatabase,
-  SqliteError,
-  type SqlStatement,
-} from "../../src/storage/sqlite/types.ts";
+import { type SqlDatabase, SqliteError, type SqlStatement } from "../storage/sqlite/types.ts";
 
 /** Errors that a state.db may have, and a query for each that finds its rows. */
 const WRONG: readonly (readonly [what: string, query: string])[] = [
@@ -24,12 +20,12 @@ const WRONG: readonly (readonly [what: string, query: string])[] = [
     "SELECT slot AS found FROM purge WHERE slot IN (SELECT slot FROM database)",
   ],
   [
-    "another number of keys is there in database",
+    "the key count is wrong in database",
     "SELECT db AS found FROM database AS d WHERE (keys, expiring, due) <> (SELECT " +
     "count(*), count(expire_at_ms), count(due_at_ms) FROM keys AS k WHERE k.slot = d.slot)",
   ],
   [
-    "changes are kept that count as gone: that of",
+    "trimmed changes are still stored, at index",
     "SELECT log_index AS found FROM changes WHERE log_index <= " +
     "(SELECT log_index FROM changes_trimmed)",
   ],

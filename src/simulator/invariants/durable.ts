@@ -1,7 +1,7 @@
-import type { NodeId, RaftCore, Ready } from "../../../src/raft/types.ts";
+import type { NodeId, RaftCore, Ready } from "../../raft/types.ts";
 
 /** What the invariants about durability are checked against. */
-export interface DurableClaimsOptions {
+export interface DurableInvariantsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
   /** The term of an entry on this node's disk. */
@@ -13,14 +13,14 @@ export interface DurableClaimsOptions {
  * An entry counts as durable when its own write ends, not when the write of an earlier entry at its
  * index does: a truncation invalidates writes in progress.
  */
-export class DurableClaims {
-  readonly #options: DurableClaimsOptions;
+export class DurableInvariants {
+  readonly #options: DurableInvariantsOptions;
   /** The terms of the entries handed out to be written, as the log has them now. */
   readonly #terms = new Map<number, number>();
   #lastIndex = 0;
 
   /** Observes what comes out of the core. */
-  constructor(options: DurableClaimsOptions) {
+  constructor(options: DurableInvariantsOptions) {
     this.#options = options;
     const { raft } = options;
     const ready = raft.ready.bind(raft);

@@ -1,11 +1,11 @@
-import type { Prng } from "../../src/base/prng.ts";
-import type { Session } from "../../src/server/clients/session.ts";
+import type { Prng } from "../base/prng.ts";
+import type { Session } from "../server/clients/session.ts";
 import { SimClient } from "./clients/client.ts";
 import type { SimNode } from "./nodes/node.ts";
-import type { HuntedKind, Workload } from "./clients/workload.ts";
+import type { ProbeKind, Workload } from "./clients/workload.ts";
 import type { World } from "./world.ts";
 
-export interface HuntsOptions {
+export interface ScenariosOptions {
   readonly world: World;
   readonly workload: Workload;
   readonly random: Prng;
@@ -39,11 +39,11 @@ const WAYS = [
 ] as const;
 
 /** Targeted fault scenarios, with clients that probe where a bug would show. */
-export class Hunts {
-  readonly #options: HuntsOptions;
-  #isReigning = false;
+export class Scenarios {
+  readonly #options: ScenariosOptions;
+  #isChangingLeaders = false;
 
-  constructor(options: HuntsOptions) {
+  constructor(options: ScenariosOptions) {
     this.#options = options;
   }
 
@@ -56,7 +56,7 @@ export class Hunts {
     const leader = this.#leader();
     if (leader === undefined || world.nodes.length < 3) return false;
     const way = WAYS[random.below(WAYS.length)];
-    world.note(`hunt: ${leader.name} leads, then ${way}`);
+    world.note(`scenario: ${leader.name} leads, then ${way}`);
     const hasRival = way === "usurped" || way === "forgotten";
     const isLong = hasRival ||
       ["late answers", "hands over late", "stopped", "suspended"].includes(way);
@@ -71,7 +71,7 @@ export class Hunts {
     for (let atMs = 0; atMs < forMs; atMs += everyMs) {
       this.#options.later(atMs, () => this.#send(leader, "read", level));
       if (atMs < quietMs) continue;
-      this.#options.later(atMs + random.next() * everyMs, () => this.#writeBeside(leader));
+      this.#options.later(atMs + random.next() * everyMs, () => this.#writeElsewhere(leader));
     }
     return true;
   }
@@ -82,8 +82,8 @@ export class Hunts {
    */
   shortTerms(): boolean {
     const { world, random } = this.#options;
-    if (this.#isReigning || world.nodes.length < 3) return false;
-    this.#isReigning = true;
+    if (this.#isChangingLeaders || world.nodes.length < 3) return false;
+    this.#isChangingLeaders = true;
     let left = 3 + random.below(8);
     let last = 0;
     const look = () => {
@@ -92,9 +92,9 @@ export class Hunts {
       if (leader !== undefined && term !== last) {
         last = term;
         left--;
-        this.#options.later(random.next() ** 2 * 40, () => this.#endReign(leader));
+        this.#options.later(random.next() ** 2 * 40, () => this.#deposeLeader(leader));
       }
-      if (left === 0) this.#isReigning = false;
+      if (left === 0) this.#isChangingLeaders = false;
       else this.#options.later(5, look);
     };
     look();
@@ -115,7 +115,7 @@ export class Hunts {
 
   #cutOff(leader: SimNode): void {
     const { world, random, later, electionTimeoutMs } = this.#options;
-    world.note(`hunt: ${leader.name} is to be cut off`);
+    world.note(`scenario: ${leader.name} is to be cut off`);
     for (const { name } of world.nodes) {
       if (name !== leader.name) world.network.slow(leader.name, name, 4 * electionTimeoutMs);
     }
@@ -124,7 +124,7 @@ export class Hunts {
       later(random.next() * 60, () => this.#send(leader, "write", "linearizable"));
     }
     for (let atMs = electionTimeoutMs; atMs < 4 * electionTimeoutMs; atMs += 40) {
-      later(atMs, () => this.#writeBeside(leader));
+      later(atMs, () => this.#writeElsewhere(leader));
     }
     later(5 * electionTimeoutMs, () => {
       leader.machine.rules.stallMs = 0;
@@ -142,7 +142,7 @@ export class Hunts {
     const leader = this.#leader();
     if (leader === undefined) return false;
     const away = random.next() < 0.4 ? leader : world.nodes[random.below(world.nodes.length)];
-    world.note(`hunt: ${away.name} is left behind`);
+    world.note(`scenario: ${away.name} is left behind`);
     const cut = () => {
       for (const other of world.nodes) this.#cut(away, other);
     };
@@ -167,8 +167,8 @@ export class Hunts {
     if (other !== away) {
       const send = SimClient.stream(world, workload, other, "linearizable");
       this.#options.later(100, () => {
-        send(workload.hunted("write", "linearizable"));
-        send(workload.hunted("replicas", "linearizable"));
+        send(workload.probe("write", "linearizable"));
+        send(workload.probe("replicas", "linearizable"));
       });
     }
     const electionMs = away === leader ? this.#options.electionTimeoutMs * 3 : 0;
@@ -177,7 +177,7 @@ export class Hunts {
     if (away === leader) world.quietUntilMs = world.scheduler.nowMs + forMs + 100;
     const writes = away === leader ? random.below(3) : 4;
     for (let i = 0; i < writes; i++) {
-      this.#options.later(forMs * (i + 1) / 5, () => this.#writeBeside(away));
+      this.#options.later(forMs * (i + 1) / 5, () => this.#writeElsewhere(away));
     }
     this.#options.later(forMs, () => {
       for (const node of world.nodes) if (node !== away) this.#options.snapshot(node);
@@ -274,8 +274,8 @@ export class Hunts {
     });
     const everyMs = 0.5 + random.next() * 4;
     for (let atMs = 0; atMs < electionTimeoutMs; atMs += everyMs) {
-      later(atMs, () => send(workload.hunted("read", level)));
-      if (random.next() < 0.2) later(atMs, () => this.#writeBeside(next));
+      later(atMs, () => send(workload.probe("read", level)));
+      if (random.next() < 0.2) later(atMs, () => this.#writeElsewhere(next));
     }
     return true;
   }
@@ -291,7 +291,7 @@ export class Hunts {
       ...learner === undefined ? [] : [learner],
     ];
     for (const { name } of lagging) {
-      world.note(`hunt: ${name} lags`);
+      world.note(`scenario: ${name} lags`);
       for (const other of nodes) if (other.name !== name) network.cut(other.name, name);
     }
     for (const node of nodes) {
@@ -299,8 +299,8 @@ export class Hunts {
       for (let left = 3; left > 0; left--) {
         const send = SimClient.stream(world, workload, node, "linearizable");
         later(random.next() * 200, () => {
-          send(workload.hunted("write", "linearizable"));
-          send(workload.hunted("replicas", "linearizable"));
+          send(workload.probe("write", "linearizable"));
+          send(workload.probe("replicas", "linearizable"));
         });
       }
     }
@@ -316,8 +316,8 @@ export class Hunts {
     for (let left = 2 + random.below(2); left > 0; left--) {
       const send = SimClient.stream(world, workload, node, level, true);
       for (let atMs = 0; atMs < 500; atMs += 5 + random.next() * 50) {
-        later(atMs, () => send(workload.hunted("read", level)));
-        if (random.next() < 0.5) later(atMs, () => this.#writeBeside(node));
+        later(atMs, () => send(workload.probe("read", level)));
+        if (random.next() < 0.5) later(atMs, () => this.#writeElsewhere(node));
       }
     }
     return true;
@@ -327,8 +327,8 @@ export class Hunts {
   amidChange(leader: SimNode): void {
     const { world, random, later } = this.#options;
     if (world.nodes.length < 3) return;
-    world.note(`hunt: ${leader.name} changes the members`);
-    later(random.next() * 15, () => this.#endReign(leader));
+    world.note(`scenario: ${leader.name} changes the members`);
+    later(random.next() * 15, () => this.#deposeLeader(leader));
     // These nodes count by a configuration that may not be in effect yet.
     for (const node of world.nodes) {
       if (node !== leader) later(random.next() * 60, () => this.#send(node, "replicas", "stale"));
@@ -338,7 +338,7 @@ export class Hunts {
   /** Nothing that the leader accepts from now on is committed. */
   unheard(leader: SimNode): void {
     const { world, random, later, electionTimeoutMs } = this.#options;
-    world.note(`hunt: ${leader.name} is unheard`);
+    world.note(`scenario: ${leader.name} is unheard`);
     for (const other of world.nodes) this.#cut(leader, other);
     const forMs = electionTimeoutMs * (2 + random.next() * 3);
     later(forMs, () => world.network.heal());
@@ -373,7 +373,7 @@ export class Hunts {
         configuration.addresses[each] === node.address && !node.ids.includes(each)
       );
       if (id === undefined) return left-- > 0 ? later(2, look) : undefined;
-      world.note(`hunt: ${node.name} does not hear that it has joined`);
+      world.note(`scenario: ${node.name} does not hear that it has joined`);
       for (const other of world.nodes) this.#cut(node, other);
       if (isRemoved) later(random.next() * 100, () => remove(id));
       later(random.next() * 3 * electionTimeoutMs, () => world.network.heal());
@@ -478,7 +478,7 @@ export class Hunts {
     }
   }
 
-  #endReign(leader: SimNode): void {
+  #deposeLeader(leader: SimNode): void {
     const { world, random, later } = this.#options;
     if (!leader.isUp) return;
     const chance = random.next();
@@ -493,17 +493,17 @@ export class Hunts {
       later(random.next() * 600, () => world.network.heal());
     }
     this.#send(leader, "write", "linearizable");
-    this.#writeBeside(leader);
+    this.#writeElsewhere(leader);
   }
 
-  #writeBeside(leader: SimNode): void {
+  #writeElsewhere(leader: SimNode): void {
     const { nodes } = this.#options.world;
     const node = nodes[this.#options.random.below(nodes.length)];
     if (node !== leader) this.#send(node, "write", "linearizable");
   }
 
-  #send(node: SimNode, kind: HuntedKind, level: Session["consistency"]): void {
+  #send(node: SimNode, kind: ProbeKind, level: Session["consistency"]): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.hunted(kind, level, true));
+    SimClient.once(world, workload, node, workload.probe(kind, level, true));
   }
 }

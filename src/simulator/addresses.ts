@@ -7,8 +7,8 @@ export function othersOf(world: World, node: SimNode): string[] {
 }
 
 /** Whether the cluster has a machine's address. Only then is it replaced when its disk is lost. */
-export function isPlaced(world: World, { ids, address, isRetired }: SimNode): boolean {
-  return !isRetired && world.truth.configuration?.addresses[ids[ids.length - 1]] === address;
+export function isAddressKnown(world: World, { ids, address, isRetired }: SimNode): boolean {
+  return !isRetired && world.oracle.configuration?.addresses[ids[ids.length - 1]] === address;
 }
 
 /** Restarts machines at other addresses. Each start gets the latest ones. */
@@ -18,7 +18,7 @@ export function move(
   crash: (node: SimNode) => void,
 ): boolean {
   // A node that has yet to find the cluster knows only the old addresses.
-  if (!world.nodes.every((node) => isPlaced(world, node))) return false;
+  if (!world.nodes.every((node) => isAddressKnown(world, node))) return false;
   // A damaged disk is wiped before the cluster learns the new address, so its id would stay.
   if (movers.some((node) => node.isDamaged)) return false;
   for (const node of [...movers]) {
