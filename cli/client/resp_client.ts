@@ -32,7 +32,7 @@ export class RespClient {
   /** The received text that was not a valid reply. It ends the connection. */
   malformed: string | undefined;
   #failure: ConnectionError | undefined;
-  #hasReceived = false;
+  #hasReplied = false;
   readonly #closed = Promise.withResolvers<void>();
 
   private constructor(socket: Socket, isPlainTcp: boolean) {
@@ -41,7 +41,7 @@ export class RespClient {
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     // TLS and peer ports close the connection at the first plain request, without a reply.
     const lost = (message: string) =>
-      this.#fail(isPlainTcp && !this.#hasReceived ? `${message}. ${CLOSED_REMEDY}` : message);
+      this.#fail(isPlainTcp && !this.#hasReplied ? `${message}. ${CLOSED_REMEDY}` : message);
     socket.on("error", (error) => lost(`Connection lost: ${error.message}`));
     socket.on("close", () => lost("Server closed the connection"));
   }
@@ -137,19 +137,18 @@ export class RespClient {
   }
 
   #receive(chunk: Buffer): void {
-    const isFirst = !this.#hasReceived;
-    this.#hasReceived = true;
     let replies: Reply[];
     try {
       replies = this.#decoder.decode(chunk.toString("latin1"));
     } catch (error) {
       this.#socket.destroy();
       this.malformed = error instanceof Error ? error.message : String(error);
-      const isHttp = isFirst && chunk.toString("latin1", 0, 5) === "HTTP/";
+      const isHttp = !this.#hasReplied && chunk.toString("latin1", 0, 5) === "HTTP/";
       this.#fail(isHttp ? `${this.malformed}. ${HTTP_REMEDY}` : this.malformed);
       return;
     }
     for (const reply of replies) {
+      this.#hasReplied = true;
       const waiting = reply instanceof PushReply ? undefined : this.#waiting.shift();
       if (waiting === undefined) this.onMessage(reply);
       else waiting.resolve(reply);

@@ -212,7 +212,7 @@ export class Acceptance {
   ): Promise<boolean> {
     const { world, workload, random, stuck } = this.#options;
     for (let left = 1 + random.below(4); left > 0; left--) {
-      SimClient.once(world, workload, leader, workload.probe("write", "linearizable"));
+      SimClient.once(world, workload, leader, workload.targeted("write", "linearizable"));
     }
     const id = others[random.below(others.length)];
     const { answer } = await this.#ask({ kind: "transfer", id }, leader);
@@ -285,7 +285,7 @@ export class Acceptance {
 
   #read(node: SimNode, done: (text: string) => void): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.probe("read", "linearizable"), done);
+    SimClient.once(world, workload, node, workload.targeted("read", "linearizable"), done);
   }
 
   /**

@@ -41,7 +41,7 @@ export async function fillDisks(
     SimClient.probe(world, workload, leader() ?? node, () => isWritten = true);
     // Without a majority that writes, the node is not behind.
     if (!await within(LIMIT_MS, () => isWritten)) return true;
-    const read = workload.probe("read", "linearizable");
+    const read = workload.targeted("read", "linearizable");
     SimClient.once(world, workload, node, read, () => isAnswered = true);
     if (await within(READ_MS, () => isAnswered)) return true;
     stuck("a node with a full disk answers or refuses reads at once", node.name);

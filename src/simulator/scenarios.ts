@@ -2,7 +2,7 @@ import type { Prng } from "../base/prng.ts";
 import type { Session } from "../server/clients/session.ts";
 import { SimClient } from "./clients/client.ts";
 import type { SimNode } from "./nodes/node.ts";
-import type { ProbeKind, Workload } from "./clients/workload.ts";
+import type { TargetedKind, Workload } from "./clients/workload.ts";
 import type { World } from "./world.ts";
 
 export interface ScenariosOptions {
@@ -167,8 +167,8 @@ export class Scenarios {
     if (other !== away) {
       const send = SimClient.stream(world, workload, other, "linearizable");
       this.#options.later(100, () => {
-        send(workload.probe("write", "linearizable"));
-        send(workload.probe("replicas", "linearizable"));
+        send(workload.targeted("write", "linearizable"));
+        send(workload.targeted("replicas", "linearizable"));
       });
     }
     const electionMs = away === leader ? this.#options.electionTimeoutMs * 3 : 0;
@@ -274,7 +274,7 @@ export class Scenarios {
     });
     const everyMs = 0.5 + random.next() * 4;
     for (let atMs = 0; atMs < electionTimeoutMs; atMs += everyMs) {
-      later(atMs, () => send(workload.probe("read", level)));
+      later(atMs, () => send(workload.targeted("read", level)));
       if (random.next() < 0.2) later(atMs, () => this.#writeElsewhere(next));
     }
     return true;
@@ -299,8 +299,8 @@ export class Scenarios {
       for (let left = 3; left > 0; left--) {
         const send = SimClient.stream(world, workload, node, "linearizable");
         later(random.next() * 200, () => {
-          send(workload.probe("write", "linearizable"));
-          send(workload.probe("replicas", "linearizable"));
+          send(workload.targeted("write", "linearizable"));
+          send(workload.targeted("replicas", "linearizable"));
         });
       }
     }
@@ -316,7 +316,7 @@ export class Scenarios {
     for (let left = 2 + random.below(2); left > 0; left--) {
       const send = SimClient.stream(world, workload, node, level, true);
       for (let atMs = 0; atMs < 500; atMs += 5 + random.next() * 50) {
-        later(atMs, () => send(workload.probe("read", level)));
+        later(atMs, () => send(workload.targeted("read", level)));
         if (random.next() < 0.5) later(atMs, () => this.#writeElsewhere(node));
       }
     }
@@ -502,8 +502,8 @@ export class Scenarios {
     if (node !== leader) this.#send(node, "write", "linearizable");
   }
 
-  #send(node: SimNode, kind: ProbeKind, level: Session["consistency"]): void {
+  #send(node: SimNode, kind: TargetedKind, level: Session["consistency"]): void {
     const { world, workload } = this.#options;
-    SimClient.once(world, workload, node, workload.probe(kind, level, true));
+    SimClient.once(world, workload, node, workload.targeted(kind, level, true));
   }
 }

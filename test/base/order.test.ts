@@ -33,7 +33,7 @@ test("texts come in the order of their bytes, and the same ones stay in theirs",
   }
 });
 
-test("only a part of the places is sorted", () => {
+test("only a part of the indexes is sorted", () => {
   const texts = ["d", "c", "b", "a"];
   const order = identityOrder(4);
   orderTexts({ texts, order, descending: false, step: () => {} }, 1, 3);
@@ -53,7 +53,7 @@ test("texts that end one after the other need no deep calls", () => {
   }
 });
 
-test("a long sort tells of its steps while it lasts", () => {
+test("a long sort reports its steps while it lasts", () => {
   const texts = Array.from({ length: 200_000 }, (_, at) => `element:${at}`);
   const told: number[] = [];
   const order = identityOrder(texts.length);

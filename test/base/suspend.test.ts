@@ -64,7 +64,7 @@ test.each([10, 1000])(
   },
 );
 
-test("a wall clock that is set is no suspension, also if the process is preempted", () => {
+test("a wall clock that is set is not a suspension, also if the process is preempted", () => {
   expect(addedMs()).toBe(0);
   for (const [byMs, preemptedMs] of [[HOUR_MS, 0], [-HOUR_MS, 0], [500, 500], [20, 0]]) {
     machine.preemptedMs = preemptedMs;

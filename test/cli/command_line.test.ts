@@ -46,7 +46,7 @@ describe("balsa", () => {
     expect(stderr).toMatch(/^balsa: --host 0\.0\.0\.0 .*--password.*--insecure.*\n$/);
   });
 
-  test("a port in use is told in one line, code 1", async () => {
+  test("a port in use is reported in one line, code 1", async () => {
     const directory = mkdtempSync(join(tmpdir(), "balsa-cli-"));
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));

@@ -180,7 +180,7 @@ test("what cannot be used is refused with its line", () => {
   expect(refusal("databases 99")).toThrow("there are 16 databases");
 });
 
-test("a redis.conf is told from JSON", () => {
+test("a redis.conf is distinguished from JSON", () => {
   for (const text of ['{"port": 1}', "# note\n{}", "", "[1]", '"port"', "// note\n{}"]) {
     expect(isDirectives(text)).toBe(false);
   }

@@ -171,7 +171,7 @@ describe("parseCommandLine", () => {
         expect(parse({ file }).settings).toMatchObject({ port: 7, password: "\u00fc" });
       });
     }
-    test("is refused in Latin-1, with the place", () => {
+    test("is refused in Latin-1, with the position", () => {
       expect(problem({ file: Buffer.from(text.slice(1), "latin1") })).toBe(
         "balsa.json: line 2, column 13: this is not in UTF-8: save the text as UTF-8",
       );
@@ -208,7 +208,7 @@ test("flagHelp names each flag and its default", () => {
   for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(100);
 });
 
-test("unknownVariables tells of misspelt names, and not of those that a service has", () => {
+test("unknownVariables reports misspelt names, but not those that a service has", () => {
   const told = (environment: Record<string, string>) =>
     unknownVariables(environment).map(({ name, meant }) => [name, meant]);
   const of = (name: string) => told({ [name]: "x" })[0]?.[1];

@@ -25,7 +25,7 @@ async function said(versions: Record<string, string>, file: string, typescript?:
   return lines.join("\n");
 }
 
-test("a Node.js that cannot read the source is told so in one line", async () => {
+test("a Node.js that cannot read the source is reported in one line", async () => {
   for (const node of ["18.20.8", "20.20.2", "22.12.0"]) {
     expect(await said({ node }, "/balsa/cli/main.ts")).toMatch(TOO_OLD);
   }

@@ -45,7 +45,7 @@ test("a node with a password answers as Redis does", async () => {
   }
 });
 
-test("HELLO tells and changes the connection", async () => {
+test("HELLO reports and changes the connection", async () => {
   const node = new FakeNode();
   const client = node.connect();
   const reply = await node.run(client, ["HELLO", "3", "SETNAME", "me"]);
@@ -160,7 +160,7 @@ function fieldNames(line: string): string[] {
   return line.trim().split(" ").map((field) => field.split("=")[0]);
 }
 
-test("CLIENT LIST and INFO tell what is known", async () => {
+test("CLIENT LIST and INFO report what is known", async () => {
   const node = new FakeNode();
   const [first, second] = [node.connect(), node.connect()];
   second.name = "two";

@@ -288,7 +288,7 @@ test("CONFIG", () =>
     config help
   `));
 
-test("CONFIG SET notify-keyspace-events is told in Redis's order", async () => {
+test("CONFIG SET notify-keyspace-events is shown in Redis's order", async () => {
   const real = await redis.connect();
   const node = new FakeNode();
   const client = node.connect();

@@ -8,7 +8,7 @@ import type { ErrorReply } from "../../src/resp/reply.ts";
 import { makeMetadata } from "../../src/server/metadata.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 
-test("how much a script may do is told by the version of the log", () => {
+test("how much a script may do depends on the version of the log", () => {
   const context = new DataContext(new ModelRedisOperations(), new Prng(1), makeMetadata());
   const argv = ["EVAL", "while true do end", "0"];
   const { run } = resolve(argv) as DataCommand;

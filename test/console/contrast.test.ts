@@ -39,7 +39,7 @@ const PAIRS: readonly (readonly [colours: string, grounds: string, least: number
 ];
 
 for (const selector of [":root", ':root[data-theme="dark"]']) {
-  test(`colours of ${selector} can be told apart`, () => {
+  test(`colours of ${selector} can be distinguished`, () => {
     const colours = coloursOf(selector);
     const weak = PAIRS.flatMap(([names, grounds, least]) =>
       names.split(" ").flatMap((name) =>

@@ -365,7 +365,7 @@ describeWith("chromium")("edits in the console", () => {
     expect(await owners()).toEqual(["1-1other"]);
   });
 
-  test("a user without scripts and transactions edits own keys, and is told the rest", async () => {
+  test("a user without scripts and transactions edits own keys, and gets errors for the rest", async () => {
     await run("ACL SETUSER app on >secret ~app:* %R~shared:* +@read +@write -rename -renamenx");
     const token = String(await run("ACL RESTTOKEN app secret"));
     await run("MSET app:1 old shared:1 old private:1 old");

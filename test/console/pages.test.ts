@@ -133,7 +133,7 @@ describeWith("chromium")("the console", () => {
     await server.stop();
   }, 90_000);
 
-  test("tells a node alone how others can join, by an address that they reach", async () => {
+  test("shows a single node how others can join, by an address that they reach", async () => {
     const own = await startBalsa({});
     const page = await open(own.httpPort, "/cluster");
     await page.getByText("started with balsa serve --host 0.0.0.0 --advertise ADDRESS").waitFor();
@@ -145,7 +145,7 @@ describeWith("chromium")("the console", () => {
     await reached.stop();
   }, 180_000);
 
-  test("asks for a token, and tells a reader what he may not do", async () => {
+  test("asks for a token, and shows a reader what is not allowed", async () => {
     const args = ["--token", "writer", "--readonly-token", "reader"];
     const server = await startBalsa({ args });
     const page = await open(server.httpPort, "/data/0");

@@ -68,7 +68,7 @@ test("OutputQueue writes texts and replies in order, in slices, and counts what 
   expect(longest).toBeLessThan(OUTPUT_CHUNK_BYTES * 1.1);
 });
 
-test("OutputQueue waits for a socket that must drain, and says when there is room", async () => {
+test("OutputQueue waits for a socket that must drain, and says when there is space", async () => {
   const socket = new SlowSocket(2);
   let rooms = 0;
   const queue = makeQueue(socket, undefined, () => rooms++);

@@ -49,7 +49,7 @@ async function recover(): Promise<string> {
   return clusterId;
 }
 
-test("Recovery tells what the node has, and changes nothing before it is told to", async () => {
+test("Recovery reports what the node has, and changes nothing before it is confirmed", async () => {
   await makeMember([entry(1), entry(2), entry(3)], 2);
   const recovery = await Recovery.open(directory, "auto");
   expect(recovery.facts).toEqual({
@@ -118,7 +118,7 @@ test("it then leads without anybody else, from the first tick, and hands out eve
   await storage.close();
 });
 
-test("a change of members that was under way ends here", async () => {
+test("a change of members that was in progress ends here", async () => {
   const joint = { ...THREE, votersOutgoing: [1, 2, 3], voters: [1, 2, 4] };
   await makeMember([entry(1), entry(2, { ...joint, addresses: { 2: "moved:2" } })], 1);
   await recover();
@@ -137,7 +137,7 @@ test("a second run, after one that was cut short, does it again", async () => {
   await storage.close();
 });
 
-test("what is no member's directory is refused, and none is made", async () => {
+test("a directory that is not a member's is refused, and none is made", async () => {
   const missing = join(directory, "missing");
   await expect(Recovery.open(missing, "auto")).rejects.toThrow("is no data directory of a node");
   expect(existsSync(missing)).toBe(false);

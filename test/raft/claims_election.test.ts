@@ -25,7 +25,7 @@ describe("terms", () => {
     });
   }
 
-  test("a request of a stale term is rejected, and told the term (5.1)", () => {
+  test("a request of a stale term is rejected, with the current term (5.1)", () => {
     const node = new InHand({ terms: [1, 2], term: 4 });
     node.append({ term: 3, prevIndex: 2, prevTerm: 2, entries: [entry(3, 3)] });
     node.vote({ term: 3, from: 3, lastIndex: 9, lastTerm: 3 });
@@ -252,7 +252,7 @@ describe("pre-vote (thesis, 9.6)", () => {
     expect(node.drain().messages).toMatchObject([{ granted: false, term: 3 }]);
   });
 
-  test("an answer to a pre-vote is no vote, nor the other way", () => {
+  test("an answer to a pre-vote is not a vote, nor the other way", () => {
     const node = new InHand({ preVote: true });
     node.wait(2000);
     node.step({ type: "vote_response", from: 2, term: 1, preVote: true, granted: true });

@@ -267,7 +267,7 @@ describe("read index (6.4)", () => {
     expect(node.drain().readIds).toEqual([]);
   });
 
-  test("rounds under way are limited, and the next one takes all that waited", () => {
+  test("rounds in progress are limited, and the next one takes all that waited", () => {
     const node = leader();
     const rounds: number[] = [];
     for (let id = 1; id <= 20; id++) {
@@ -342,7 +342,7 @@ describe("lease (6.4.1)", () => {
     expect(node.status.leaseValid).toBe(true);
   });
 
-  test("ends when a transfer begins; for the whole term once the target was told to stand", () => {
+  test("ends when a transfer begins; for the whole term once the target was asked to campaign", () => {
     const node = leader({ checkQuorum: true });
     node.waitHeard(200, 2);
     expect(node.status.leaseValid).toBe(true);

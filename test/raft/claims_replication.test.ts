@@ -11,7 +11,7 @@ function terms(node: InHand): number[] {
 }
 
 describe("a follower's log", () => {
-  test("refuses entries behind an entry it does not have (5.3, consistency check)", () => {
+  test("refuses entries after an entry it does not have (5.3, consistency check)", () => {
     const node = new InHand({ terms: [1, 2] });
     node.append({ term: 3, prevIndex: 3, prevTerm: 3, entries: [entry(4, 3)] });
     node.append({ term: 3, prevIndex: 2, prevTerm: 3, entries: [entry(3, 3)] });
@@ -20,7 +20,7 @@ describe("a follower's log", () => {
     expect(terms(node)).toEqual([1, 2]);
   });
 
-  test("tells in a refusal where the logs may meet, a term at a time (5.3)", () => {
+  test("reports in a refusal where the logs may meet, a term at a time (5.3)", () => {
     const node = new InHand({ terms: [1, 1, 4, 4, 4, 4] });
     node.append({ term: 9, prevIndex: 6, prevTerm: 3 });
     node.append({ term: 9, prevIndex: 20, prevTerm: 8 });
@@ -79,7 +79,7 @@ describe("a follower's log", () => {
     expect(node.raft.ready()!.committed.map(({ index }) => index)).toEqual([1]);
   });
 
-  test("answers a heartbeat at once, but for the first of a term, which tells the term", () => {
+  test("answers a heartbeat at once, but for the first of a term, which reports the term", () => {
     const node = new InHand();
     const heartbeat = { type: "heartbeat", from: 2, term: 1, commit: 0, round: 3 } as const;
     node.step(heartbeat);
@@ -122,7 +122,7 @@ describe("a follower's log", () => {
     expect(node.status.lastIndex).toBe(1);
   });
 
-  test("tells which entries of its own never take effect, when others are committed there", () => {
+  test("reports which entries of its own never take effect, when others are committed there", () => {
     const node = new InHand();
     node.lead();
     node.raft.propose(DATA, "mine");
@@ -168,7 +168,7 @@ describe("a leader", () => {
     expect(node.status.commit).toBe(0);
   });
 
-  test("commits an entry when a majority has it, and tells in what follows (5.3)", () => {
+  test("commits an entry when a majority has it, and announces it in later messages (5.3)", () => {
     const node = new InHand({ voters: [1, 2, 3, 4, 5] });
     node.lead();
     for (const from of [2, 3]) node.matches(from, 1);
@@ -183,7 +183,7 @@ describe("a leader", () => {
     expect(appends.filter(({ to }) => to === 2)).toMatchObject([{ entries: [], commit: 2 }]);
   });
 
-  test("tells a commit with the next append, or a heartbeat, when it is asked to", () => {
+  test("reports a commit with the next append, or a heartbeat, when it is asked to", () => {
     const node = new InHand();
     node.lead();
     for (const from of [2, 3]) node.matches(from, 1);
@@ -304,7 +304,7 @@ describe("a leader", () => {
 });
 
 describe("bounds", () => {
-  test("appends under way to one peer are limited in number and size", () => {
+  test("appends in progress to one peer are limited in number and size", () => {
     const node = new InHand({ inflightMax: 2, appendBytesMax: 10 });
     node.lead();
     node.matches(2, 1);

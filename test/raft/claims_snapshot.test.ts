@@ -70,7 +70,7 @@ describe("snapshots (7)", () => {
     expect(node.status).toMatchObject({ commit: 0, lastIndex: 0 });
   });
 
-  test("writes under way are not credited to the log that a snapshot brought", () => {
+  test("writes in progress are not credited to the log that a snapshot brought", () => {
     const node = new InHand();
     const entries = Array.from({ length: 8 }, (_, at) => entry(at + 1, 1));
     node.append({ entries });

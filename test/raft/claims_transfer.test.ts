@@ -94,7 +94,7 @@ describe("transfer of leadership (3.10)", () => {
     expect(node.status.transferTarget).toBe(0);
   });
 
-  test("adds no entry that the target would lack: joint consensus is left behind it", () => {
+  test("adds no entry that the target would lack: joint consensus is left after it", () => {
     const node = leader({ learners: [4] });
     node.raft.changeMembership({ kind: "promote", id: 4 });
     node.drain();

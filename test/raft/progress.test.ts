@@ -19,7 +19,7 @@ describe("Progress", () => {
     expect(progress.next).toBe(11);
   });
 
-  test("a full window has room for one more append a tick, and for no more bytes", () => {
+  test("a full window has space for one more append a tick, and for no more bytes", () => {
     const progress = replicating(10);
     for (let index = 11; index < 13; index++) progress.sent(index, 70);
     progress.widen();
@@ -72,7 +72,7 @@ describe("Progress", () => {
     expect(progress).toMatchObject({ state: "probe", next: 11, inflight: 0 });
   });
 
-  test("a refusal in probe counts for the append under way only, and takes the hint", () => {
+  test("a refusal in probe counts for the append in progress only, and takes the hint", () => {
     const progress = new Progress(2, 21, 0, windowOf(2));
     progress.sent(20);
     expect(progress.refused(15, 3)).toBe(false);

@@ -39,7 +39,7 @@ const REPLIES: readonly Reply[] = [
   new PushReply(["message", "c", "m"]),
 ];
 
-test("unpackReply gives back what packReply was given, of every kind", () => {
+test("unpackReply returns what packReply was given, of every kind", () => {
   for (const reply of [...REPLIES, REPLIES]) {
     expect(unpackReply(packReply(reply))).toStrictEqual(reply);
   }

@@ -40,7 +40,7 @@ describe("LuaEngine", () => {
     }
   }, 180_000);
 
-  test("keeps nothing of a run, and tells failures apart", async () => {
+  test("keeps nothing of a run, and distinguishes failures", async () => {
     const outcomes = await onBun;
     expect(outcomes.find(({ text }) => text === "return rawget(_G, 'leak')")?.bytes).toBe("_");
     expect(kindOf(outcomes, "leak = 1")).toBe("failed");

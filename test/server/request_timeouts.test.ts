@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { RequestTimeouts } from "../../src/server/request_timeouts.ts";
 
-test("behind a pause of the loop requests have as much time more", () => {
+test("after a pause of the loop requests have as much time more", () => {
   const timeouts = new RequestTimeouts(20_000);
   expect([0, 10, 20].map((at) => timeouts.overdueMs(at) === at)).toEqual([true, true, true]);
   const ends: number[] = [];

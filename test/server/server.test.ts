@@ -104,7 +104,7 @@ function run(): void {
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
 }
 
-test("who takes nothing of a long reply is cut off when others need the room", () => {
+test("a client that reads nothing of a long reply is cut off when others need the space", () => {
   const { unread } = server.answers;
   const reply = Array.from({ length: 1000 }, () => "v".repeat(1000));
   session.deliver(reply);
@@ -131,7 +131,7 @@ test("an HTTP pipeline that has read much in a turn goes on in the next", async 
   expect(unread.bytes).toBeLessThan(2_001_000);
 });
 
-test("commands behind a CLIENT UNPAUSE are answered behind it", () => {
+test("commands after a CLIENT UNPAUSE are answered after it", () => {
   session.receive(Buffer.from("CLIENT PAUSE 1000 WRITE\r\nCLIENT UNPAUSE\r\nPING\r\n"));
   run();
   expect(written).toBe("+OK\r\n+OK\r\n+PONG\r\n");
@@ -146,7 +146,7 @@ test("a command without a connection goes on when CLIENT PAUSE is over", async (
   expect(await Promise.race([replies, "still held"])).toMatchObject({ replies: [PONG] });
 });
 
-test("a CLIENT PAUSE does not end sooner for a shorter one behind it", () => {
+test("a CLIENT PAUSE does not end sooner for a shorter one after it", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 WRITE\r\nCLIENT PAUSE 1 WRITE\r\n"));
   session.receive(Buffer.from("SET k v\r\n"));
   run();
@@ -190,7 +190,7 @@ test("nothing is kept of what follows a protocol error that waits for its turn",
   expect(session.queryBufferBytes).toBeLessThan(1024 * 1024);
 });
 
-test("a connection goes on behind an EXEC that is refused", () => {
+test("a connection goes on after an EXEC that is refused", () => {
   session.receive(Buffer.from("MULTI\r\nSET k v\r\nPING\r\n"));
   run();
   server.beginStop();

@@ -158,7 +158,7 @@ describe("what is not a data directory is refused and left as it is", () => {
     expect(readdirSync(path)).toEqual(["format"]);
   });
 
-  test("a lock.db that is no database", () => {
+  test("a lock.db that is not a database", () => {
     openDataDirectory(driver, path).close();
     writeFileSync(join(path, "lock.db"), "garbage".repeat(1000));
     expect(refusal()).toContain("lock.db is not Balsa's");

@@ -8,7 +8,7 @@ import { replaceAside } from "../../src/storage/remove_aside.ts";
 
 const MIB = 1024 * 1024;
 
-test("a file takes the place of another one, of which only links are left", async () => {
+test("a file replaces another one, of which only links are left", async () => {
   const directory = mkdtempSync(join(tmpdir(), "balsa-replace-"));
   const [from, to] = ["new", "dump.rdb"].map((name) => join(directory, name));
   try {

@@ -50,7 +50,7 @@ test("appends get a quarter of it, state.db more, and who the node is the rest",
   expect([reserve.isSpent, sizeOf()]).toEqual([false, WHOLE_BYTES]);
 });
 
-test("without room for another part it stays as it is", () => {
+test("without space for another part it stays as it is", () => {
   const room = { writes: 3 };
   const reserve = new DiskReserve(diskWith(room), directory);
   while (reserve.restore());
@@ -69,7 +69,7 @@ test("a write that needs more than there is takes nothing", () => {
   expect(sizeOf()).toBe(WHOLE_BYTES * 47 / 64);
 });
 
-test("a database has room for a checkpoint if the free space holds what it grows by", () => {
+test("a database has space for a checkpoint if the free space holds what it grows by", () => {
   const path = join(directory, "some.db");
   writeFileSync(path, new Uint8Array(1000));
   const disk = { ...diskWith({ writes: Infinity }), freeBytes: () => 500 };

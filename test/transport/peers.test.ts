@@ -127,7 +127,7 @@ test("a restarted peer's connection stays where the other side still has the for
   expect(areConnected(again, two)).toBe(true);
 });
 
-test("the end of a connection to one that is a member no more is told of", async () => {
+test("the end of a connection to one that is a member no more is reported", async () => {
   const [one, two, three] = [await start(1), await start(2), await start(3)];
   one.meet(two, three);
   two.meet(one);
@@ -141,7 +141,7 @@ test("the end of a connection to one that is a member no more is told of", async
   expect(areConnected(one, three)).toBe(true);
 });
 
-test("nodes amid a change of the secret connect to those before and behind it", async () => {
+test("nodes amid a change of the secret connect to those before and after it", async () => {
   // The node with the higher id dials.
   for (const [before, behind] of [["old", "new,old"], ["new,old", "new"]]) {
     for (const [a, b] of [[before, behind], [behind, before]]) {
@@ -197,7 +197,7 @@ test("a second process of a node that is connected is refused", async () => {
   expect(areConnected(one, two)).toBe(true);
 });
 
-test("who is no member is refused, and comes back ever more slowly", async () => {
+test("a node that is not a member is refused, and comes back ever more slowly", async () => {
   const [one, two, removed] = [await start(1), await start(2), await start(3)];
   one.meet(two);
   removed.meet(one);
@@ -286,7 +286,7 @@ async function enter(to: TestNode, run: number): Promise<RawPeer> {
 }
 
 test(
-  "that a silent process is gone is told before the next one on its machine is there",
+  "that a silent process is gone is reported before the next one on its machine is there",
   async () => {
     const one = await start(1);
     one.peers.setMembers(new Map([[2, "127.0.0.1:1"]]));

@@ -50,7 +50,7 @@ test("nodes that can speak TLS do, and frames of any size go both ways", async (
   expect(two.heard.every((frame) => frame.text === text)).toBe(true);
 });
 
-test("with TLS optional, a node without it is met in clear, whoever dials", async () => {
+test("with TLS optional, a node without it is reached in plaintext, whichever side dials", async () => {
   for (const ids of [[1, 2], [2, 1]]) {
     const [one, two] = [await secure(ids[0], "optional", a), await start(ids[1])];
     introduce(one, two);
@@ -62,12 +62,15 @@ test("with TLS optional, a node without it is met in clear, whoever dials", asyn
 test("with TLS required, a node without it is refused, and both say why", async () => {
   const [one, two] = [await secure(1, "required", a), await start(2)];
   introduce(one, two);
-  await until(() => /refused.*only TLS/.test(one.log) && /refuses.*only TLS/.test(two.log), "it");
+  await until(
+    () => /refused.*only TLS/.test(one.log) && /refused this node.*only TLS/.test(two.log),
+    "it",
+  );
   await until(() => /speaks TLS, and this node does not/.test(two.log), "the other reason");
   expect(areConnected(one, two)).toBe(false);
 });
 
-test("a certificate of another authority is refused; optional TLS goes on in clear", async () => {
+test("a certificate of another authority is refused; optional TLS continues in plaintext", async () => {
   const [one, two] = [await secure(1, "required", a), await secure(2, "required", stranger)];
   introduce(one, two);
   await until(() => /no connection.*certificate/.test(one.log), "the reason");
@@ -76,7 +79,7 @@ test("a certificate of another authority is refused; optional TLS goes on in cle
   introduce(three, four);
   await until(() => areConnected(three, four), "a connection");
   expect(three.peers.isSecure(4)).toBe(false);
-  expect(three.log + four.log).toMatch(/no TLS with a node.*certificate/);
+  expect(three.log + four.log).toMatch(/TLS with a node failed.*certificate/);
 });
 
 test("nobody with a valid certificate can stand between two nodes without the secret", async () => {

@@ -54,7 +54,7 @@ export interface Operation {
 }
 
 /** `fill` writes to the database that `empty` empties. */
-export type ProbeKind = "read" | "write" | "replicas" | "fill" | "empty";
+export type TargetedKind = "read" | "write" | "replicas" | "fill" | "empty";
 
 /** An age by the clock of a node may be this many times as long. */
 const SLOWEST = 1 / (1 - DRIFT_MAX);
@@ -171,7 +171,7 @@ export class Workload {
    * Requests on few keys, so that a read of old data is noticed. With `mayPoll`, some take elements
    * from a queue, and must not miss any, or add them.
    */
-  probe(kind: ProbeKind, consistency: Session["consistency"], mayPoll = false): Operation {
+  targeted(kind: TargetedKind, consistency: Session["consistency"], mayPoll = false): Operation {
     const token = `t${this.#next++}`;
     const key = `r${this.#random.below(2)}`;
     const isPoll = mayPoll && this.#random.next() < 0.3;

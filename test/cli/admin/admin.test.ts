@@ -28,7 +28,7 @@ describe("commands that manage a cluster", () => {
     });
   });
 
-  test("errors of the cluster are told, code 1", async () => {
+  test("errors of the cluster are reported, code 1", async () => {
     const { code, stdout, stderr } = await run("remove", "1");
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
     expect(stderr).toMatch(/^ERR .+\n$/);
@@ -53,7 +53,7 @@ describe("commands that manage a cluster", () => {
     }
   });
 
-  test("a node that is no member is told, with those there are", async () => {
+  test("a node that is not a member is reported, with the list of members", async () => {
     const { code, stderr } = await run("transfer", "9");
     expect(code).toBe(1);
     expect(stderr).toMatch(/^ERR no member "9"; there are 1 \(127\.0\.0\.1:\d+\)\n$/);

@@ -5,7 +5,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 
 test(
-  "RAFT.CLUSTER JOIN: a node that was never written to begins anew in another cluster",
+  "RAFT.CLUSTER JOIN: a node that was never written to starts over in another cluster",
   () =>
     withDirectory(async (directory) => {
       const base = await freeBase();

@@ -148,7 +148,7 @@ test("what a blocked client was given is in no restored list", async () => {
   expect(await (await serve("unblocked")).call("LRANGE", "jobs", "0", "-1")).toEqual(["second"]);
 }, 60_000);
 
-test("a place that is named in part is refused in one line", async () => {
+test("a location that is named in part is refused in one line", async () => {
   for (const place of ["s3://", "s3:/bucket", "file://directory"]) {
     expect(await runBalsa(["backups", place])).toMatchObject({
       code: 2,

@@ -43,7 +43,7 @@ test("the file is trimmed when it has grown", () => {
   expect(readFileSync(path, "utf8").split("\n").length).toBe(1_001);
 });
 
-test("without a place to write to, lines are not kept and nothing fails", () => {
+test("without a writable location, lines are not kept and nothing fails", () => {
   appendHistory(join(directory, "missing", "history"), "GET a");
   expect(loadHistory(join(directory, "missing", "history"))).toEqual([]);
 });

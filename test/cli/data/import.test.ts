@@ -57,7 +57,7 @@ describe("balsa import", () => {
     expect(await cli("EXISTS", "old")).toBe("0");
   });
 
-  test("leaves keys that exist, unless told to replace them", async () => {
+  test("leaves keys that exist, unless asked to replace them", async () => {
     await cli("SET", "a", "mine");
     const file = fileOf([[0, "a"], [0, "b"]]);
     expect(await importFile(file)).toEqual({
@@ -106,7 +106,7 @@ describe("balsa import", () => {
     expect(await importFile(file, "--replace", "--skip-modules")).toMatchObject({ code: 0 });
   });
 
-  test("a database that the server lacks is told, and the others are imported", async () => {
+  test("a database that the server lacks is reported, and the others are imported", async () => {
     const { code, stdout, stderr } = await importFile(fileOf([[0, "a"], [99_999, "b"], [1, "c"]]));
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -125,7 +125,7 @@ describe("balsa import", () => {
     expect(await cli("KEYS", "*")).toBe("a");
   });
 
-  test("tells mistakes in one line", async () => {
+  test("reports mistakes in one line", async () => {
     const run = async (...args: string[]) => {
       const { code, stderr } = await runBalsa(args);
       return `${code} ${stderr}`;
@@ -170,7 +170,7 @@ describe("balsa import", () => {
     expect(await cli("-n", "3", "GET", "a")).toBe("value of a");
   });
 
-  test("what only some servers load is told; documents come back with their numbers", async () => {
+  test("what only some servers load is reported; documents come back with their numbers", async () => {
     await cli("HSET", "hash", "f", "v");
     await cli("HEXPIRE", "hash", "1000", "FIELDS", "1", "f");
     await cli("JSON.SET", "document", "$", '{"b":1.0,"a":[12345678901234567890]}');
@@ -200,7 +200,7 @@ describe("balsa import", () => {
   });
 });
 
-test("the line of progress has the share, and the time left once it can be told", () => {
+test("the line of progress has the share, and the time left once it can be estimated", () => {
   expect(progressLine(undefined, "5 keys", 9_000)).toBe("5 keys");
   expect(progressLine(0.5, "5 keys", 500)).toBe(" 50 %  5 keys");
   expect(progressLine(0.25, "5 keys", 30_000)).toBe(" 25 %  5 keys  1 min 30 s left");

@@ -72,7 +72,7 @@ test("each type comes into a new directory as it is in the file", async () => {
   }
 });
 
-test("a file that is packed in another way is told how, also in a pipe", async () => {
+test("a file that is packed in another way gets a remedy, also in a pipe", async () => {
   const tar = Buffer.alloc(1024);
   tar.write("dump.rdb");
   tar.write("ustar", 257);

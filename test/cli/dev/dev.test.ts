@@ -10,7 +10,7 @@ afterEach(killStarted);
 
 describe("balsa dev", () => {
   test(
-    "runs a cluster, tells who leads, stops it, and resumes it",
+    "runs a cluster, reports who leads, stops it, and resumes it",
     () =>
       withDirectory(async (directory) => {
         const first = await startDev(directory);

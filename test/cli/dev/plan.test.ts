@@ -117,7 +117,7 @@ describe("planDev", () => {
   }
 
   for (const name of ["file", "file/below"]) {
-    test(`a directory that cannot be made is told: ${name}`, () => {
+    test(`a directory that cannot be made is reported: ${name}`, () => {
       const path = join(directory, "file");
       writeFileSync(path, "mine");
       expect(() => plan("--data", join(directory, name))).toThrow(/^--data: cannot use .*file/);
@@ -125,7 +125,7 @@ describe("planDev", () => {
     });
   }
 
-  test("a record that cannot be read is told, and left alone", () => {
+  test("a record that cannot be read is reported, and left alone", () => {
     const path = join(directory, "dev.json");
     for (const content of ["", "{}", '{"clusterSecret":"s","founders":3,"peerPorts":[0]}']) {
       writeFileSync(path, content);

@@ -22,7 +22,7 @@ test("startBalsa runs a node in this process for each client", async () => {
   expect(process.listenerCount("SIGTERM")).toBe(signals);
 });
 
-test("startBalsa keeps data where it is told to, and nodes do not see each other's", async () => {
+test("startBalsa keeps data where it is asked to, and nodes do not see each other's", async () => {
   const data = `${process.env.TMPDIR ?? "/tmp"}/balsa-library-${process.pid}`;
   const [one, two] = await Promise.all([startBalsa({ data }), startBalsa()]);
   const client = new Redis(one.url);

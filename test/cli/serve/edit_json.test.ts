@@ -30,7 +30,7 @@ describe("editJson", () => {
     test(`changes ${name}`, () => expect(edit(text, values)).toBe(expected));
   }
 
-  test("keeps comments in their places", () => {
+  test("keeps comments in their positions", () => {
     expect(edit(COMMENTED, { port: 4, maxmemory: 5, timeout: 6 })).toBe(
       COMMENTED.replace('"port": 2', '"port": 4').replace(
         '"save": "" // a " quote\n',
@@ -39,7 +39,7 @@ describe("editJson", () => {
     );
   });
 
-  test("refuses what is no object", () => {
+  test("refuses a value that is not an object", () => {
     for (const text of ["", "[]", "{", '{"a"', '{"a": ', '{"a": {', "{a: 1}", '{"a": 1']) {
       expect(() => edit(text, { a: 1 })).toThrow("it ");
     }

@@ -72,7 +72,7 @@ describe("fields that expire", () => {
     ["HGETDEL h FIELDS 1 b", "hdel"],
     ["HEXPIREAT h 1 FIELDS 1 c", "hdel del"],
   ];
-  test("tell of themselves as in Redis 8.0", () => {
+  test("describe themselves as in Redis 8.0", () => {
     const runner = new LocalRunner(NOW_MS);
     const seen: string[] = [];
     runner.context.notifier = (_, event) => seen.push(event);

@@ -74,7 +74,7 @@ describe("paths", () => {
     expect(found).toEqual(SELECTED.map((row) => [...row]));
   });
 
-  test("refuse what is no path", () => {
+  test("refuse an invalid path", () => {
     const wrong = [
       "$.",
       "$..",

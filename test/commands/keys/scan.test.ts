@@ -220,7 +220,7 @@ test("a cursor of the first release goes on, once the data have the next version
   node.close();
 });
 
-test("cursors have any place, and stay below 2^53", () => {
+test("cursors have any position, and stay below 2^53", () => {
   const places = [1, 2 ** 32 - 1, 2 ** 32, 2 ** 44 - 1];
   for (const before of places) {
     for (const restarts of [0, 3, 7]) {

@@ -83,7 +83,7 @@ describe("an RDB file", () => {
     ).join("")
   );
 
-  test("gives back what was written, in pieces of any size", () => {
+  test("returns what was written, in pieces of any size", () => {
     const { items, error } = read(whole);
     expect(error).toBeUndefined();
     expect(items.slice(0, 2)).toEqual([

@@ -15,7 +15,7 @@ const VALUES: readonly DumpedValue[] = [
 ];
 
 // Other nodes hear meanwhile that this one lives.
-test.each([...VALUES])("writing a large $type tells of its work on the way", (value) => {
+test.each([...VALUES])("writing a large $type reports its work on the way", (value) => {
   const work = new WorkMeter(1000);
   let told = 0;
   work.listener = () => told++;

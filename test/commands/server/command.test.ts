@@ -193,7 +193,7 @@ function childrenOf(raw: Bytes): Bytes[] {
   return children;
 }
 
-test("COMMAND, COMMAND COUNT and COMMAND LIST tell what is offered", async () => {
+test("COMMAND, COMMAND COUNT and COMMAND LIST report what is offered", async () => {
   const node = new FakeNode();
   const client = node.connect();
   client.protocol = 3;

@@ -58,7 +58,7 @@ async function inOneSecond(
   }
 }
 
-test("LATENCY tells and draws what redis-server does of the same events", async () => {
+test("LATENCY reports and draws what redis-server does of the same events", async () => {
   const client = await RespClient.open(redis.port);
   await makeEvents(client, [10, 60, "same", 8, 30, 110]);
   const node = await nodeWithEvents(client);
@@ -95,7 +95,7 @@ test("a graph of more than 80 points goes on below", () => {
   expect(lines).toEqual([...first, "", ...second, ""]);
 });
 
-test("labels of a graph tell seconds, minutes, hours and days", async () => {
+test("labels of a graph report seconds, minutes, hours and days", async () => {
   const node = new FakeNode();
   const nowMs = node.nowUs() / 1000;
   for (const seconds of [259_200, 7200, 120, 59]) {

@@ -69,7 +69,7 @@ describe("what is refused at once", () => {
   }
 });
 
-test("RAFT.CLUSTER INIT tells the id of a cluster of one node", async () => {
+test("RAFT.CLUSTER INIT reports the id of a cluster of one node", async () => {
   const { node, run } = connect();
   node.cluster.current = { ...node.cluster.current, members: [node.cluster.current.members[0]] };
   expect(await run("RAFT.CLUSTER", "INIT")).toBe("+OK 0123456789abcdef0123456789abcdef\r\n");
@@ -109,7 +109,7 @@ test("RAFT.NODE LIST gives each member as a map", async () => {
   expect(flat).toEndWith("$9\r\ndisk_full\r\n:1\r\n$3\r\ntls\r\n:0\r\n");
 });
 
-test("RAFT.CLUSTER STATUS tells all that the node knows", async () => {
+test("RAFT.CLUSTER STATUS reports all that the node knows", async () => {
   const raw = await connect().run("RAFT.CLUSTER", "STATUS");
   expect(raw).toStartWith("*24\r\n$10\r\ncluster_id\r\n");
   for (const part of ["$4\r\nterm\r\n:3", "$6\r\ndigest\r\n$8\r\n00c0ffee", "members\r\n*2\r\n"]) {
@@ -118,7 +118,7 @@ test("RAFT.CLUSTER STATUS tells all that the node knows", async () => {
 });
 
 describe("CLIENT CONSISTENCY", () => {
-  test("sets and tells the read level; RESET restores it", async () => {
+  test("sets and reports the read level; RESET restores it", async () => {
     const { client, run } = connect();
     expect(await run("CLIENT", "CONSISTENCY")).toBe("$12\r\nlinearizable\r\n");
     for (const level of ["stale", "LEASE", "Linearizable", "stale"]) {

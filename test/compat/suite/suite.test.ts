@@ -14,7 +14,7 @@ test("knownReason finds a test by its name, its beginning, and where it fails", 
   expect(knownReason("unit/tracking", multiple, "follower")).toBeDefined();
 });
 
-test("parseEvents reads what the prelude tells, and tells tests of one name apart", () => {
+test("parseEvents reads what the prelude reports, and distinguishes tests of one name", () => {
   const line = (...fields: string[]) => fields.join("\t") + "\n";
   const text = line("start", "0", "", "a\\tb", "") + line("ok", "12", "tag", "a\\tb", "") +
     line("note", "0", "", "outside of a test", "") + line("err", "3", "", "a\\tb", "x\\ny") +

@@ -56,7 +56,7 @@ test("Balsa-Consistency chooses the read level of a request in each of its forms
   }
 });
 
-test("GET /cluster tells what the node knows, to those who have the token", async () => {
+test("GET /cluster reports what the node knows, to those who have the token", async () => {
   const { current } = new FakeCluster();
   let status: ClusterStatus | undefined = current;
   const executor = { ...fakeExecutor({ reason: "" }), cluster: () => status };
@@ -126,7 +126,7 @@ test("BatchSession reads at the level it is given", () => {
     .toBe("stale");
 });
 
-test("GET /backups tells what can be restored, to admins", async () => {
+test("GET /backups reports what can be restored, to admins", async () => {
   const answers: { now?: { json: string } | { error: string } } = {};
   const executor = {
     ...fakeExecutor({ reason: "" }),

@@ -64,7 +64,7 @@ for (const { script: [program, ...argv], isMissing, title } of SCRIPT_TURNS) {
       expect((await sendRaw(port, { target: "/health" })).status).toBe(200);
     });
 
-    test("HEAD tells the length that GET has", async () => {
+    test("HEAD reports the length that GET has", async () => {
       const headers = { Authorization: TOKEN };
       for (const target of ["/accents", "/wrongtype", "/health"]) {
         const get = await sendRaw(port, { target, headers });

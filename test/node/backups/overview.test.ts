@@ -7,7 +7,7 @@ import { Site } from "./model_cluster.ts";
 const READING = { endpoint: "https://s3.example.com", urlStyle: "path" } as const;
 const PLACE = { url: "s3://bucket/balsa", keys: [new Uint8Array(32)], ...READING };
 
-test("the overview has all clusters of a place, and reads it at most every few seconds", async () => {
+test("the overview has all clusters of a location, and reads it at most every few seconds", async () => {
   const site = new Site(new Prng(1));
   const store = site.store.through((run) => run());
   const objects = keyedObjects(store, [1]);

@@ -99,7 +99,7 @@ describe("S3Store", () => {
   });
 });
 
-describe("the place of a bucket", () => {
+describe("the location of a bucket", () => {
   const at = (url: string, more = {}, environment = {}) => {
     const { bucketUrl, prefix, region } = s3Location({ url, ...more }, {
       AWS_CONFIG_FILE: "/none",

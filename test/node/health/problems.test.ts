@@ -149,7 +149,7 @@ test("each code has a case here, and a row with its severity in docs/operations.
   );
 });
 
-test("parseReport ignores fields of later releases, and refuses what is no report", () => {
+test("parseReport ignores fields of later releases, and refuses an invalid report", () => {
   expect(parseReport(JSON.stringify({ facts: { ...OWN, later: 1 }, more: 2 })))
     .toEqual({ facts: OWN });
   for (const text of ["", "null", "{", '{"facts":{}}']) expect(parseReport(text)).toBeUndefined();

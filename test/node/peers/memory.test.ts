@@ -86,7 +86,7 @@ test("a run is durable when it is met, what it said when it is lost", () => {
   expect(new PeerMemory(store).refusal(node([12], 1, 0), 0)).toBeUndefined();
 });
 
-test("peers tell each other; what is no news, of no member or unreadable changes nothing", () => {
+test("peers exchange reports; old news, of no member or unreadable changes nothing", () => {
   const [one, two] = [new Store(), new Store()];
   const [teller, hearer] = [new PeerMemory(one), new PeerMemory(two)];
   teller.met(node([11]));

@@ -94,7 +94,7 @@ test("a cancelled restore writes nothing and leaves nothing", async () => {
   await emptied(data);
 }, 60_000);
 
-test("a process that dies is told with its last words", async () => {
+test("a process that dies is reported with its last words", async () => {
   const { data, restorer } = restorerWith(`console.error("no such disk"); process.exit(3)`);
   restorer.find(CHOICE, () => "all");
   await reached(restorer, "failed");
@@ -102,7 +102,7 @@ test("a process that dies is told with its last words", async () => {
   await emptied(data);
 }, 60_000);
 
-test("a node that died while it wrote keys tells that after its start", () => {
+test("a node that died while it wrote keys reports that after its start", () => {
   const { data, make } = restorerWith(READER);
   const noted = { id: "a1", phase: "writing", key: "user:*" };
   for (const name of ["restored-keys-a1", "restored-keys-b2"]) mkdirSync(join(data, name));

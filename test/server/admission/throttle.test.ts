@@ -72,7 +72,7 @@ test("who has written much waits until that is in state.db, nobody else does", (
   expect(isHeld(much, "SET", "k", "v")).toBe(false);
 });
 
-test("one command that writes more than there is room for leaves the others their reserve", () => {
+test("one command that writes more than there is space for leaves the others their reserve", () => {
   writes(new FakeSession(1), 50 * CACHE_BYTES);
   expect(unwritten.isMuch).toBe(true);
   expect(unwritten.reserveBytes).toBe(CACHE_BYTES / 4);

@@ -127,7 +127,7 @@ function drop(): Pending {
   return { ...pendingOf(session, argv), argv: enqueued.pop()!, isAbandoned: true };
 }
 
-test("one that was dropped and asks to wait on does so behind a snapshot", () => {
+test("one that was dropped and asks to wait on does so after a snapshot", () => {
   drop();
   blocking.snapshotInstalled();
   expect(session.replies).toEqual([]);
@@ -166,7 +166,7 @@ test("what follows a large command that waits is held back no longer than that w
   expect(session.largeUnderWay).toBe(false);
 });
 
-test("a read that waits looks again behind a snapshot, which may have brought what it waits for", () => {
+test("a read that waits looks again after a snapshot, which may have brought what it waits for", () => {
   const argv = ["XREAD", "BLOCK", "0", "STREAMS", "k", "$"];
   const waiting: Partial<DataCommand["waiting"]> = { tryServe: () => new Waiting(["k"], 0) };
   const command = { name: "xread", waiting } as DataCommand;

@@ -32,7 +32,7 @@ beforeEach(() => {
   memory = new ClientMemory(sessions);
 });
 
-test("the largest clients go until the others have room, but none with NO-EVICT", () => {
+test("the largest clients go until the others have space, but none with NO-EVICT", () => {
   memory.maxBytes = 4_100_000 + 3 * CLIENT_BYTES;
   expect(closed).toEqual([]);
   memory.maxBytes = 4_099_999 + 3 * CLIENT_BYTES;
@@ -52,7 +52,7 @@ test("growth is noticed at once, also that of output", () => {
   expect(closed).toEqual([1]);
 });
 
-test("memory that clients have given back counts no more", () => {
+test("memory that clients have released counts no more", () => {
   memory.maxBytes = 4_200_000 + 3 * CLIENT_BYTES;
   for (let i = 0; i < 100; i++) memory.grew(60_000);
   expect(closed).toEqual([]);

@@ -58,7 +58,7 @@ function pass(ms: number): void {
 
 const takers = () => nodes.filter(({ cluster }) => cluster.takesData).map(({ id }) => id);
 
-test("a full leader hands over to a voter with room, and data is taken meanwhile", () => {
+test("a full leader hands over to a voter with space, and data is taken meanwhile", () => {
   connect();
   nodes[0].diskState = "low";
   pass(100);
@@ -68,7 +68,7 @@ test("a full leader hands over to a voter with room, and data is taken meanwhile
   expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
 });
 
-test("without enough voters with room no data is taken anywhere, and leadership stays", () => {
+test("without enough voters with space no data is taken anywhere, and leadership stays", () => {
   connect();
   for (const node of nodes) node.diskState = "low";
   pass(100);

@@ -27,7 +27,7 @@ function unitsOf(spareBytes: number): number {
   return other.units;
 }
 
-test("a leader counts on the room that a majority has, and on its own", () => {
+test("a leader counts on the space that a majority has, and on its own", () => {
   space.received(2, unitsOf(4 * MIB));
   space.received(3, unitsOf(0));
   tick(1);
@@ -37,7 +37,7 @@ test("a leader counts on the room that a majority has, and on its own", () => {
   expect([space.hasSpaceFor(9 * MIB), space.hasSpaceFor(11 * MIB)]).toEqual([true, false]);
 });
 
-test("a follower counts on what the leader tells, less what the log has taken since", () => {
+test("a follower counts on what the leader reports, less what the log has taken since", () => {
   space.received(2, unitsOf(4 * MIB));
   tick(2);
   expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
@@ -45,7 +45,7 @@ test("a follower counts on what the leader tells, less what the log has taken si
   expect([space.hasSpaceFor(1 * MIB), space.hasSpaceFor(3 * MIB)]).toEqual([true, false]);
 });
 
-test("nodes of earlier releases do not tell, and hold up nobody", () => {
+test("nodes of earlier releases do not report, and hold up nobody", () => {
   space.received(2, 0);
   tick(2);
   expect(space.hasSpaceFor(1024 * MIB)).toBe(true);
@@ -53,7 +53,7 @@ test("nodes of earlier releases do not tell, and hold up nobody", () => {
   expect(space.hasSpaceFor(9 * MIB)).toBe(true);
 });
 
-test("the room is news when it has changed much, and not while there is plenty", () => {
+test("free space is reported when it has changed much, and not while there is plenty", () => {
   tick(2);
   space.reported();
   diskSpace.spareBytes = 9.9 * MIB;

@@ -107,7 +107,7 @@ test("a slow disk does not set the wall clock", () => {
   expect(machine.start().offsetMs()).toBe(0);
 });
 
-test("a container that tells its own uptime was started anew", () => {
+test("a container that reports its own uptime was restarted", () => {
   machine.pass(100_000);
   machine.start();
   machine.applied = { ...machine.applied, logTimeMs: START_MS + 200_000 };
@@ -134,7 +134,7 @@ test("TIME stands still where the wall clock is put back by less than a second",
   expect(time.wallUs()).toBe(startUs + 12_500_250);
 });
 
-test("where the machine was started anew its wall clock tells, or a peer that knows", () => {
+test("where the machine was restarted its wall clock reports, or a peer that knows", () => {
   machine.start();
   machine.boot = "second";
   machine.upMs = 2000;
@@ -177,7 +177,7 @@ test.each([5000, -5000])("log time from a later guess counts, %d ms away", (byMs
   expect(later.reported).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
 });
 
-test("of the peers that tell a restarted machine log time, the fastest message counts", () => {
+test("of the peers that send a restarted machine log time, the fastest message counts", () => {
   const time = machine.create();
   const told = [5000, 5300, 4000].map((ms) => {
     time.heard({ logTimeMs: START_MS + ms, guessedIn: 0 }, false, false);

@@ -129,7 +129,7 @@ test("a follower that is silent, or waits for a snapshot, holds nothing", async 
   expect(kept()).toBeLessThanOrEqual(SOFT);
 });
 
-test("what follows a snapshot under way is kept, up to the size of the data", async () => {
+test("what follows a snapshot in progress is kept, up to the size of the data", async () => {
   snapshotHold = 20;
   stateBytes = 2 * LOG_BYTES_HARD_MAX;
   await append(2 * HARD - 1);
@@ -145,7 +145,7 @@ test("old entries go from a log that is not long", async () => {
   expect(kept()).toBeLessThan(SOFT / 8);
 });
 
-test("with little room a log keeps less for a follower that lags, and nothing in the end", async () => {
+test("with little space a log keeps less for a follower that lags, and nothing in the end", async () => {
   peers = [{ active: true, state: "replicate", match: 10 }];
   await append(SOFT * 2);
   expect(snapshot.index).toBeLessThanOrEqual(10);
@@ -160,7 +160,7 @@ test("with little room a log keeps less for a follower that lags, and nothing in
   expect(kept()).toBe(0);
 });
 
-test("with little room the file is made shorter, and not all the time", async () => {
+test("with little space the file is made shorter, and not all the time", async () => {
   await append(10);
   expect([reclaims, purger.isTidy]).toEqual([0, false]);
   diskState = "tight";

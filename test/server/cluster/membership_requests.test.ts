@@ -15,7 +15,7 @@ const STATUS: Partial<RaftStatus> = {
   peers: [{ id: 2, roundAcked: 2 } as PeerStatus],
 };
 
-test("a change whose place in the log was taken by another entry is not confirmed", async () => {
+test("a change whose position in the log was taken by another entry is not confirmed", async () => {
   let status = STATUS;
   const raft: Partial<RaftCore> = { status: () => status as RaftStatus };
   const server = {

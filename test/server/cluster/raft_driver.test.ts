@@ -105,7 +105,7 @@ function finish(outcome: AppendOutcome): void {
   driver.poll();
 }
 
-test("what gathers while an append is under way is the next one; nothing leaves before", () => {
+test("what gathers while an append is in progress is the next one; nothing leaves before", () => {
   hand(1, entriesOf(1, 2));
   hand(1, entriesOf(3, 3));
   hand(1, []);
@@ -139,7 +139,7 @@ test("the commit index goes along with what is written, as it was when that was 
   expect(stored).toEqual({ term: 2, votedFor: 0, commit: 3 });
 });
 
-test("entries that replace others are a write of their own, behind those", () => {
+test("entries that replace others are a write of their own, after those", () => {
   hand(1, entriesOf(1, 3));
   hand(1, entriesOf(4, 4));
   hand(2, entriesOf(2, 2, 2), { term: 2, votedFor: 0, commit: 0 });
@@ -153,7 +153,7 @@ test("entries that replace others are a write of their own, behind those", () =>
   expect(events.slice(-2)).toEqual(["persisted 3", "send 2"]);
 });
 
-test("a vote waits for the append under way", () => {
+test("a vote waits for the append in progress", () => {
   hand(1, entriesOf(1, 1));
   hand(2, [], { term: 2, votedFor: 2, commit: 0 });
   expect(events).toEqual(["append 1/1"]);
@@ -168,7 +168,7 @@ test("a vote waits for the append under way", () => {
   ]);
 });
 
-test("a snapshot is told of at once, to be installed behind all that is to be written", () => {
+test("a snapshot is reported at once, to be installed after all that is to be written", () => {
   hand(1, entriesOf(1, 1));
   readies.push({ ...NOTHING, installSnapshot: SNAPSHOT });
   driver.advance();
@@ -181,14 +181,14 @@ test("a snapshot is told of at once, to be installed behind all that is to be wr
   expect(driver.hasUnwritten).toBe(false);
 });
 
-test("who leads no more tells nobody to install what it has sent", () => {
+test("a deposed leader asks no node to install what it has sent", () => {
   driver.snapshotSent(2, SNAPSHOT);
   role = "follower";
   driver.snapshotSent(2, SNAPSHOT);
   expect(events).toEqual(["send 3"]);
 });
 
-test("a full disk: all is written again, in order, when there is room", () => {
+test("a full disk: all is written again, in order, when there is space", () => {
   hand(1, entriesOf(1, 1));
   finish("full");
   hand(1, entriesOf(2, 2));

@@ -69,7 +69,7 @@ test("who is alone takes what is new at once, as its first entry raises the vers
   expect(make([2]).versions.refusal(NEW, ["new"])).toBeInstanceOf(ErrorReply);
 });
 
-test("a request that may wait does so for members that have yet to tell what they know", async () => {
+test("a request that may wait does so for members that have yet to report what they know", async () => {
   const { versions, ops } = make([1, 2, 3]);
   const answers: (ErrorReply | undefined)[] = [];
   const ask = () => void versions.refusalInTime(NEW, ["new"]).then((each) => answers.push(each));

@@ -5,7 +5,7 @@ import { TRANSACTION_REPLIES_BYTES_MAX } from "../../../src/constants.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
 import { WrittenReplies } from "../../../src/server/entries/written_replies.ts";
 
-test("behind replies of too many bytes an EXEC runs no more writes, from version 2 on", () => {
+test("after replies of too many bytes an EXEC runs no more writes, from version 2 on", () => {
   const half = "v".repeat(TRANSACTION_REPLIES_BYTES_MAX / 2);
   for (const [version, runs] of [[1, 5], [2, 2]]) {
     let count = 0;

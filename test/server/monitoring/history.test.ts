@@ -3,7 +3,7 @@ import { History, METRIC_NAMES } from "../../../src/server/monitoring/history.ts
 
 const rowsOf = (history: History) => JSON.parse(history.json(0)).nodes;
 
-test("rows of releases with fewer or more figures are kept", () => {
+test("rows of releases with fewer or more metrics are kept", () => {
   const history = new History();
   history.received(1, [1000, ...METRIC_NAMES.slice(0, -1).map((_, i) => i)]);
   history.received(2, [1000, ...METRIC_NAMES.map((_, i) => i), 77]);

@@ -66,7 +66,7 @@ test("a key that has expired is left to the log", () => {
   expect(tried("DEL", "lock")).toBeUndefined();
 });
 
-test("writes behind others of their client, with another read level or at version 1 are logged", () => {
+test("writes after others of their client, with another read level or at version 1 are logged", () => {
   expect(tried("SETNX", "lock", "v")).toBeDefined();
   session.loggedBegins(false);
   expect(tried("SETNX", "lock", "v")).toBeUndefined();

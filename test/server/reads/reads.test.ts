@@ -135,7 +135,7 @@ test("the reads of a refused round are asked for again, before those that came l
   expect(session.replies).toEqual(["a", "b"]);
 });
 
-test("while a round is under way, what comes shares the next one", () => {
+test("while a round is in progress, what comes shares the next one", () => {
   for (const name of ["a", "b", "c"]) ask(name);
   expect(ids().length).toBe(1);
   reads.pointReceived(ids()[0], 10);
@@ -210,7 +210,7 @@ test("the time for which a client puts off its own reads is not the server's", (
   expect(session.replies).toEqual([NOT_DONE, NOT_DONE]);
 });
 
-test("a read waits for room for its reply, and is refused when its time is up", () => {
+test("a read waits for space for its reply, and is refused when its time is up", () => {
   let hasSpace = false;
   session.deliver = (reply) => hasSpace || reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
@@ -229,7 +229,7 @@ test("a read waits for room for its reply, and is refused when its time is up", 
   expect([session.replies, session.pendingReads]).toEqual([[NO_SPACE_NOW, "b"], 0]);
 });
 
-test("a read that finds room as its time ends is answered, or refused for lack of room", () => {
+test("a read that finds space as its time ends is answered, or refused for lack of space", () => {
   session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
   ask("a", 100);
@@ -247,7 +247,7 @@ test("a read that finds room as its time ends is answered, or refused for lack o
   expect(session.replies).toEqual([NO_SPACE_NOW]);
 });
 
-test("a read that went on is not refused for the room that it once lacked", () => {
+test("a read that went on is not refused for the space that it once lacked", () => {
   let hasSpace = false;
   session.deliver = (reply) => hasSpace ? session.take(reply) : false;
   unread.bytesMax = 100;
@@ -282,7 +282,7 @@ test("a read whose time is up is answered, wherever it waits", () => {
   expect(session.replies.length).toBe(3);
 });
 
-test("a read whose time is not up keeps its place", () => {
+test("a read whose time is not up keeps its position", () => {
   ask("a", 100);
   ask("b", 200);
   reads.abandonOverdue(100);
@@ -313,7 +313,7 @@ test("a closed session's reads are dropped", () => {
   expect(session.pendingReads).toBe(0);
 });
 
-test("tried writes go to the log with the write behind them, but not before a read", () => {
+test("tried writes go to the log with the write after them, but not before a read", () => {
   const tries = [1, 2].map(() => ({ ...pendingOf(session, ["DEL", "a"]), command: triedWrite }));
   const add = (pending: Pending) => {
     session.readBegins();

@@ -38,13 +38,13 @@ test("it keeps the end of the stream, and all of it during a full sync", () => {
   expect(backlog.since(1, 3, 11)).toBeUndefined();
 });
 
-test("it knows the place behind an entry, unless that was dropped", () => {
+test("it knows the position after an entry, unless that was dropped", () => {
   const { backlog } = filled(5, "abc", "de", "fg");
   expect([1, 2, 3, 9].map((index) => backlog.offsetAfter(index, 7))).toEqual([3, 5, 7, 7]);
   expect(backlog.offsetAfter(0, 7)).toBeUndefined();
 });
 
-test("an entry that is applied again adds nothing; a gap begins anew", () => {
+test("an entry that is applied again adds nothing; a gap starts over", () => {
   const { backlog } = filled(100, "abc", "de");
   const told: number[] = [];
   backlog.onAdded = ({ offset }) => told.push(offset);

@@ -5,7 +5,7 @@ import { encodeCommand } from "../../system/resp_client.ts";
 
 const lengthOf = (...commands: string[][]) => commands.map(encodeCommand).join("").length;
 
-test("a portion has commands with their databases, and the place behind them", () => {
+test("a portion has commands with their databases, and the position after them", () => {
   const stream = new SourceStream(100, 3);
   const commands = [["INCR", "a"], ["SELECT", "5"], ["SET", "b", "x".repeat(1000)], ["PING"]];
   expect(commands.map((argv) => stream.add(argv))).toEqual([false, false, false, false]);

@@ -105,7 +105,7 @@ test("the same segment twice in one entry is applied once", () => {
   expect(count()).toBe("2");
 });
 
-test("a segment behind a gap is not applied: what lies before it may still come", () => {
+test("a segment after a gap is not applied: what lies before it may still come", () => {
   applyToBoth(1, segment(1, [INCR]));
   applyToBoth(2, segment(3, [["SET", "n", "overtaking"]]));
   expect(count()).toBe("1");
@@ -144,7 +144,7 @@ test("who waits here gets the reply of the first application, others none", () =
   expect(other.replies).toEqual([]);
 });
 
-test("the last piece of a large command behind its node's removal is answered: not done", () => {
+test("the last piece of a large command after its node's removal is answered: not done", () => {
   const command = ["SET", "a", "x".repeat(30)];
   const bytes = encodeArguments(command);
   const piece = (

@@ -59,7 +59,7 @@ test("what goes into the log in pieces comes out as it was", () => {
   expect([large.isEmpty, outbox.pieces]).toEqual([true, 0]);
 });
 
-test("few pieces are under way, so that other commands go between them", () => {
+test("few pieces are in progress, so that other commands go between them", () => {
   push(COMMANDS[0]);
   large.feed();
   expect(outbox.length).toBe(PIECES_UNDER_WAY_MAX);
@@ -85,7 +85,7 @@ test("beside other commands there is one piece at a time", () => {
   expect(outbox.pieces).toBe(PIECES_UNDER_WAY_MAX);
 });
 
-test("a lone node has several pieces under way, also beside other commands", () => {
+test("a lone node has several pieces in progress, also beside other commands", () => {
   push(["SET", "key", "v".repeat(500)]);
   large.otherApplied();
   large.feed(true);
@@ -137,7 +137,7 @@ test("pieces that do not follow each other are no command", () => {
   expect(piece(0, 2 ** 40, word)).toBeUndefined();
 });
 
-test("those of a node that starts anew, or is no member any more, are dropped", () => {
+test("those of a node that restarts, or is no longer a member, are dropped", () => {
   const table = new PiecesTable();
   const pieces = new Pieces(table);
   for (const node of [1, 2, 3]) {

@@ -114,7 +114,7 @@ test("with other voters a leader waits a moment for the clients that it has just
   expect(proposedKeys()).toEqual(["a", "bc", "d"]);
 });
 
-test("a commit is told with the next entry, or when none follows; at once to who waits for it", async () => {
+test("a commit is announced with the next entry, or when none follows; at once to a node that waits for it", async () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   voters = [1, 2, 3];
   write("a");
@@ -207,7 +207,7 @@ test("a leader takes other nodes' segments of its term, in order and of their ow
   expect(proposedKeys()).toEqual(["ab", "cd"]);
 });
 
-test("what a node has sent that is gone does not come behind what is done about that", () => {
+test("what a node has sent that is gone does not come after what is done about that", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   Object.assign(raft, { uncommitted: 4 });
   writes.receive(4, 5, foreign(1, "ab"));
@@ -242,7 +242,7 @@ test("what a leader has in its log stays as it was when its client's time is up"
   expect(JSON.stringify(locals, ["segments", "commands", "argv"])).toBe(before);
 });
 
-test("a node's commands go on behind one that an earlier leader's entry has brought", () => {
+test("a node's commands go on after one that an earlier leader's entry has brought", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   writes.receive(4, 5, foreign(1, "ab"));
   // An entry from before this term brought the third command, which is not sent again.
@@ -269,7 +269,7 @@ test("a snapshot answers what it holds of this run, and leaves what is of an ear
   expect(writes.outbox.length).toBe(1);
 });
 
-test("what follows a large command on a connection stays behind it", () => {
+test("what follows a large command on a connection stays after it", () => {
   const big = "x".repeat(3 * PIECE_BYTES);
   writes.take(pendingOf(session, ["SET", "a", big], Infinity));
   // Reads that went to the log stay in order, whatever else is in progress.
@@ -288,14 +288,14 @@ test("what follows a large command on a connection stays behind it", () => {
   expect(order).toEqual(["c", "a", "b"]);
 });
 
-test("a large command whose time is up is answered behind what came before it", () => {
+test("a large command whose time is up is answered after what came before it", () => {
   write("a", 2000);
   writes.take(pendingOf(session, ["SET", "b", "x".repeat(3 * PIECE_BYTES)], 2000));
   writes.abandonOverdue(2000);
   expect(session.replies).toEqual([OUTCOME_UNKNOWN, NOT_DONE]);
 });
 
-test("what follows a large command is answered behind it, whoever came between its pieces", () => {
+test("what follows a large command is answered after it, whichever command came between its pieces", () => {
   // The whole large command is in the outbox, behind earlier commands. The later ones are not.
   const bytes = (PIECES_UNDER_WAY_MAX - 1.5) * PIECE_BYTES;
   writes.take(pendingOf(session, ["SET", "a", "x".repeat(bytes)], 2000));
@@ -309,7 +309,7 @@ test("what follows a large command is answered behind it, whoever came between i
   expect(other.replies).toEqual([]);
 });
 
-test("what follows a large command that has moved on is answered behind it", () => {
+test("what follows a large command that has moved on is answered after it", () => {
   writes.take(pendingOf(session, ["SET", "a", "x".repeat(3 * PIECE_BYTES)], 2000));
   // Reads that went to the log.
   writes.take(pendingOf(session, ["GET", "b"], 2000));
@@ -326,7 +326,7 @@ test("what follows a large command that has moved on is answered behind it", () 
   expect(session.replies.length).toBe(3);
 });
 
-test("a leader that has no room for writes does not say that there is no leader", () => {
+test("a leader that has no space for writes does not say that there is no leader", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   isHeldBack = true;
   write("a", clock.nowMs + 100);
@@ -334,7 +334,7 @@ test("a leader that has no room for writes does not say that there is no leader"
   expect([proposed.length, session.replies]).toEqual([0, [OVERLOADED]]);
 });
 
-test("a write behind the entry that ends version 1 waits for it, and has a date of its own", () => {
+test("a write after the entry that ends version 1 waits for it, and has a date of its own", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   ops.setApplied({ ...ops.applied, version: 1 });
   expect(writes.proposeOwn(["\0raise", "3"], 2)).toBe(true);

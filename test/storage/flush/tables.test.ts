@@ -32,7 +32,7 @@ test("StateTables: no statement on keys scans or sorts", () => {
   sql.close();
 });
 
-test("StateTables: expiries go on behind a position among equal times", () => {
+test("StateTables: expiries go on after a position among equal times", () => {
   const sql = driver.open(join(directory, "expiries.db"), { synchronous: "normal" });
   const tables = new StateTables(sql);
   for (let id = 1; id <= 10; id++) {

@@ -124,7 +124,7 @@ test("draw finds all keys about equally often, in memory or not", () => {
   }
 });
 
-test("the use of a key outlives its place in memory", () => {
+test("the use of a key outlives its cache entry", () => {
   const { ops, applied } = open(newPath(), 0);
   ops.usage.use.configure(true, [0]);
   const at = (seconds: number) => ops.setClock(seconds * 1000);

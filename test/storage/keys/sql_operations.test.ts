@@ -69,7 +69,7 @@ function make(
   return { clock, sql, ops, applied };
 }
 
-test("usage.bytes: nothing behind a flush, whatever was written, and then what comes", () => {
+test("usage.bytes: nothing after a flush, whatever was written, and then what comes", () => {
   const { ops, applied } = make(1e9);
   for (const isWritten of [false, true, false]) {
     for (let i = 0; i < 1000; i++) ops.set(0, `k${i}`, "x".repeat(100), NO_EXPIRY);
@@ -401,7 +401,7 @@ test("refuses a file of another program, and another format", () => {
   sql.close();
 });
 
-test("what is deleted makes a flush shorter that found no room", () => {
+test("what is deleted makes a flush shorter that found no space", () => {
   let room = 0;
   const written: number[] = [];
   const { clock, ops, applied } = make(1e6, (sql) => ({
@@ -440,7 +440,7 @@ test("what is deleted makes a flush shorter that found no room", () => {
   expect([...ops.keys(0)].length).toBe(4);
 });
 
-test("a checkpoint waits for the room that state.db grows by", () => {
+test("a checkpoint waits for the space that state.db grows by", () => {
   let freeBytes = 0;
   const disk = { ...SYSTEM_DISK, freeBytes: () => freeBytes };
   const { clock, sql, ops, applied } = make(1e6);

@@ -144,7 +144,7 @@ test("flipped bytes anywhere in the file are detected or harmless", async () => 
 }, 180_000);
 
 describe("what is not a log of Balsa", () => {
-  test("is refused when it is no database", () => {
+  test("is refused when it is not a database", () => {
     const garbage = "garbage! ".repeat(2000);
     writeFileSync(path, garbage);
     expect(openError()).toBeInstanceOf(LogCorruptError);

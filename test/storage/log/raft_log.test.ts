@@ -31,7 +31,7 @@ test("a second connection is kept out", () => {
 });
 
 test.each(["inline", "auto", "worker"] as const)(
-  "gives back the room of what was compacted (writer: %s)",
+  "returns the space of what was compacted (writer: %s)",
   async (writer) => {
     const directory = temporaryDirectory();
     const path = join(directory.path, "log.db");

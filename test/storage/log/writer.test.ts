@@ -103,7 +103,7 @@ describe("a log whose appends a worker writes", () => {
     log.close();
   });
 
-  test("has what else is written wait for the append under way", async () => {
+  test("has what else is written wait for the append in progress", async () => {
     const log = openBeside();
     for (let index = 4; index < 40; index += 4) {
       const outcomes: AppendOutcome[] = [];
@@ -181,7 +181,7 @@ describe("a writer that fails", () => {
     log.append(entriesOf(1, 3), TERM_1);
   });
 
-  test("for want of room leaves all as it was, and the log itself writes next", () => {
+  test("a lack of space leaves all as it was, and the log itself writes next", () => {
     const outcomes: AppendOutcome[] = [];
     const append = () => log.append(entriesOf(4, 4), undefined, (each) => outcomes.push(each));
     expect(append()).toBe(false);

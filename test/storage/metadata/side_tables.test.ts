@@ -185,7 +185,7 @@ test("a flush that fails is written again, whole", () => {
   expect(new State(state.path).metadata.idempotency.find("k", 0)?.fingerprint).toBe("f");
 });
 
-test("another state.db takes the place of all that was there", async () => {
+test("another state.db replaces all that was there", async () => {
   const [leader, follower] = [new State(), new State()];
   for (let i = 1; i <= 30; i++) leader.set(`k${i}`);
   leader.entry("set", () => leader.metadata.idempotency.add("k", "f", 5000, '""'));
@@ -234,7 +234,7 @@ test("IdempotencyTable takes no more than its bytes", () => {
   expect(isFull()).toBe(false);
 });
 
-test("fingerprint tells databases and the limits of arguments apart", () => {
+test("fingerprint distinguishes databases and argument boundaries", () => {
   const prints = [
     fingerprint(0, ["a", "b"]),
     fingerprint(1, ["a", "b"]),
@@ -247,7 +247,7 @@ test("fingerprint tells databases and the limits of arguments apart", () => {
   expect(fingerprint(0, ["a", "b"])).toBe(prints[0]);
 });
 
-test("however many replies are remembered between two flushes, all are there behind a restart", () => {
+test("however many replies are remembered between two flushes, all are there after a restart", () => {
   const state = new State();
   const { idempotency } = state.metadata;
   const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
-test("sorts many items as one sort does, and tells of it on the way", () => {
+test("sorts many items as one sort does, and reports it on the way", () => {
   const prng = new Prng(1);
   const compare = (a: readonly number[], b: readonly number[]) => a[0] - b[0];
   for (const length of [0, 1, 32_768, 32_769, 200_000]) {

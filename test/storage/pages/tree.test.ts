@@ -114,7 +114,7 @@ test.each(SEEDS)("a tree has the entries of a sorted array, seed %d", (seed) => 
   void ops.close();
 });
 
-test("an iteration continues behind its last entry when the tree changes", () => {
+test("an iteration continues after its last entry when the tree changes", () => {
   const { ops, applied } = open(0);
   const tree = ops.edit(0, "k", "ReJSON-RL") as unknown as PagedValue;
   for (let key = 0; key < 2000; key++) tree.put(1, key, "", 0, "value");

@@ -63,7 +63,7 @@ async function transfer(info: SnapshotInfo, to: SnapshotStore): Promise<boolean>
   return ok;
 }
 
-test("a snapshot whose description finds no room leaves no file behind", () => {
+test("a snapshot whose description finds no space leaves no file behind", () => {
   const full: Disk = {
     ...SYSTEM_DISK,
     write: () => {

@@ -34,7 +34,7 @@ async function infoOf(client: RespClient): Promise<Map<string, string>> {
   }));
 }
 
-test("INFO has each line of redis-server's, with figures where there are some", async () => {
+test("INFO has each line of redis-server's, with values where they exist", async () => {
   const clients = await Promise.all([balsa, redis].map(({ port }) => RespClient.open(port)));
   for (const client of clients) {
     for (const line of ["SET a 1", "SET short 1 PX 1", "GET a", "GET none", "LPUSH a x"]) {
@@ -93,7 +93,7 @@ test("MEMORY STATS has the fields of redis-server's", async () => {
   expect((await fieldsOf(redis)).filter((name) => !ours.includes(name))).toEqual([]);
 });
 
-test("CLIENT LIST tells the memory of a connection and of its transaction", async () => {
+test("CLIENT LIST reports the memory of a connection and of its transaction", async () => {
   const client = await RespClient.open(balsa.port);
   const other = await RespClient.open(balsa.port);
   const id = String(await other.command("CLIENT", "ID"));
@@ -121,7 +121,7 @@ test("a user without SENTINEL and CLUSTER sees a standalone server", async () =>
 });
 
 test(
-  "INFO replication tells how long nodes have not heard from each other, in seconds",
+  "INFO replication reports how long nodes have not heard from each other, in seconds",
   async () => {
     const cluster = await TestCluster.start();
     const leader = await cluster.leader();

@@ -246,7 +246,7 @@ test("a client that is gone is not served", async () => {
   }
 });
 
-test("who waits for a stream hears that it is gone, also behind one who waits for a list", async () => {
+test("a client blocked on a stream learns that it is gone, also after one that waits for a list", async () => {
   const [one, two] = trio.cluster.nodes;
   const other = await RespClient.open(one.port);
   await other.command("DEL", "mixed");

@@ -150,7 +150,7 @@ testWith("sqlite3")(
   600_000,
 );
 
-test("fields that expire are told of as hexpired, at a hash's end with del", async () => {
+test("fields that expire are reported as hexpired, at a hash's end with del", async () => {
   const server = await startBalsa({ http: false });
   const [client, subscriber] = await Promise.all(
     [1, 2].map(() => RespClient.open(server.port)),

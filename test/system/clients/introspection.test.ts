@@ -59,7 +59,7 @@ test("DEBUG DIGEST-VALUE is that of the value, in whatever order it came about",
   expect(none).toBe("0".repeat(40));
 });
 
-test("the slow log tells what an EXEC ran, not EXEC", async () => {
+test("the slow log reports what an EXEC ran, not EXEC", async () => {
   await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0");
   await client.command("SLOWLOG", "RESET");
   for (const words of ["MULTI", "SET k 1", "GET k", "EXEC"]) {
@@ -70,7 +70,7 @@ test("the slow log tells what an EXEC ran, not EXEC", async () => {
   expect(told).toEqual(["GET k", "SET k 1", "MULTI", "SLOWLOG RESET"]);
 });
 
-test("the slow log keeps as many words and bytes of a command as it is told to", async () => {
+test("the slow log keeps as many words and bytes of a command as configured", async () => {
   const lengths = ["slowlog-entry-max-argc", "3", "slowlog-entry-max-string-len", "5"];
   await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0", ...lengths);
   await client.command("MGET", "long name", "b", "c", "d");
@@ -338,7 +338,7 @@ test("beyond maxmemory what adds data is refused, and nothing else", async () =>
   expect(await client.command("SET", "k", "2")).toBe("OK");
 });
 
-test("maxmemory lets data in right behind FLUSHALL, and behind DEL of what filled it", async () => {
+test("maxmemory lets data in right after FLUSHALL, and after DEL of what filled it", async () => {
   const members = Array.from({ length: 20_000 }, (_, i) => `a member of some length ${i}`);
   const fill = async () => {
     await client.command("CONFIG", "SET", "maxmemory", "0");

@@ -6,7 +6,7 @@ import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 
 afterAll(cleanupAll);
 
-test("maxclients: one more is told so and closed; a place that is freed is taken", async () => {
+test("maxclients: one more is refused and closed; a slot that is freed is taken", async () => {
   const server = await startBalsa({ http: false, args: ["--maxclients", "5"] });
   const clients = await Promise.all(Array.from({ length: 5 }, () => RespClient.open(server.port)));
   for (const client of clients) expect(await client.command("PING")).toBe("PONG");

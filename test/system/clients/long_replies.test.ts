@@ -84,7 +84,7 @@ test("what is longer than replies may be is refused before its first byte", asyn
   expect(await client.command("GET", "v:1") === VALUE).toBe(true);
 });
 
-test("EXEC refuses each read for which there is no room, and answers its writes", async () => {
+test("EXEC refuses each read for which there is no space, and answers its writes", async () => {
   const range = ["LRANGE", "list", "0", "-1"];
   const reads = Array.from({ length: 5 }, () => range);
   for (const write of [["SET", "written", "yes"], ["STRLEN", "written"]]) {
@@ -112,7 +112,7 @@ async function clients(): Promise<string> {
   return await client.command("CLIENT", "LIST") as string;
 }
 
-test("a long reply is of its time, and what follows it comes behind it", async () => {
+test("a long reply is of its time, and what follows it comes after it", async () => {
   for (let i = 0; i < 2; i++) await client.command("RPUSH", "long", ...Array(10).fill(VALUE));
   const slow = await RespClient.open(balsa.port);
   slow.pause();
@@ -129,7 +129,7 @@ test("a long reply is of its time, and what follows it comes behind it", async (
   slow.close();
 });
 
-test("a read waits for room, which CLIENT KILL makes amid a long reply", async () => {
+test("a read waits for space, which CLIENT KILL makes amid a long reply", async () => {
   const idle = await askAndWait();
   const next = answerTo(balsa, mget(10));
   expect(await Promise.race([next, sleep(300)])).toBeUndefined();
@@ -162,7 +162,7 @@ test("HTTP streams long replies, and refuses in its place what is too long", asy
   }
 });
 
-test("an answer over HTTP that nobody takes leaves its room to others", async () => {
+test("an answer over HTTP that nobody takes leaves its space to others", async () => {
   const keys = mget(LIMIT_MB - 2).slice(1).join("/");
   const url = `http://127.0.0.1:${balsa.httpPort}/mget/${keys}`;
   for (let i = 0; i < 3; i++) {

@@ -253,7 +253,7 @@ test("a key that changes before the target has answered stays", async () => {
   client.close();
 });
 
-test("passwords: of the default user and of another, right and wrong; told to nobody", async () => {
+test("passwords: of the default user and of another, right and wrong; never revealed", async () => {
   await empty();
   await real.command("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+@all");
   await real.command("CONFIG", "SET", "requirepass", "password");

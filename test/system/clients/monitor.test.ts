@@ -16,7 +16,7 @@ function mask(raw: string): string {
   return raw.replace(/^\+\d+\.\d{6} \[(\d+) 127\.0\.0\.1:\d+\]/, "+[$1]");
 }
 
-test("MONITOR tells what redis-server tells", () =>
+test("MONITOR shows what redis-server shows", () =>
   compareConversations(
     [balsa.port],
     redis.port,
@@ -54,7 +54,7 @@ test("MONITOR tells what redis-server tells", () =>
     mask,
   ));
 
-test("a client that monitors and quits is not told that it quits", async () => {
+test("a client that monitors and quits does not see its own QUIT", async () => {
   const [client, other] = await Promise.all([1, 2].map(() => RespClient.open(balsa.port)));
   expect(await client.command("MONITOR")).toBe("OK");
   await other.command("PING");

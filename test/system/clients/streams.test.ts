@@ -233,7 +233,7 @@ test("a failover loses and doubles nothing, and keeps the order", async () => {
   for (const client of [...clients, reader, pusher]) client.close();
 });
 
-test("XINFO tells a consumer's last use, and its last that gave it an entry", async () => {
+test("XINFO reports a consumer's last use, and its last that gave it an entry", async () => {
   const client = await RespClient.open(trio.balsa.port);
   const command = (line: string) => client.command(...line.split(" "));
   const field = (list: unknown, name: string) => {

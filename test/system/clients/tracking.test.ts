@@ -230,7 +230,7 @@ describe("as redis-server has it", () => {
   }
 });
 
-test("a key that expires is told", async () => {
+test("a key that expires is reported", async () => {
   const client = await RespClient.open(trio.balsa.port);
   await client.command("HELLO", "3");
   await client.command("CLIENT", "TRACKING", "ON", "NOLOOP");
@@ -242,7 +242,7 @@ test("a key that expires is told", async () => {
   client.close();
 });
 
-test("a key that expires behind a wait in vain is told", async () => {
+test("a key that expires after a wait in vain is reported", async () => {
   const client = await RespClient.open(trio.balsa.port);
   const other = await RespClient.open(trio.balsa.port);
   await client.command("HELLO", "3");

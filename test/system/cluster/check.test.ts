@@ -146,7 +146,7 @@ test("balsa check: a store that is gone in the end is not decided", async () => 
   expect(code).toBe(1);
 }, LONG);
 
-test("balsa check: errors that no store should give are told, and are no pass", async () => {
+test("balsa check: errors that no store should give are reported, and are no pass", async () => {
   const redis = await startRedis();
   // Another program changes the keys, although only this check may use them.
   const check = startCheck([redis.port], ["--seconds", "2"], "bun");

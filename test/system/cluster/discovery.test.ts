@@ -73,7 +73,7 @@ test("a client that asks for the leader gets no dead one while the next is elect
 }, LONG);
 
 test(
-  "SENTINEL names the leader at every node, and its subscribers are told of the next",
+  "SENTINEL names the leader at every node, and its subscribers are reported the next",
   async () => {
     const leader = await cluster.leader();
     const told: unknown[] = [];

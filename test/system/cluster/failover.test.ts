@@ -57,7 +57,7 @@ test(
   LONG,
 );
 
-test("ROLE and INFO tell where clients reach the others", async () => {
+test("ROLE and INFO report where clients reach the others", async () => {
   const leader = await cluster.leader();
   const followers = await cluster.followers();
   const [master, slave] = await Promise.all(

@@ -72,7 +72,7 @@ test("large values through the leader and a follower, small commands beside them
   expect(equalStates(cluster.nodes).rows).toBeGreaterThan(0);
 }, LONG);
 
-test("the leader dies amid a large value: it is there, or its client was told so", async () => {
+test("the leader dies amid a large value: it is there, or its client got an error", async () => {
   const cluster = await TestCluster.start();
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();

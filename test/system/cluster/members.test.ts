@@ -75,7 +75,7 @@ test(
   LONG,
 );
 
-test("the leader removes itself, and is told so", async () => {
+test("the leader removes itself, and gets a confirmation", async () => {
   const cluster = await TestCluster.start();
   const leader = await cluster.leader();
   const client = await RespClient.open(leader.port);

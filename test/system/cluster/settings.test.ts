@@ -21,7 +21,7 @@ function errorText(reply: Decoded): string {
 }
 
 describe("what CONFIG SET says", () => {
-  test("is there after a kill, and wins over flags, which the log tells", async () => {
+  test("is there after a kill, and wins over flags, which the log reports", async () => {
     let server: Server = await startBalsa({ http: false });
     const { data } = server;
     const set = "CONFIG SET notify-keyspace-events Egx maxclients 77 hash-max-ziplist-entries 3";

@@ -51,7 +51,7 @@ test("XREADGROUP CLAIM takes an entry as soon as it is idle for long enough", as
   expect(await run("XREADGROUP GROUP g e BLOCK 0 CLAIM 300 STREAMS s >", other)).toBeArray();
 });
 
-test("BLMOVEM waits for as many elements as it was told", async () => {
+test("BLMOVEM waits for as many elements as requested", async () => {
   await run("RPUSH a 1");
   const moving = run("BLMOVEM a b LEFT RIGHT 0 EXACTLY 3 BULK", other);
   await isWaiting();

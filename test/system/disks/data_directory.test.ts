@@ -103,13 +103,13 @@ test("a data directory below a file cannot be made", async () => {
   expect(output).toContain(file);
 });
 
-test("a read-only place for the data directory is refused", async () => {
+test("a read-only location for the data directory is refused", async () => {
   const { output } = await refusedStart(["--data", "/proc/balsa"]);
   expect(output).toContain("/proc/balsa");
 });
 
 for (const name of ["log.db", "state.db"]) {
-  test(`a ${name} that is no database is refused and left alone`, async () => {
+  test(`a ${name} that is not a database is refused and left alone`, async () => {
     const data = scratchDirectory();
     const text = "not a database ".repeat(1000);
     writeFileSync(join(data, name), text);

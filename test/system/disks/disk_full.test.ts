@@ -26,7 +26,7 @@ afterAll(() => {
 });
 
 test(
-  "a full disk: writes are refused, reads served, nothing lost, writes again with room",
+  "a full disk: writes are refused, reads served, nothing lost, writes again with space",
   async () => {
     const disk = smallDisk();
     const filler = join(disk, "filler");
@@ -126,7 +126,7 @@ test("a node killed on a full disk starts there, serves reads, and can be emptie
   expect((await again.stop()).code).toBe(0);
 }, 120_000);
 
-test("who has filled a disk makes room by deleting, also within MULTI", async () => {
+test("a client that has filled a disk makes space by deleting, also within MULTI", async () => {
   const disk = smallDisk();
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
@@ -171,7 +171,7 @@ test("many clients at once fill a disk no further than their deletions need", as
   expect((await server.stop()).code).toBe(0);
 }, 120_000);
 
-test("a value that the disk has no room for is refused, and nothing else is", async () => {
+test("a value that the disk has no space for is refused, and nothing else is", async () => {
   const disk = smallDisk();
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });
@@ -187,7 +187,7 @@ test("a value that the disk has no room for is refused, and nothing else is", as
   expect((await server.stop()).code).toBe(0);
 }, 120_000);
 
-test("copies that state.db has no room for can be deleted, and then there is room", async () => {
+test("copies that state.db has no space for can be deleted, and then there is space", async () => {
   const disk = smallDisk();
   writeFileSync(join(disk, "filler"), Buffer.alloc(30 * MIB));
   const server = await startBalsa({ data: join(disk, "data"), http: false });

@@ -49,7 +49,7 @@ const SYNC = `8 1.2 fdatasync(8</tmp/log.db-wal> <unfinished ...>\n` +
   `8 1.3 <... fdatasync resumed>) = 0\n`;
 const REPLY = `7 1.4 sendto(${SOCKET}, "+OK\\r\\n", 5, 0, NULL, 0) = 5\n`;
 
-test("repliesBeforeSync tells a reply behind the fsync from one before it", () => {
+test("repliesBeforeSync distinguishes a reply after the fsync from one before it", () => {
   const early = (trace: string) => repliesBeforeSync(parseStrace(trace), LOG).early.length;
   expect(early(READ + WRITE + SYNC + REPLY)).toBe(0);
   expect(early(READ + WRITE + REPLY + SYNC)).toBe(1);

@@ -96,7 +96,7 @@ test("a full disk stays one node's trouble, and that ends with it", async () => 
   await cluster.kill();
 }, 120_000);
 
-test("with all disks full the leader stays, and clients can make room", async () => {
+test("with all disks full the leader stays, and clients can make space", async () => {
   const volumes = await startOnVolumes();
   const { cluster, clients, diskOf, term } = volumes;
   for (let i = 0; i < 30; i++) await clients[i % 3].command("SET", `key:${i % 10}`, VALUE);

@@ -22,7 +22,7 @@ async function fill(node: ClusterNode): Promise<void> {
   }
 }
 
-test("a node without room for the snapshot joins once there is some", async () => {
+test("a node without space for the snapshot joins once there is some", async () => {
   const disk = smallDisk();
   const filler = join(disk, "filler");
   writeFileSync(filler, Buffer.alloc(44 * MIB));

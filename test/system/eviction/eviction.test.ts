@@ -41,7 +41,7 @@ async function info(name: string): Promise<number> {
 const ALL = "lru lfu lrm random".split(" ").map((by) => `allkeys-${by}`);
 const VOLATILE = "lru lfu lrm random ttl".split(" ").map((by) => `volatile-${by}`);
 
-test("each policy makes room, and writes are never refused", async () => {
+test("each policy makes space, and writes are never refused", async () => {
   for (const policy of [...ALL, ...VOLATILE]) {
     await configure(`maxmemory 1mb maxmemory-policy ${policy}`);
     const before = await info("evicted_keys");
@@ -91,7 +91,7 @@ test("lru, lfu, lrm and ttl each keep what they should", async () => {
   }
 }, 180_000);
 
-test("an evicted key is announced, and MULTI and scripts make room, too", async () => {
+test("an evicted key is announced, and MULTI and scripts make space, too", async () => {
   const listener = await RespClient.open(balsa.port);
   await listener.command("SUBSCRIBE", "__keyevent@0__:evicted");
   await configure("maxmemory 1mb maxmemory-policy allkeys-lru");
@@ -110,7 +110,7 @@ test("an evicted key is announced, and MULTI and scripts make room, too", async 
   listener.close();
 });
 
-test("OBJECT FREQ counts uses with LFU, OBJECT IDLETIME tells the time without", async () => {
+test("OBJECT FREQ counts uses with LFU, OBJECT IDLETIME reports the idle time", async () => {
   await client.command("SET", "k", "v");
   expect(await client.command("OBJECT", "FREQ", "k")).toBeInstanceOf(RespError);
   expect(await client.command("OBJECT", "IDLETIME", "k")).toBe(0);

@@ -105,7 +105,7 @@ describeWith("curl")("HTTP with curl", () => {
     expect((await value("limited")).toString()).toBe("before");
   }, 180_000);
 
-  test("a JSON array, and a pipeline with errors in their places", async () => {
+  test("a JSON array, and a pipeline with errors in their positions", async () => {
     const one = await curl("/", ...BEARER, "-d", '["SET","n",12345678901234567890]');
     expect(one.json()).toEqual({ result: "OK" });
     const rows = [["GET", "n"], ["INCR", "n"], ["MULTI"], ["NOPE"], ["SET", "n", 9], ["INCR", "n"]];

@@ -46,7 +46,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       await server.stop();
     });
 
-    test("tells of each change that is made, and of no other", async () => {
+    test("reports each change that is made, and of no other", async () => {
       const since = await here();
       const reader = read(`?since=${since}`);
       await run("MSET", "a", "1", "b", "2");
@@ -84,14 +84,14 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(reader.head).toInclude("upstash-sync-token: ");
     });
 
-    test("a key that has expired is told of", async () => {
+    test("a key that has expired is reported", async () => {
       const reader = read(`?since=${await here()}&prefix=dies`);
       await run("SET", "dies", "x", "PX", "20");
       await until(() => reader.events.length === 2, "its end");
       expect(changes(reader)).toEqual(["set dies", "expired dies"]);
     });
 
-    test("a prefix leaves out other keys; keys of any bytes are told of", async () => {
+    test("a prefix leaves out other keys; keys of any bytes are reported", async () => {
       const reader = read(`?prefix=user%3A&since=${await here()}`);
       await run("SET", "user:1", "x");
       await run("SET", "other", "x");
@@ -135,7 +135,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       for (const reader of all) reader.close();
     });
 
-    test("what is too old is 410, with the oldest index; what is no index is 400", async () => {
+    test("what is too old is 410, with the oldest index; an invalid index is 400", async () => {
       const resp = await RespClient.open(server.port);
       for (let round = 0; round < 40; round++) {
         const pairs = Array.from({ length: 1000 }, (_, i) => [`key-with-a-long-name-${i}`, "x"]);

@@ -25,7 +25,7 @@ for (const { runtime, isMissing, title } of TURNS) {
     const run = (argv: readonly unknown[], headers: Record<string, string> = ALL) =>
       command(server.httpPort, argv, headers);
 
-    test("each answer tells where the node stood", async () => {
+    test("each answer reports where the node stood", async () => {
       const set = await ask(server.httpPort, "/set/a/1", { headers: ALL });
       const get = await ask(server.httpPort, "/get/a", { headers: ALL });
       const index = Number(set.headers.get("balsa-index"));
@@ -175,7 +175,7 @@ for (const { runtime, isMissing, title } of TURNS) {
         .toMatchObject({ error: expect.stringContaining("NOPERM") });
     });
 
-    test("/metrics tells of commands, Raft, storage and the loop", async () => {
+    test("/metrics reports commands, Raft, storage and the loop", async () => {
       await run(["SET", "counted", "1"]);
       const response = await fetch(`http://127.0.0.1:${server.httpPort}/metrics`, { headers: ALL });
       expect(response.headers.get("content-type")).toStartWith("text/plain");

@@ -82,7 +82,7 @@ for (const { name, words, config } of PROXIES) {
       await balsa.stop();
     });
 
-    test("event streams tell at once what there is to tell", async () => {
+    test("event streams send events immediately", async () => {
       const paths = ["/subscribe/news", "/changes", "/monitor"];
       const readers = paths.map((path) => new SseReader(port, path));
       const isOpen = ({ events, comments }: SseReader) => events.length + comments > 0;

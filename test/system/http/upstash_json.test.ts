@@ -124,7 +124,7 @@ test("documents given as text, keys that are missing, and options", async () => 
   ]);
 });
 
-test("arrays at several places, and at the edges", async () => {
+test("arrays at several paths, and at the edges", async () => {
   const { json } = redis;
   await expectSteps([
     [() => json.set("arrays", "$", { x: [1, 2, 1, 3], y: { x: ["a"] }, z: { x: 5 } }), "OK"],
@@ -145,7 +145,7 @@ test("arrays at several places, and at the edges", async () => {
   ]);
 });
 
-test("numbers, text, booleans and objects at several places", async () => {
+test("numbers, text, booleans and objects at several paths", async () => {
   const { json } = redis;
   const value = { n: 1, s: "ab", t: true, o: { n: 2.5, s: "c", t: false, k: {} }, l: { n: "x" } };
   await expectSteps([

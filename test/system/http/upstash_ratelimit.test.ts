@@ -85,7 +85,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("a rate per request, limits that change, and waiting for a place", async () => {
+    test("a rate per request, limits that change, and waiting for a slot", async () => {
       const limiter = new Ratelimit({
         redis,
         limiter: Ratelimit.fixedWindow(5, LONG),

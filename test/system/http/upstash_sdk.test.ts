@@ -75,7 +75,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(replies.at(-1)).toBe(5000);
     });
 
-    test("a transaction is carried out whole, errors of its commands in their place", async () => {
+    test("a transaction is carried out whole, errors of its commands in their positions", async () => {
       await redis.set("text", "x");
       const multi = redis.multi().set("t1", 1).incr("text").incr("t1");
       const results = await multi.exec({ keepErrors: true });
@@ -86,7 +86,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       ]);
     });
 
-    test("a transaction with what is no command is not carried out at all", async () => {
+    test("a transaction with an unknown command is not carried out at all", async () => {
       const send = (body: string, headers: Record<string, string> = {}) =>
         ask(server.httpPort, "/multi-exec", {
           method: "POST",

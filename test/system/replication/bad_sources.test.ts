@@ -76,7 +76,7 @@ test("an unknown command stops the following, and is named", async () => {
   expect(balsa.output()).toContain("replication has stopped");
 });
 
-test("a lost connection goes on from the logged place; what comes twice is applied once", async () => {
+test("a lost connection goes on from the logged position; what comes twice is applied once", async () => {
   const incr = encodeCommand(["INCR", "n"]);
   const asked = await source((socket, place) => {
     if (place.startsWith("?")) send(socket, fullSync(100, EMPTY) + incr + incr.slice(0, 5));

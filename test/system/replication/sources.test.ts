@@ -128,7 +128,7 @@ REDIS_7.describe("a cluster that follows", () => {
     );
   });
 
-  test("tells Sentinels not to promote it, unless replica-priority says otherwise", async () => {
+  test("asks Sentinels not to promote it, unless replica-priority says otherwise", async () => {
     const { follow } = await startSource(REDIS_7);
     await follow();
     expect(await infoOf(balsa.port)).toMatchObject({ slave_priority: "0", replica_announced: "1" });

@@ -72,7 +72,7 @@ describe("RequestReader", () => {
     }
   });
 
-  test("refuses what is no request, or what two readers could read differently", () => {
+  test("refuses an invalid request, or what two readers could read differently", () => {
     for (const [text, status] of REFUSED) expect([text, ...read(text)]).toEqual([text, status]);
   });
 
