@@ -20,28 +20,10 @@ export type Verdict =
   | { readonly kind: "undecided"; readonly key: string };
 
 /**
- * Checks whether the operations of each key can be put in one order that explains all replies and
- * respects time: what has ended comes before what is called later. Keys are checked one by one,
- * which is enough (Herlihy and Wing, "Linearizability", 1990, theorem 1). Every key is absent at
- * first.
+ * Checks whether the operations of one key, which held `start` before them, have an order that
+ * explains all replies and respects real time. Checking each key separately is enough (Herlihy and
+ * Wing, "Linearizability", 1990, theorem 1).
  */
-export function checkHistory(history: readonly Operation[]): Verdict {
-  const keys = new Map<string, Operation[]>();
-  for (const operation of history) {
-    const known = keys.get(operation.key);
-    if (known === undefined) keys.set(operation.key, [operation]);
-    else known.push(operation);
-  }
-  let undecided: Verdict | undefined;
-  for (const operations of keys.values()) {
-    const verdict = checkKey(operations);
-    if (verdict.kind === "violation") return verdict;
-    if (verdict.kind === "undecided") undecided = verdict;
-  }
-  return undecided ?? { kind: "linearizable" };
-}
-
-/** Checks the operations of one key, which held `start` before them. */
 export function checkKey(operations: readonly Operation[], start: State = null): Verdict {
   const kind = search(operations, start);
   if (kind === "linearizable") return { kind };
@@ -56,7 +38,7 @@ export function explain(verdict: Verdict): string | undefined {
     case "linearizable":
       return undefined;
     case "undecided":
-      return `key ${verdict.key}: the search for an order was given up`;
+      return `key ${verdict.key}: the search for an order was abandoned`;
     case "violation":
       return [
         `key ${verdict.key} is not linearizable; no order explains:`,

@@ -45,7 +45,7 @@ export interface WaitingPart {
   mayWait(argv: readonly Bytes[]): boolean;
   /** The timeout of a request that may block; 0: none. */
   timeoutMs(argv: readonly Bytes[]): number;
-  /** For how long no time that passes can serve the request; undefined: for ever. */
+  /** The delay until the passing of time can serve the request; undefined: never. */
   retryMs?(context: DataContext, argv: readonly Bytes[]): number | undefined;
   /**
    * Returns the command that restores what was popped for a client that does not get the reply.

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import { isLinearizable } from "./brute_force.ts";
-import { checkHistory, checkKey, explain } from "../../src/checker/check.ts";
+import { checkKey, explain, type Verdict } from "../../src/checker/check.ts";
 import { MODELS, type State } from "../../src/checker/models.ts";
 import {
   isRead,
@@ -330,3 +330,20 @@ test("a violation's text holds the smallest part and nothing else", () => {
     '  54–55         host:1  GET -> "a"',
   ].join("\n"));
 });
+
+/** Checks a history of several keys, all absent at first. */
+function checkHistory(history: readonly Operation[]): Verdict {
+  const keys = new Map<string, Operation[]>();
+  for (const operation of history) {
+    const known = keys.get(operation.key);
+    if (known === undefined) keys.set(operation.key, [operation]);
+    else known.push(operation);
+  }
+  let undecided: Verdict | undefined;
+  for (const operations of keys.values()) {
+    const verdict = checkKey(operations);
+    if (verdict.kind === "violation") return verdict;
+    if (verdict.kind === "undecided") undecided = verdict;
+  }
+  return undecided ?? { kind: "linearizable" };
+}

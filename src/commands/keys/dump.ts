@@ -107,8 +107,8 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /**
- * Creates a key, which must not exist, with a value as it stands in an RDB file of this version.
- * `expireAtMs`: Unix time. Returns false if the value is damaged.
+ * Creates a key, which must not exist, with a value as it is encoded in an RDB file of this
+ * version. `expireAtMs`: Unix time. Returns false if the value is damaged.
  */
 export function loadValue(
   context: DataContext,

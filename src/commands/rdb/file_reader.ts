@@ -17,7 +17,7 @@ import {
 } from "./value.ts";
 import { writeLength } from "./writer.ts";
 
-/** What a file holds, in the order in which it stands there. */
+/** What a file holds, in file order. */
 export type RdbItem =
   /** A fact about the file, such as `redis-ver`. */
   | { readonly kind: "aux"; readonly name: Bytes; readonly value: Bytes }
@@ -65,7 +65,7 @@ export class ValueTooLarge extends Error {
   }
 }
 
-/** The file is damaged, cut off, or none that can be read; what came before it is right. */
+/** The file is damaged, cut off, or unreadable; the items before the error are valid. */
 export class RdbFileError extends Error {
   override name = "RdbFileError";
 }
@@ -84,7 +84,7 @@ const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
 /** Files of older versions end without a checksum. */
 const CHECKSUM_VERSION = 5;
 
-/** From which type on a value needs a version newer than that of Redis 7.0. */
+/** The first type that needs a version newer than that of Redis 7.0. */
 const TYPE_VERSIONS: readonly (readonly [firstType: number, version: number])[] = [
   [RDB_TYPE.hashWithTimes, VERSION_EXPIRIES],
   [RDB_TYPE.setListpack, VERSION + 1],
@@ -173,7 +173,7 @@ export class RdbFileReader {
     let neededBytes = 0;
     const text = sliceBytes(bytes, 0, bytes.length);
     while (!this.#isEnded) {
-      // The end adds itself, as its checksum does not count.
+      // The end record updates the checksum itself, as the stored checksum is excluded.
       if (bytes[at] === OPCODE.end) addUpTo(at);
       const reader = new Reader(text, at);
       reader.skippedBytesMax = this.#valueBytesMax;
@@ -212,7 +212,7 @@ export class RdbFileReader {
   /** Keeps what is not complete until there are `neededBytes`, or twice as many as there are. */
   #keep(rest: Buffer, readBytes: number, neededBytes: number): void {
     this.#offset += readBytes;
-    // A single piece is that of the caller.
+    // A single piece is still the caller's buffer.
     this.#pieces = [this.#pieces.length === 1 ? joinBuffers([rest]) : rest];
     this.#heldBytes = rest.length;
     const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOINED_BYTES);
@@ -276,7 +276,7 @@ export class RdbFileReader {
     return this.#readKey(reader, opcode);
   }
 
-  /** What is no item itself. */
+  /** Reads an opcode that is not an item. */
   #readHint(reader: Reader, opcode: number): undefined {
     switch (opcode) {
       case OPCODE.selectDb:
@@ -382,13 +382,13 @@ export class RdbFileReader {
   }
 }
 
-/** A migration of slots that was going on: its name, and the first and last slot of each range. */
+/** A slot migration in progress: its name, and the first and last slot of each range. */
 function skipSlotImport(reader: Reader): void {
   reader.skipString();
   for (let left = reader.length() * 2; left > 0; left--) reader.length();
 }
 
-/** What modules have noted about a key: each part has 4 bytes that say whose it is. */
+/** Module metadata of a key: each part has 4 bytes that identify its module. */
 function skipKeyMetadata(reader: Reader): void {
   for (let left = reader.length(); left > 0; left--) {
     reader.skip(4);

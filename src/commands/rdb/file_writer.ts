@@ -23,7 +23,7 @@ export class RdbFileWriter {
     return this.#counted(`REDIS${String(VERSION).padStart(4, "0")}${parts.join("")}`);
   }
 
-  /** Libraries as FUNCTION DUMP returns them; they stand before all keys. */
+  /** Libraries as FUNCTION DUMP returns them; they precede all keys. */
   functions(payload: Bytes): Bytes {
     assert(this.#db === undefined, "functions stand before all keys");
     return this.#counted(withoutFooter(payload));

@@ -98,7 +98,7 @@ export class ListpackWriter {
     if (this.#buffer.length > KEPT_BYTES) this.#use(asBuffer(new Uint8Array(KEPT_BYTES)));
   }
 
-  /** Writes what stands before a string. Returns where the string begins. */
+  /** Writes the header of a string. Returns where the string begins. */
   #beginString(length: number): number {
     this.#makeSpace(length);
     const at = this.#at;

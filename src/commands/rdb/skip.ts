@@ -15,7 +15,7 @@ const ARRAY_DOUBLE = 2;
 const ARRAY_KIND_MAX = 3;
 
 /**
- * Skips a value of this type without decoding it: only the value itself says where it ends. Throws
+ * Skips a value of this type without decoding it: its length is known only by parsing it. Throws
  * BadDump, and CutOff when the bytes end first.
  */
 export function skipValue(reader: Reader, type: number, maker: DumpMaker): void {
@@ -95,7 +95,7 @@ function unknownType(type: number): BadDump {
   return new BadDump(`${type} is no known type of a value`);
 }
 
-/** Two strings, and what stands after them. */
+/** Two strings, and the bytes after them. */
 function skipPair(reader: Reader, after: number): void {
   reader.skipString();
   reader.skipString();

@@ -21,7 +21,7 @@ export type DumpedValue =
   /** Only the descriptor of the type knows the form of its contents. */
   | { readonly type: ModuleTypeName; readonly contents: unknown };
 
-/** JavaScript engines have no strings of much more. */
+/** JavaScript engines do not support much longer strings. */
 export const VALUE_BYTES_MAX = 500 * 2 ** 20;
 
 /** The numbers that precede a value and name its format. */
@@ -56,15 +56,15 @@ export const RDB_TYPE = {
   array: 28,
 } as const;
 
-/** The name of Redis 8.8's type that only files are read for, to leave it out. */
+/** The name of Redis 8.8's array type, which is only recognized in files, to skip it. */
 export const ARRAY = "array";
 
-/** What a type is called that is not here: `ARRAY`, or that of a module. */
+/** The name of an unsupported type: `ARRAY`, or that of a module. */
 export function foreignType(name: Bytes): string {
   return name === ARRAY ? `type ${name}` : `module type ${name}`;
 }
 
-/** Bytes in a file that are no type of a value. */
+/** Opcodes of a file that are not value types. */
 export const OPCODE = {
   /** In files of Redis metadata of modules for a key, in those of Valkey a migration of slots. */
   keyMetadataOrSlotImport: 243,

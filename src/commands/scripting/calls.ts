@@ -168,7 +168,7 @@ export class ScriptCalls implements ScriptHost {
     return this.#context.prng.nextUint32();
   }
 
-  /** TIME: in a write it is the log time, so it stands still while a script runs. */
+  /** TIME: in a write it is the log time, so it does not advance while a script runs. */
   time(): Reply {
     return timeReply(this.#context.wallUs);
   }

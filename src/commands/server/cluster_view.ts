@@ -126,7 +126,7 @@ export type ClusterRequest =
   | { readonly kind: "set_address"; readonly id: number; readonly address: string }
   /** Transfers the leadership to this voter, or to the most up-to-date voter for `id` 0. */
   | { readonly kind: "transfer"; readonly id: number }
-  /** The same for a node that is to lead when it can. A leader that is preferred too refuses. */
+  /** The same for a preferred leader. A leader that is preferred too refuses. */
   | { readonly kind: "prefer"; readonly id: number }
   /**
    * Asks how many nodes besides the asking one have the log up to the index `id`. The answer's `id`

@@ -24,7 +24,7 @@ export interface HotKeysReport extends HotKeysOptions {
   /** Processor time of the whole node. */
   readonly userMs: number;
   readonly systemMs: number;
-  /** The keys with the most, and their number: microseconds or bytes. */
+  /** The top keys with their totals: microseconds or bytes. */
   readonly hottest: Readonly<Record<HotKeysMetric, readonly (readonly [Bytes, number])[]>>;
 }
 

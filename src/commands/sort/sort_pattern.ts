@@ -38,7 +38,7 @@ function fieldOf(context: DataContext, key: Bytes, field: Bytes): Bytes | null {
   return findField(context, hash, field)?.value ?? null;
 }
 
-/** Parses the number to sort an element by. Undefined when it is no number. */
+/** Parses the number to sort an element by. Undefined when it is not a number. */
 export function weightOf({ version, isFromSource }: DataContext, text: Bytes): number | undefined {
   if (version < 6) return weightOfRedis7(text);
   return parseDouble(text) ?? (isFromSource ? weightOfRedis7(text) : undefined);

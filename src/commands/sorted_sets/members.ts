@@ -222,7 +222,7 @@ function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const page = compact === undefined
     ? elementsAt(context, cursor, options.count, zset)
     : { cursor: "0", found: compact };
-  // Redis shows 17 digits for a large sorted set, here alone.
+  // Only here, Redis shows 17 digits for a large sorted set.
   const compactFormat = context.version >= 6 ? formatShortDouble : formatCompactDouble;
   const format = compact === undefined ? formatDouble : compactFormat;
   const found: Bytes[] = [];

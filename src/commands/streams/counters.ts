@@ -83,7 +83,7 @@ export function lagOf(
   return read === READ_UNKNOWN ? undefined : difference(added, read);
 }
 
-/** One delivery more. XNACK FATAL sets the greatest number, which stays. */
+/** Increments a delivery count, unless XNACK FATAL has set it to the maximum. */
 export function oneMore(deliveries: Uint64, version: number): Uint64 {
   return version >= 2 && deliveries === INT64_MAX ? deliveries : addUint64(deliveries, 1);
 }

@@ -222,7 +222,7 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.find(argv[1]) === undefined) return NO_SUCH_KEY;
   const stream = context.edit(argv[1], "stream");
   if (stream instanceof ErrorReply) return stream;
-  // A followed Redis 7.0 accepts such an ID.
+  // Redis 7.0 accepts such an ID, so it may come from a source.
   const isChecked = context.version >= 6 && !context.isFromSource;
   if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return BELOW_LAST_DELETED;
   if (stream.last !== undefined) {
@@ -238,7 +238,7 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-/** XADD with the id that the entry has got, and the trimming that it has caused. */
+/** XADD with the entry's actual ID, and the trimming that it has caused. */
 function rewriteAdd(
   argv: readonly Bytes[],
   reply: Reply,

@@ -46,7 +46,7 @@ export interface ReadRequest {
   readonly consumer: Bytes;
 }
 
-/** The last valid request: the server asks several things about each, one after the other. */
+/** The last valid request: the server parses each request several times in a row. */
 let last: { argv: readonly Bytes[]; ofGroup: boolean; request: ReadRequest } | undefined;
 
 /** Parses the arguments of XREAD or (`ofGroup`) XREADGROUP; Redis's error for invalid ones. */

@@ -34,7 +34,7 @@ import { pushAll } from "../../base/arrays.ts";
 const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
 const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
 
-/** A consumer that asks in vain is noted this often: each note is an entry of the log. */
+/** How often an empty read updates a consumer's seen time, as each update needs a log entry. */
 const SEEN_MS = 1000;
 
 /** A stream and the ID to read from. ID_MAX: the entries that the group has not read yet. */
@@ -77,7 +77,7 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   return new Waiting(keys, blockMs, undefined, untilIdle(context, argv));
 }
 
-/** With CLAIM: for how long no pending entry will be idle enough. */
+/** With CLAIM: the time until a pending entry is idle enough. */
 function untilIdle(context: DataContext, argv: readonly Bytes[]): number | undefined {
   const request = parseRead(argv, true);
   if (request instanceof ErrorReply || request.claimMs === undefined) return undefined;
@@ -290,8 +290,8 @@ export function seeConsumer(
 }
 
 /**
- * Returns up to `count` entries (0: all) that the group has not read yet, as long as `mayTake`
- * allows it, and moves its position.
+ * Returns up to `count` entries (0: all) that the group has not read yet, while `mayTake` allows
+ * it, and moves its position.
  */
 function takeNew(
   { version }: DataContext,

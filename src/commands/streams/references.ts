@@ -71,12 +71,12 @@ function xackdel(context: DataContext, argv: readonly Bytes[]): Reply {
   });
 }
 
-/** Says what is to become of an entry, after changing the groups. */
+/** Updates the groups, and decides whether an entry is deleted. */
 type Decide = (id: StreamId) => number;
 
 /**
  * Deletes the entries that `prepare`'s result decides to delete; the reply for each id. Without a
- * result, or a stream, no id is found, be it valid or not.
+ * result, or a stream, no id is found, whether valid or not.
  */
 function deleteEach(
   context: DataContext,
@@ -137,7 +137,7 @@ export function parseDeletion(
 
 /**
  * Deletes the oldest entries and returns how many, as Redis trims with DELREF and ACKED: entry by
- * entry even if approximately, up to the first node that is not to go as a whole.
+ * entry even if approximately, up to the first node that is not deleted as a whole.
  */
 export function trimWithReferences(
   stream: StreamOperations,

@@ -21,7 +21,7 @@ const RETRIES_NEGATIVE = err("Invalid RETRYCOUNT value, must be >= 0");
 const NO_IDS = err("syntax error, expected IDS keyword");
 const NUMIDS_MAX = 2 ** 31 - 1;
 
-/** What becomes of the number of deliveries, by the reason why a consumer gives an entry back. */
+/** How the delivery count changes, by the reason for releasing an entry. */
 const MODES = new Map<string, (deliveries: Uint64) => Uint64>([
   // This delivery does not count.
   ["silent", (before) => typeof before === "number" ? Math.max(0, before - 1) : before - 1n],
@@ -31,7 +31,7 @@ const MODES = new Map<string, (deliveries: Uint64) => Uint64>([
 
 interface ReleaseOptions {
   readonly ids: readonly StreamId[];
-  /** Replaces what the mode says. */
+  /** Overrides the mode's delivery count. */
   readonly deliveries: Int64 | undefined;
   /** Whether entries that are not pending become so. */
   readonly force: boolean;
@@ -105,7 +105,7 @@ function rewriteRelease(
   );
 }
 
-/** The command that gives pending entries back to their group. */
+/** The command that releases pending entries to their group. */
 export const streamReleaseCommands: readonly Command[] = [
   since(2, writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease })),
 ];

@@ -39,7 +39,7 @@ export class ReplyBounds {
     for (const word of entry.words) this.#bytes += bulkBytes(word);
   }
 
-  /** Counts the number of entries of a stream, which stands before them. */
+  /** Counts the number of entries of a stream, which precedes them. */
   end(entries: number): void {
     if (this.#bytesMax !== Infinity) this.#bytes += headerBytes(entries);
   }

@@ -187,7 +187,7 @@ function read(name: string, arity: number, run: DataRun): DataCommand {
   return readCommand(name, arity, run, { keys: FIRST_KEY, inScriptsSince: SEARCH_SINCE });
 }
 
-/** The commands of vector sets that search nothing. */
+/** The commands on vector sets, except searches. */
 export const vectorElementCommands: readonly Command[] = [
   write("vadd", -5, vadd, true),
   write("vrem", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])))),

@@ -33,7 +33,7 @@ IMPORT(seed) int32_t host_seed(void);
 extern int64_t budget;
 /* Takes so many, and raises an error when there were not as many. */
 void spend(struct lua_State *L, size_t units);
-/* Takes units that only count where set_budget() was told so; the next look finds them missing. */
+/* Spends units that count only if set_budget() enabled them; the next check sees them. */
 extern int counts_more;
 #define MORE(units) (budget -= counts_more ? (int64_t)(units) : 0)
 /* Beyond this below zero nothing is allocated any more. */

@@ -1,6 +1,6 @@
 /*
- * Lua 5.1 as Redis has it, for the host in engine.ts. The host boots the module once, loads a script
- * and keeps a copy of the memory; before each run it puts the copy back, so that no run can tell
+ * Lua 5.1 as Redis has it, for lua_engine.ts. That host boots the module once, loads a script
+ * and keeps a copy of the memory; before each run it puts the copy back, so that no run can see
  * what ran before it.
  */
 #include <ctype.h>
@@ -13,7 +13,7 @@
 #include "redis_api.h"
 #include "values.h"
 
-/* Instructions between two looks at the budget. */
+/* Instructions between two checks of the budget. */
 #define INSTRUCTIONS_PER_LOOK 256
 
 #define SCRIPT "balsa.script"
@@ -27,7 +27,7 @@ static int is_exhausted;
 
 static void end_budget(void) {
   is_exhausted = budget < 0;
-  /* For what is left to do: to tell what came of it. */
+  /* For the remaining work: reporting the result. */
   if (is_exhausted) budget = BUDGET_GRACE;
 }
 
@@ -213,7 +213,7 @@ static void put_failure(lua_State *L) {
   }
 }
 
-/* Calls what is on the stack behind the error handler, and puts what it returns. */
+/* Calls what is on the stack above the error handler, and puts what it returns. */
 static int call_script(lua_State *L, int argument_count) {
   int handler = lua_gettop(L) - argument_count - 1;
   lua_sethook(L, look_at_budget, LUA_MASKCOUNT, INSTRUCTIONS_PER_LOOK);
@@ -276,7 +276,7 @@ static const char *known_flag(const char *flag) {
   return NULL;
 }
 
-/* Puts the flags in the table on the top of the stack behind the exchange buffer. */
+/* Appends the flags in the table on the top of the stack to the exchange buffer. */
 static void put_flags(lua_State *L) {
   for (int i = 1;; i++) {
     lua_pushnumber(L, i);
@@ -382,7 +382,7 @@ static int register_function(lua_State *L) {
   return 0;
 }
 
-/* Chooses what is behind the globals. */
+/* Chooses the table that backs the globals. */
 static void choose_globals(lua_State *L, const char *name) {
   lua_getmetatable(L, LUA_GLOBALSINDEX);
   lua_enablereadonlytable(L, -1, 0);

@@ -1,5 +1,5 @@
 /*
- * The heap of this module: blocks of fixed sizes, each size with its list of free blocks, behind one
+ * The heap of this module: blocks of fixed sizes, each size with its list of free blocks, above one
  * end that only grows. It depends on nothing but the calls made, so a copy of the memory taken at
  * one time and put back at another goes on in exactly the same way on every machine.
  */
@@ -120,7 +120,7 @@ void *calloc(size_t count, size_t size) {
 /* Where the memory in use ends: what is beyond has no meaning. */
 EXPORT(heap_end) void *heap_end_now(void) { return heap_end; }
 
-/* Room for `bytes` in the exchange buffer, whose content is kept; NULL when memory is used up. */
+/* Space for `bytes` in the exchange buffer, whose content is kept; NULL when memory is used up. */
 char *exchange_room(size_t bytes) {
   if (bytes <= exchange_size) return exchange;
   size_t size = bytes < 4096 ? 4096 : bytes + bytes / 4;

@@ -19,7 +19,7 @@
 char push_value(lua_State *L);
 /* Pushes {err = …}: `text` is "-CODE message", or a message alone, which gets the code ERR. */
 void push_error(lua_State *L, const char *text);
-/* Puts the value on the top of the stack behind what the exchange buffer has, and pops it. */
+/* Appends the value on the top of the stack to the exchange buffer, and pops it. */
 void put_value(lua_State *L, int protocol, int depth);
 void put_bytes(lua_State *L, char tag, const char *bytes, size_t length);
 

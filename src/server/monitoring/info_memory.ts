@@ -14,7 +14,7 @@ export function memorySection(sources: InfoSources): InfoLines {
   const active = Math.max(heapTotal, heapUsed);
   const clients = bytesOfClients(sources);
   const clientBytes = clients.normal + clients.slave;
-  // As in Redis, what is compared with maxmemory: the data, in memory or on disk.
+  // As in Redis, what is compared with maxmemory: the data, wherever they lie.
   const used = dataLimits.usedBytes();
   const data = dataLimits.dataBytes();
   const nowMs = server.monotonicMs();

@@ -106,7 +106,7 @@ class PathParser {
     return text === undefined ? undefined : Number(text);
   }
 
-  /** Reads a string. A backslash stands before quotes, backslashes and the escapes of JSON. */
+  /** Reads a string. A backslash precedes quotes, backslashes and the escapes of JSON. */
   #quoted(quote: string): Bytes {
     let text = "";
     for (this.#at++; this.#text[this.#at] !== quote; this.#at++) {
