@@ -119,9 +119,14 @@ export class CliSession {
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
     let client = await this.connect();
-    let [reply] = await client.callAll([args]);
+    const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
+    const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
+    if (first === undefined) return true;
+    let reply: Reply = first;
     for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
-      const match = reply instanceof ErrorReply ? REDIRECT.exec(reply.text) : null;
+      const match: RegExpExecArray | null = reply instanceof ErrorReply
+        ? REDIRECT.exec(reply.text)
+        : null;
       if (match === null) break;
       const [, kind, host, port] = match;
       await this.reconnectTo(host || this.#options.host, Number(port));
@@ -216,4 +221,16 @@ const TEXT_REPLIES = new Set([
 function showsText(args: readonly Bytes[]): boolean {
   const name = args[0].toUpperCase();
   return TEXT_REPLIES.has(name) || TEXT_REPLIES.has(`${name} ${args[1]?.toUpperCase()}`);
+}
+
+/** Sends SHUTDOWN. Returns undefined if it succeeded: the server then closes without a reply. */
+async function shutDown(client: RespClient, args: readonly Bytes[]): Promise<Reply | undefined> {
+  // A TLS or peer port closes the connection too, but does not answer PING.
+  await client.call("PING");
+  try {
+    return (await client.callAll([args]))[0];
+  } catch (error) {
+    if (error instanceof ConnectionError) return undefined;
+    throw error;
+  }
 }

@@ -20,7 +20,7 @@ const WRONG: readonly (readonly [what: string, query: string])[] = [
     "SELECT slot AS found FROM purge WHERE slot IN (SELECT slot FROM database)",
   ],
   [
-    "the key count is wrong in database",
+    "another number of keys is there in database",
     "SELECT db AS found FROM database AS d WHERE (keys, expiring, due) <> (SELECT " +
     "count(*), count(expire_at_ms), count(due_at_ms) FROM keys AS k WHERE k.slot = d.slot)",
   ],

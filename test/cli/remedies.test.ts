@@ -67,12 +67,23 @@ test("a TLS port names the missing --tls, and then the missing --cacert", async 
     try {
       const ping = (flags: string[]) => runBalsa(["cli", "-p", port, ...flags, "PING"]);
       expect((await ping([])).stderr).toContain("If this is a TLS port, add --tls");
+      expect((await runBalsa(["cli", "-p", port, "SHUTDOWN"])).code).toBe(1);
       expect((await ping(["--tls"])).stderr).toContain("the server's CA with --cacert");
       expect((await ping(["--tls", "--cacert", join(directory, "ca.pem")])).stdout).toBe("PONG\n");
     } finally {
       await server.dispose();
     }
   });
+});
+
+test("SHUTDOWN closes the connection without a reply, which is not an error", async () => {
+  const server = await startNode([]);
+  try {
+    const ran = await runBalsa(["cli", "-p", `${server.respPort}`, "SHUTDOWN"]);
+    expect(ran).toMatchObject({ code: 0, stdout: "", stderr: "" });
+  } finally {
+    await server.dispose();
+  }
 });
 
 test("the banner does not name a console that is off", async () => {
