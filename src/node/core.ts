@@ -101,7 +101,19 @@ export class NodeCore {
     this.services = new OptionalServices(logger);
     const withHealth = (status: ClusterStatus) => this.#health?.complete(status) ?? status;
     const backupHold = () => this.#backupHold();
-    this.cluster = new ClusterNode({ ...options, purger, restartToJoin, withHealth, backupHold });
+    this.cluster = new ClusterNode({
+      config: options.config,
+      logger,
+      storage,
+      purger,
+      outside,
+      fatal,
+      snapshotIdleMs: options.snapshotIdleMs,
+      stateVersion: options.stateVersion,
+      withHealth,
+      backupHold,
+      restartToJoin,
+    });
     this.backup = this.#makeBackup();
     this.#housekeeper = new Housekeeper({
       storage,

@@ -26,7 +26,7 @@ export async function startServer(config: ServeConfig, logger: Logger): Promise<
   const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes, logger };
   let storage = openNodeStorage(driver, options);
   if (isToJoin(config, storage)) {
-    logger.info("alone and never written to: it begins anew, to join", {
+    logger.info("this node has no data: resetting it to join the cluster", {
       join: config.join.join(),
     });
     await storage.close();

@@ -304,7 +304,9 @@ export class TermWriter {
     const snapshot = opened ?? await source.snapshot();
     const { index } = snapshot.copy;
     const timeMs = this.#timeOfDayMs();
-    const taken = { ...snapshot.copy, timeMs };
+    // A state has no log time before the first write.
+    const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
+    const taken = { ...snapshot.copy, timeMs, logTimeMs };
     const directory = snapshotDirectory(shipper.chain, taken, randomHex(entropy, 4));
     const options = { objects, clock, directory, check: () => this.#check(state) };
     const stored = await uploadParts(snapshot, options).finally(() => snapshot.reader.close());

@@ -110,7 +110,12 @@ export class ClusterNode {
     this.#memory = new PeerMemory(storage.log);
     this.#times = new PeerTimes(outside.clock);
     this.snapshots = new Snapshots({
-      ...options,
+      storage,
+      purger: options.purger,
+      logger,
+      fatal: options.fatal,
+      snapshotIdleMs: options.snapshotIdleMs,
+      backupHold: options.backupHold,
       clock: outside.clock,
       open: (node, handler) => this.#openForSnapshot(node, handler),
     });
@@ -256,7 +261,7 @@ export class ClusterNode {
   #openForSnapshot(node: NodeId, handler: FrameHandler): Promise<PeerConnection> {
     const address = this.#peers.addressOf(node) ??
       this.#server?.driver.raft.status().configuration.addresses[node];
-    if (address === undefined) return Promise.reject(new Error("it is no member any more"));
+    if (address === undefined) return Promise.reject(new Error("the node is no longer a member"));
     return this.#peers.open(address, { nodeId: node, purpose: "snapshot" }, handler);
   }
 
@@ -479,7 +484,8 @@ export class ClusterNode {
     this.#others = new Set(members.keys());
     this.#remember(() => this.#memory.keep(this.#others));
     if (addresses[self] === undefined && !isAwaited(self)) {
-      const what = "this node was removed from its cluster: it may be stopped";
+      const what = "this node was removed from its cluster: stop it, or to rejoin, " +
+        "start it with an empty data directory";
       this.#repeated.log("warn", what, { node: self });
     }
     if (this.#config.replica && voters.includes(self)) {

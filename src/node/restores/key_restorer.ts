@@ -62,7 +62,7 @@ export class KeyRestorer implements KeyRestores {
   find({ key, db, at, cluster, chain }: KeyChoice, access: () => Access): HttpProblem | undefined {
     const { services } = this.#options;
     if (services.isStopped(SERVICE)) return STOPPED;
-    if (this.#isActive) return new HttpProblem(409, "ERR another restore is under way");
+    if (this.#isActive) return new HttpProblem(409, "ERR another restore is in progress");
     const until = at === undefined ? "latest" : parseMoment(at, SYSTEM_CLOCK.wallMs());
     if (until === undefined) return new HttpProblem(400, `ERR at ${MOMENT_RULE}`);
     const id = randomHex(SYSTEM_ENTROPY, 4);
@@ -236,4 +236,4 @@ const STOPPED = new HttpProblem(
   503,
   "ERR restores of keys have stopped after an error: restart the node, or use balsa restore",
 );
-const NOT_ACTIVE = new HttpProblem(409, "ERR this restore is not under way");
+const NOT_ACTIVE = new HttpProblem(409, "ERR this restore is not in progress");

@@ -105,7 +105,9 @@ export class Snapshots implements SnapshotService {
       fatal,
     });
     this.#source = new SnapshotSource({
-      ...options,
+      storage,
+      clock: options.clock,
+      logger,
       isUnavailable: () => this.#isStopped || this.#isInstalling,
       onMade: () => this.counts.made++,
     });

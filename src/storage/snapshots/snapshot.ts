@@ -1,4 +1,4 @@
-import { createHash, type Hash, randomBytes } from "node:crypto";
+import { type Hash, randomBytes } from "node:crypto";
 import { dirname, join } from "node:path";
 import { toBuffer, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
@@ -65,25 +65,6 @@ export function publish(
   }
   crashPoint("receive_described");
   return info;
-}
-
-/** The size and SHA-256 of a file, which is read in pieces. */
-export function hashFile(
-  path: string,
-  disk: Disk = SYSTEM_DISK,
-): { bytes: number; sha256: string } {
-  const hash = createHash("sha256");
-  const chunk = new Uint8Array(HASH_CHUNK_BYTES);
-  const fd = disk.open(path, "r");
-  let bytes = 0;
-  try {
-    for (let read; (read = disk.read(fd, chunk, 0, chunk.length, bytes)) > 0; bytes += read) {
-      hash.update(chunk.subarray(0, read));
-    }
-  } finally {
-    disk.close(fd);
-  }
-  return { bytes, sha256: hash.digest("hex") };
 }
 
 /**

@@ -119,7 +119,7 @@ test(
         await (await again(1)).output("ready to accept connections");
         expect(await call(base, "SET", "k", "v")).toMatchObject({ text: "OK" });
         const follower = await again(1, "--join", peer(0));
-        await follower.log("never written to: it begins anew");
+        await follower.log("resetting it to join the cluster");
         await follower.output("ready to accept connections\n");
         expect(await call(base + 1, "GET", "k")).toBe("v");
 

@@ -59,8 +59,8 @@ test("a restore of keys takes its parameters from the query and from a form", as
     ["write", "a1", "replace", "all"],
     ["cancel", "a1"],
   ]);
-  refuse(new HttpProblem(409, "ERR another restore is under way"));
-  const busy = { error: "ERR another restore is under way" };
+  refuse(new HttpProblem(409, "ERR another restore is in progress"));
+  const busy = { error: "ERR another restore is in progress" };
   expect(await ask("POST", PATH, "key=*")).toEqual([409, busy]);
   await stop();
 });

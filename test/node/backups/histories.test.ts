@@ -240,3 +240,14 @@ test("two copies of a cluster that write at the same time never mix their histor
   expect(original.leader.status).toMatchObject({ error: "", index: original.log.length });
   await checkStatus(site, original);
 });
+
+test("a snapshot from before the first write is not overdue at a restart", async () => {
+  const site = new Site(new Prng(1));
+  const cluster = site.addCluster();
+  await site.wait(2000);
+  cluster.write();
+  cluster.restart(0);
+  await site.wait(5000);
+  const { backups } = await listBackups(objectsOf(site));
+  expect(backups[0].snapshots).toHaveLength(1);
+});

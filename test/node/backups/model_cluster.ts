@@ -177,7 +177,7 @@ export class ModelCluster {
     const log = () => this.log;
     const applied = () => {
       const last = this.log.findLast(({ kind }) => kind === "normal");
-      const logTimeMs = last === undefined ? EPOCH_MS : timeOf(last);
+      const logTimeMs = last === undefined ? 0 : timeOf(last);
       const { index, term } = this.log.at(-1)!;
       return { index, term, version: 2, digest: 0, logTimeMs, wall: NO_OFFSETS };
     };
@@ -202,7 +202,7 @@ export class ModelCluster {
         const { index, term, version, logTimeMs } = applied();
         const content = Buffer.from(stateOf(this.log));
         const file = { bytes: content.length, sha256: "0".repeat(64), configuration: "" };
-        const times = { logTimeMs, timeMs: logTimeMs };
+        const times = { logTimeMs, timeMs: logTimeMs || this.site.clock.wallMs() };
         return Promise.resolve({
           copy: { cluster: this.id, index, term, version, ...times, ...file },
           reader: {

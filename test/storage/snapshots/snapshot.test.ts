@@ -2,13 +2,13 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  hashFile,
   installSnapshot,
   publish,
   type SnapshotInfo,
   snapshotPath,
   temporaryPath,
 } from "../../../src/storage/snapshots/snapshot.ts";
+import { hashFile } from "./hash_file.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { type Disk } from "../../../src/storage/disk_interface.ts";
 import { SnapshotReceiver } from "../../../src/storage/snapshots/receiver.ts";
