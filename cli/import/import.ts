@@ -10,7 +10,7 @@ import { UsageError } from "../usage_error.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { Progress } from "../data/progress.ts";
 import { ofFiles, openSource, type Source } from "./source.ts";
-import { refuseStaleLog } from "./stale_log.ts";
+import { refuseStaleLog, StaleLogError } from "./stale_log.ts";
 import { keyCount, Tally } from "../data/tally.ts";
 import { Selection, transfer } from "./transfer.ts";
 
@@ -70,6 +70,8 @@ function importHelp(): string {
 export class Import {
   /** Whether all keys were imported. As in Redis, a log may end in an incomplete command. */
   isComplete = false;
+  /** Why the files cannot be read. A starting node reports that itself. */
+  failure: string | undefined;
   readonly #scratch: string | undefined;
   readonly #settings: ImportSettings;
   readonly #address: ServerAddress | undefined;
@@ -116,11 +118,7 @@ export class Import {
       this.#tally,
       (loading) => transfer(source, selection, loading, this.#progress),
     );
-    if (failure !== undefined) {
-      this.#progress.clear();
-      console.error(`balsa: ${failure}; ${data} was not created`);
-      return 1;
-    }
+    if (failure !== undefined) return this.#fail(failure, `${data} was not created`);
     const code = this.#report(undefined);
     if (this.#scratch === undefined) console.log(`start it:  balsa serve --data ${data}`);
     return code;
@@ -153,13 +151,23 @@ export class Import {
       return await this.read(ofFiles([path], false), driver);
     } catch (error) {
       if (!(error instanceof RdbFileError)) throw error;
-      this.#progress.clear();
-      console.error(`balsa: ${error.message}; nothing was imported`);
+      if (!(error instanceof StaleLogError)) {
+        return this.#fail(error.message, "nothing was imported");
+      }
+      this.#print(`balsa: ${error.message}; nothing was imported`);
       return 1;
     } finally {
       process.off("exit", remove);
       remove();
     }
+  }
+
+  /** Returns the exit code. */
+  #fail(failure: string, outcome: string): number {
+    this.failure = failure;
+    this.#progress.clear();
+    if (this.#scratch === undefined) console.error(`balsa: ${failure}; ${outcome}`);
+    return 1;
   }
 
   #print(line: string): void {

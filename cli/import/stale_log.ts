@@ -4,15 +4,18 @@ import { RdbFileError, RdbFileReader, type RdbItem } from "../../src/commands/rd
 import { readValue } from "../../src/commands/rdb/read.ts";
 import { ofFiles } from "./source.ts";
 
+/** The files are intact, but it is unclear which of them has the data. */
+export class StaleLogError extends RdbFileError {}
+
 /**
  * A dump that was made after the last write to the append-only log has the same data as the log,
  * unless the server ran with `appendonly no` since. Compares the names and types of the keys, and
- * the values of strings. `converted`: the log as an RDB file. Throws RdbFileError if they differ.
+ * the values of strings. `converted`: the log as an RDB file. Throws StaleLogError if they differ.
  */
 export async function refuseStaleLog(dump: string, converted: string): Promise<void> {
   const nowMs = Date.now();
   if (await digestOf(dump, nowMs) === await digestOf(converted, nowMs)) return;
-  throw new RdbFileError(
+  throw new StaleLogError(
     `${dump} is newer than the append-only log beside it, and has other data: name the one that ` +
       "the server used (the dump with appendonly no)",
   );

@@ -30,6 +30,13 @@ export async function importAtFirstStart(config: ServeConfig, files: RedisFiles)
     const run = new Import(settings, undefined, work);
     const source = ofRedisFiles(files.log, files.dump);
     await (source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver));
+    if (run.failure !== undefined) {
+      const file = files.log ?? files.dump;
+      throw new Error(
+        `cannot import ${file}: ${run.failure}. Nothing was changed. Replace it with an intact ` +
+          `copy, or move it out of ${volume} to start without its data`,
+      );
+    }
     if (!run.isComplete) {
       throw new Error(
         `cannot import all Redis data in ${volume}. Nothing was changed. To choose the file ` +

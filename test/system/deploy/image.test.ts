@@ -212,7 +212,10 @@ describeWith("redis-server")("a volume of Redis", () => {
     const dump = join(volume, "dump.rdb");
     fs.truncateSync(dump, fs.statSync(dump).size - 12);
     const { status, stderr } = exec(["redis-server"]);
-    expect([status, stderr]).toEqual([1, expect.stringContaining("cannot import")]);
+    expect(status).toBe(1);
+    expect(stderr).toContain(`cannot import ${dump}: the file is cut off at byte`);
+    expect(stderr).toContain("Replace it with an intact copy");
+    expect(stderr).not.toContain(".importing");
     expect(fs.readdirSync(volume)).toEqual(["dump.rdb"]);
   });
 });
