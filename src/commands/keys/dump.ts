@@ -160,12 +160,15 @@ function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
   return options;
 }
 
-/** Whether a payload has a known version and a correct checksum. */
+/** Whether a payload has a known version and a correct checksum, or zeros for none. */
 export function hasRightFooter({ version, ops }: DataContext, payload: Bytes): boolean {
   if (payload.length < FOOTER_BYTES) return false;
   const made = dumpVersionOf(payload);
   const isKnown = version === 1 ? made <= VERSION_EXPIRIES : isKnownVersion(made);
-  return isKnown && crc64(payload.slice(0, -8), ops.work) === payload.slice(-8);
+  if (!isKnown) return false;
+  const checksum = payload.slice(-8);
+  if (version >= 6 && checksum === "\0".repeat(8)) return true;
+  return crc64(payload.slice(0, -8), ops.work) === checksum;
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */

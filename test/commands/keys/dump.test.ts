@@ -360,6 +360,18 @@ test("RESTORE of newer forms is refused until all nodes read them", () => {
   ]);
 });
 
+test("RESTORE takes a checksum of zero for none, from version 6 on", () => {
+  const runner = new LocalRunner(Date.now());
+  const restore = (content: Bytes) =>
+    runner.exec(["RESTORE", "k", "0", `${content}\x0a\x00${"\0".repeat(8)}`], 2);
+  runner.context.version = 5;
+  expect(restore("\x00\x01v")).toBe("-ERR DUMP payload version or checksum are wrong\r\n");
+  runner.context.version = 6;
+  expect(restore("\x00\x02v")).toBe("-ERR Bad data format\r\n");
+  expect(restore("\x00\x01v")).toBe("+OK\r\n");
+  expect(runner.exec(["GET", "k"], 2)).toBe("$1\r\nv\r\n");
+});
+
 test("nothing that is cut or changed does harm", () => {
   const prng = new Prng(11);
   const dumps = [...OLD.map(([, value]) => value), payload("redisHash"), payload("redisLargeHash")];
