@@ -234,6 +234,15 @@ export class DataContext {
     return taken;
   }
 
+  /**
+   * Returns the number that CONFIG SET gave a parameter, or else `standard`. It is read from the
+   * state, as the configuration of a start may differ between nodes. For writes only.
+   */
+  setting(name: string, standard: number): number {
+    const value = this.version >= 6 ? this.settings?.find(name) : undefined;
+    return value === undefined ? standard : Number(value);
+  }
+
   /** `nowMs` as Unix time in milliseconds. */
   get wallMs(): number {
     return this.nowMs + this.wall.offsetMs;

@@ -21,8 +21,9 @@ const WRONG: readonly (readonly [what: string, query: string])[] = [
   ],
   [
     "another number of keys is there in database",
-    "SELECT db AS found FROM database AS d WHERE (keys, expiring, due) <> (SELECT " +
-    "count(*), count(expire_at_ms), count(due_at_ms) FROM keys AS k WHERE k.slot = d.slot)",
+    "SELECT db AS found FROM database AS d WHERE (keys, expiring, due, expiring_hashes) <> " +
+    "(SELECT count(*), count(expire_at_ms), count(due_at_ms), " +
+    "count(json_extract(details, '$.elements_due_ms')) FROM keys AS k WHERE k.slot = d.slot)",
   ],
   [
     "trimmed changes are still stored, at index",

@@ -174,6 +174,8 @@ export interface RedisOperations {
   size(db: number): number;
   /** The number of stored keys with an expiry. */
   sizeWithExpiry(db: number): number;
+  /** The number of stored hashes with a field that has an expiry. */
+  sizeWithFieldExpiry(db: number): number;
   /** All keys of a database, in stored order. Do not change anything during the iteration. */
   keys(db: number): Iterable<Bytes>;
   /**

@@ -59,7 +59,7 @@ test("HELLO reports and changes the connection", async () => {
       ["id", client.id],
       ["mode", "standalone"],
       ["role", "master"],
-      ["modules", []],
+      ["modules", await node.run(client, ["MODULE", "LIST"])],
     ]),
   );
   await node.run(client, ["HELLO"]);
@@ -74,8 +74,9 @@ test("HELLO has the shape of Redis's", async () => {
   const { node, client } = lockedNode();
   const expected = (await real.send(argv) ?? "")
     .replace(/\$\d\r\n8\.8\.\d+/, `$5\r\n${REDIS_VERSION}`).replace(/id\r\n:\d+/, "id\r\n:1")
-    .replace(/modules\r\n[^]*/, "modules\r\n*0\r\n");
-  expect(await node.runRaw(client, argv)).toBe(expected);
+    .replace(/modules\r\n[^]*/, "modules\r\n");
+  const reply = await node.runRaw(client, argv);
+  expect(reply).toBe(expected + await node.runRaw(client, ["MODULE", "LIST"]));
   expect(client.authenticated).toBe(true);
   real.close();
 });

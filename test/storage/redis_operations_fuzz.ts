@@ -114,7 +114,7 @@ export function dump(ops: RedisOperations): string {
       const raw = type === "string" ? found!.encoding : undefined;
       return [key, type, value, String(expireAtMs), size, raw, dumpCollection(ops, db, key)];
     });
-    databases.push([ops.size(db), ops.sizeWithExpiry(db), keys]);
+    databases.push([ops.size(db), ops.sizeWithExpiry(db), ops.sizeWithFieldExpiry(db), keys]);
   }
   const { index, term, logTimeMs, digest } = ops.applied;
   return JSON.stringify([databases, ops.nextExpiryMs(), index, term, logTimeMs, digest]);

@@ -144,10 +144,6 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("lists are not compressed", [
     ["list-compress-depth", "0", integer(0n, INT_MAX)],
   ]),
-  ...because("XCFGSET sets it for each stream", [
-    ["stream-idmp-duration", "100", integer(1n, 86400n), UNCHANGEABLE],
-    ["stream-idmp-maxsize", "100", integer(1n, 10000n), UNCHANGEABLE],
-  ]),
   ...because("there are always 16 databases", [
     ["databases", `${DATABASE_COUNT}`, databases(), FIXED],
   ]),

@@ -1,4 +1,5 @@
 import { ACL_LOG_DEFAULT, MAXCLIENTS_DEFAULT } from "../../constants.ts";
+import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { ACCEPTED_PARAMETERS } from "./accepted.ts";
 import { databaseLimits } from "./database_limits.ts";
 import {
@@ -171,15 +172,9 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "64",
     type: memory(0n, LONG_MAX),
   },
-  {
-    name: "hll-sparse-max-bytes",
-    value: `${SPARSE_BYTES_DEFAULT}`,
-    type: memory(0n, LONG_MAX),
-    whyNoEffect: (value, atStart) =>
-      value === atStart && Number(value) !== SPARSE_BYTES_DEFAULT
-        ? "all nodes must use the same value, so set it with CONFIG SET"
-        : undefined,
-  },
+  ofStateMachine("hll-sparse-max-bytes", SPARSE_BYTES_DEFAULT, memory(0n, LONG_MAX)),
+  ofStateMachine("stream-idmp-duration", PRODUCED_LIMITS.durationS, integer(1n, 86400n)),
+  ofStateMachine("stream-idmp-maxsize", PRODUCED_LIMITS.sizeMax, integer(1n, 10000n)),
   { name: "stream-node-max-bytes", value: "4096", type: memory(0n, LONG_MAX) },
   { name: "stream-node-max-entries", value: "100", type: integer(0n, LONG_MAX) },
 
@@ -285,5 +280,18 @@ function dumpName(): ConfigType {
         ? { error: `dbfilename can't be "${text}": a file of the node has such a name` }
         : { value: text };
     },
+  };
+}
+
+/** A parameter that writes read with `DataContext.setting`, so only CONFIG SET changes them. */
+function ofStateMachine(name: string, standard: number, type: ConfigType): ConfigParameter {
+  return {
+    name,
+    value: `${standard}`,
+    type,
+    whyNoEffect: (value, atStart) =>
+      value === atStart && Number(value) !== standard
+        ? "all nodes must use the same value, so set it with CONFIG SET"
+        : undefined,
   };
 }

@@ -19,6 +19,7 @@ import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
+import { MODULE_LIST } from "../server/module.ts";
 
 const WRONG_PASSWORD = new ErrorReply(
   "WRONGPASS invalid username-password pair or user is disabled.",
@@ -86,7 +87,7 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
     ["id", client.id],
     ["mode", client.isSentinel ? "sentinel" : "standalone"],
     ["role", client.isSentinel || node.role.role === "master" ? "master" : "replica"],
-    ["modules", []],
+    ["modules", MODULE_LIST],
     ...(zone === "" ? [] : [["availability_zone", zone] as const]),
   ]);
 }

@@ -39,10 +39,8 @@ function findLog(context: DataContext, key: Bytes): HyperLogLog | ErrorReply | u
   return record && logOf(context, record);
 }
 
-/** hll-sparse-max-bytes, from the state: the configuration of a start may differ between nodes. */
-function sparseBytesOf({ settings, version }: DataContext): number {
-  const value = version >= 6 ? settings?.find("hll-sparse-max-bytes") : undefined;
-  return value === undefined ? SPARSE_BYTES_DEFAULT : Number(value);
+function sparseBytesOf(context: DataContext): number {
+  return context.setting("hll-sparse-max-bytes", SPARSE_BYTES_DEFAULT);
 }
 
 function logOf(context: DataContext, record: KeyRecord): HyperLogLog | ErrorReply {

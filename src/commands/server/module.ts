@@ -8,12 +8,13 @@ const HELP_LINES = [
   "    Return a list of loaded modules.",
 ];
 
-const LIST = MODULES.map(({ name, version }) =>
+/** The reply of MODULE LIST, which is also part of that of HELLO. */
+export const MODULE_LIST: readonly MapReply[] = MODULES.map(({ name, version }) =>
   new MapReply([["name", name], ["ver", version], ["path", ""], ["args", []]])
 );
 
 /** The command MODULE. Nothing can be loaded. */
 export const moduleCommand = localContainer("module", [
-  ["list", 2, () => LIST],
+  ["list", 2, () => MODULE_LIST],
   ["help", 2, () => helpReply("MODULE", HELP_LINES)],
 ]);

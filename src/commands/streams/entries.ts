@@ -37,7 +37,7 @@ import {
   takenEntry,
 } from "./id.ts";
 import { trimWithReferences } from "./references.ts";
-import { knownEntry, withIid } from "./produced.ts";
+import { knownEntry, setInitialLimits, withIid } from "./produced.ts";
 import { type AddOrTrim, parseAddOrTrim, versionNeeded } from "./trim.ts";
 import { type Changes, type Commands, fromVersion, verbatim } from "../rewrite.ts";
 import { withIds } from "./rewrites.ts";
@@ -92,7 +92,9 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (isMaxId(stream.lastId)) return IDS_EXHAUSTED;
   const id = newId(wanted, stream.lastId, context.wallMs);
   if (id === undefined || compareIds(id, stream.lastId) <= 0) return ID_TOO_SMALL;
+  const isCreated = stream.length === 0 && context.findSilently(key) === undefined;
   stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);
+  if (isCreated) setInitialLimits(context, stream);
   if (produced !== undefined) {
     stream.produced.add(produced.producer, produced.iid, id, context.wallMs);
   }

@@ -16,6 +16,7 @@ import { optionName } from "../parse.ts";
 import { parseId, parseIdOrEnd } from "./id.ts";
 import { verbatim } from "../rewrite.ts";
 import { signedOf } from "./counters.ts";
+import { setInitialLimits } from "./produced.ts";
 
 const NEEDS_KEY = err(
   "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
@@ -88,7 +89,10 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   if (found?.group(name) !== undefined) return BUSY_GROUP;
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
-  if (found === undefined) stream.setCounters({});
+  if (found === undefined) {
+    stream.setCounters({});
+    setInitialLimits(context, stream);
+  }
   stream.addGroup(name, id, readAtMost(context, stream, options));
   context.notify("stream", "xgroup-create", key);
   return OK;

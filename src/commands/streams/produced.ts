@@ -9,6 +9,7 @@ import {
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
 import { compareIds, type StreamId } from "../../storage/streams/id.ts";
+import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import type { StreamOperations } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -86,6 +87,14 @@ export function knownEntry(
     (formerIid && produced.find(producer, formerIid(), wallMs));
   if (known !== undefined) produced.countDuplicate();
   return known;
+}
+
+/** Gives a new stream the limits of `stream-idmp-*`. The defaults need not be stored. */
+export function setInitialLimits(context: DataContext, { produced }: StreamOperations): void {
+  const durationS = context.setting("stream-idmp-duration", PRODUCED_LIMITS.durationS);
+  const sizeMax = context.setting("stream-idmp-maxsize", PRODUCED_LIMITS.sizeMax);
+  if (durationS === PRODUCED_LIMITS.durationS && sizeMax === PRODUCED_LIMITS.sizeMax) return;
+  produced.setLimits({ durationS, sizeMax });
 }
 
 /** XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count] */

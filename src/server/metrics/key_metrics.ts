@@ -3,6 +3,8 @@ export interface KeyMetrics {
   /** Expired keys, and expired fields of hashes, that were deleted. */
   readonly expiredKeys: number;
   readonly expiredFields: number;
+  /** The part of `expiredKeys` that writes did not store, since the expiry had already passed. */
+  readonly expiredAtWrite: number;
   /** Keys that were deleted by eviction. */
   readonly evictedKeys: number;
   /** Keys that reads looked up, and found or did not find. */
@@ -19,17 +21,19 @@ interface LookupCounts {
 
 /** The counters of the state machine. */
 interface AppliedCounts
-  extends LookupCounts, Pick<KeyMetrics, "expiredKeys" | "expiredFields" | "evictedKeys"> {
+  extends
+    LookupCounts,
+    Pick<KeyMetrics, "expiredKeys" | "expiredFields" | "expiredAtWrite" | "evictedKeys"> {
   readonly undo: { readonly failures: number };
 }
 
 /** The metrics of the state machine and of the reads together. */
 export function keyMetricsOf(machine: AppliedCounts, reads: LookupCounts): KeyMetrics {
-  const { expiredKeys, expiredFields, evictedKeys, lookups } = machine;
+  const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys, lookups } = machine;
   const hits = lookups.hits + reads.lookups.hits;
   const misses = lookups.misses + reads.lookups.misses;
   const { failures: defects } = machine.undo;
-  return { expiredKeys, expiredFields, evictedKeys, hits, misses, defects };
+  return { expiredKeys, expiredFields, expiredAtWrite, evictedKeys, hits, misses, defects };
 }
 
 /** The metrics since `before`, which CONFIG RESETSTAT has kept. */
@@ -38,6 +42,7 @@ export function metricsSince(before: KeyMetrics | undefined, now: KeyMetrics): K
   return {
     expiredKeys: now.expiredKeys - before.expiredKeys,
     expiredFields: now.expiredFields - before.expiredFields,
+    expiredAtWrite: now.expiredAtWrite - before.expiredAtWrite,
     evictedKeys: now.evictedKeys - before.evictedKeys,
     hits: now.hits - before.hits,
     misses: now.misses - before.misses,

@@ -260,7 +260,7 @@ function statsSection({ server, slowLog }: InfoSources): Lines {
     ["expired_keys", keyMetrics.expiredKeys],
     // No read deletes an expired key.
     ["expired_subkeys_active", keyMetrics.expiredFields],
-    ["expired_keys_active", keyMetrics.expiredKeys],
+    ["expired_keys_active", keyMetrics.expiredKeys - keyMetrics.expiredAtWrite],
     ["expire_cycle_cpu_milliseconds", Math.round(metrics.expiryMs)],
     ["evicted_keys", keyMetrics.evictedKeys],
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
@@ -493,7 +493,9 @@ function keyspaceSection({ server }: InfoSources): Lines {
     if (keys === 0) continue;
     const { usage } = server.ops;
     const ttl = usage === undefined ? 0 : averageTtl(usage.sampler(db), server.time.nowMs());
-    lines.push([`db${db}`, `keys=${keys},expires=${expires},avg_ttl=${ttl}`]);
+    const hashes = server.ops.sizeWithFieldExpiry(db);
+    // No fifth field, such as Valkey's name for `subexpiry`: redis_exporter would ignore the line.
+    lines.push([`db${db}`, `keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}`]);
   }
   return lines;
 }

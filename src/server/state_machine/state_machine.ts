@@ -90,8 +90,10 @@ export class StateMachine implements Applying {
   expiredKeys = 0;
   /** Fields of hashes that expiry has deleted since the start. */
   expiredFields = 0;
+  /** The part of `expiredKeys` that writes did not store, since the expiry had already passed. */
+  expiredAtWrite = 0;
   /** The metrics as they were before entries were applied again. */
-  #countsBefore = { expiredKeys: 0, expiredFields: 0, evictedKeys: 0 };
+  #countsBefore = { expiredKeys: 0, expiredFields: 0, expiredAtWrite: 0, evictedKeys: 0 };
 
   constructor(
     ops: RedisOperations,
@@ -104,7 +106,10 @@ export class StateMachine implements Applying {
     this.#metadata = metadata;
     this.#pieces = new Pieces(metadata.pieces);
     this.#context = new DataContext(ops, new Prng(0), metadata);
-    this.#context.countExpired = () => this.expiredKeys++;
+    this.#context.countExpired = () => {
+      this.expiredKeys++;
+      this.expiredAtWrite++;
+    };
     this.#local = local;
     this.#context.onFlush = () => local.notifications.flushed();
     this.#prefetcher = new KeyPrefetcher(ops);
@@ -229,9 +234,9 @@ export class StateMachine implements Applying {
   set isSilent(isSilent: boolean) {
     if (isSilent === this.isSilent) return;
     this.#waiting.isSilent = isSilent;
-    const { expiredKeys, expiredFields, evictedKeys } = this;
+    const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys } = this;
     if (isSilent) {
-      this.#countsBefore = { expiredKeys, expiredFields, evictedKeys };
+      this.#countsBefore = { expiredKeys, expiredFields, expiredAtWrite, evictedKeys };
       this.#local.notifications.retract();
       this.#context.interrupted();
     } else Object.assign(this, this.#countsBefore);

@@ -14,7 +14,7 @@ import { RUN_TABLE } from "./tree_builder.ts";
 /** The tables whose columns have changed, with values for those that the first release lacks. */
 const CHANGED_TABLES = {
   applied: { state_version: 1, wall: null },
-  database: { turns: 0, data_bytes: 0 },
+  database: { turns: 0, data_bytes: 0, expiring_hashes: 0 },
 } as const satisfies Record<string, Record<string, number | null>>;
 
 /** The first transaction: earlier releases refuse the file afterwards. */
@@ -53,9 +53,10 @@ export function beginSchema(sql: SqlDatabase): void {
 export function finishSchema(sql: SqlDatabase): void {
   const tables = [...Object.keys(OLD_TABLES), "old_purge_owner", "conversion", "conversion_run"];
   for (const table of tables) sql.exec(`DROP TABLE IF EXISTS "${table}"`);
-  sql.exec(`UPDATE database SET data_bytes = (
+  sql.exec(`UPDATE database SET (data_bytes, expiring_hashes) = (
     SELECT ifnull(sum(${KEY_BYTES} + length(key) + CASE WHEN owner IS NULL
-      THEN ifnull(length(value), 0) ELSE json_extract(details, '$.data_bytes') END), 0)
+      THEN ifnull(length(value), 0) ELSE json_extract(details, '$.data_bytes') END), 0),
+      count(json_extract(details, '$.elements_due_ms'))
     FROM keys
     WHERE id > database.slot * ${SLOT_STRIDE} AND id < (database.slot + 1) * ${SLOT_STRIDE}
   )`);

@@ -53,7 +53,8 @@ CREATE TABLE database(
   due INTEGER NOT NULL,
   last_id INTEGER NOT NULL,
   turns INTEGER NOT NULL,
-  data_bytes INTEGER NOT NULL
+  data_bytes INTEGER NOT NULL,
+  expiring_hashes INTEGER NOT NULL
 );
 CREATE TABLE purge(slot INTEGER PRIMARY KEY);
 CREATE TABLE purge_owner(owner INTEGER PRIMARY KEY);
@@ -104,7 +105,7 @@ export function prepareSchema(sql: SqlDatabase): number {
 /** Adds the rows of databases that are missing, each with a slot that nothing uses. */
 export function addDatabases(sql: SqlDatabase): void {
   const add = sql.prepare(
-    "INSERT INTO database SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0 " +
+    "INSERT INTO database SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0, 0 " +
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
   const count = pragma(sql, "SELECT count(*) FROM database");

@@ -39,6 +39,8 @@ export interface StoredDatabase {
   turns: number;
   /** The size of all keys, as maxmemory counts it. */
   dataBytes: number;
+  /** The number of hashes with a field that expires. */
+  expiringHashes: number;
 }
 
 /** The row of an empty database, without its slot. */
@@ -49,6 +51,7 @@ export const EMPTY_DATABASE: Readonly<Omit<StoredDatabase, "slot">> = {
   lastId: 0,
   turns: 0,
   dataBytes: 0,
+  expiringHashes: 0,
 };
 
 /** A key's position in the order of expiry: by its own expiry or an element's earlier one. */
@@ -115,7 +118,7 @@ export class StateTables {
     );
     this.#setDatabase = sql.prepare(
       "UPDATE database SET slot = ?, keys = ?, expiring = ?, due = ?, last_id = ?, turns = ?, " +
-        "data_bytes = ? WHERE db = ?",
+        "data_bytes = ?, expiring_hashes = ? WHERE db = ?",
     );
     this.#setApplied = sql.prepare(
       "UPDATE applied SET log_index = ?, log_term = ?, log_time_ms = ?, digest = ?, version = ?, " +
@@ -191,12 +194,13 @@ export class StateTables {
       lastId: Number(row.last_id),
       turns: Number(row.turns),
       dataBytes: Number(row.data_bytes),
+      expiringHashes: Number(row.expiring_hashes),
     }));
   }
 
   setDatabase(db: number, row: Readonly<StoredDatabase>): void {
-    const { slot, keys, expiring, due, lastId, turns, dataBytes } = row;
-    this.#setDatabase.run(slot, keys, expiring, due, lastId, turns, dataBytes, db);
+    const { slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes } = row;
+    this.#setDatabase.run(slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes, db);
   }
 
   /** The applied state, and the latest version given to a change. */

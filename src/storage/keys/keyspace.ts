@@ -55,6 +55,8 @@ export class Keyspace implements ValueHost, CachedKeys {
   expiring: number;
   /** The number of keys that expire or have elements that do. */
   due: number;
+  /** The number of hashes with a field that expires. */
+  expiringHashes: number;
   /** How often all keys of the database were replaced at once. */
   turns: number;
   /** The size of all keys, as maxmemory counts it. */
@@ -88,6 +90,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.keys = row.keys;
     this.expiring = row.expiring;
     this.due = row.due;
+    this.expiringHashes = row.expiringHashes;
     this.turns = row.turns;
     this.dataBytes = row.dataBytes;
     this.hasRows = row.lastId > 0;
@@ -108,8 +111,9 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** The keyspace's row in `database`. */
   get row(): StoredDatabase {
-    const { slot, keys, expiring, due, turns, dataBytes } = this;
-    return { slot, keys, expiring, due, lastId: this.created.lastId, turns, dataBytes };
+    const { slot, keys, expiring, due, turns, dataBytes, expiringHashes } = this;
+    const { lastId } = this.created;
+    return { slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes };
   }
 
   // --- lookups -------------------------------------------------------------------------------
@@ -275,7 +279,10 @@ export class Keyspace implements ValueHost, CachedKeys {
   #release(record: CacheRecord, purges: boolean): void {
     this.dataBytes -= record.dataBytes;
     if (record.expireAtMs !== NO_EXPIRY) this.expiring--;
-    if (record.dueAtMs !== NO_EXPIRY) this.due--;
+    if (record.dueAtMs !== NO_EXPIRY) {
+      this.due--;
+      if (record.has(TREE) && record.nextExpiryMs !== NO_EXPIRY) this.expiringHashes--;
+    }
     this.#cache.attach(record, undefined);
     if (!purges || !record.has(TREE)) return;
     const { ledger } = this.context;
@@ -327,6 +334,8 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   setNextExpiry(record: CacheRecord, nextExpiryMs: number): void {
     const before = record.dueAtMs;
+    this.expiringHashes += Number(nextExpiryMs !== NO_EXPIRY) -
+      Number(record.nextExpiryMs !== NO_EXPIRY);
     record.nextExpiryMs = nextExpiryMs;
     this.#dueChanged(record, before);
   }

@@ -293,6 +293,10 @@ export class SqlRedisOperations implements RedisOperations {
     return this.#state.keyspaces[db].expiring;
   }
 
+  sizeWithFieldExpiry(db: number): number {
+    return this.#state.keyspaces[db].expiringHashes;
+  }
+
   keys(db: number): Iterable<Bytes> {
     return namesIn(this.#state.keyspaces[db].pages);
   }

@@ -22,6 +22,7 @@ const READERS = [
   ...sourcesOf("cli/serve/serve.ts"),
   ...sourcesOf("src/commands/discovery/cluster.ts"),
   ...sourcesOf("src/commands/hyperloglogs/count.ts"),
+  ...sourcesOf("src/commands/streams/produced.ts"),
 ].join("\n");
 /** INFO shows its value to dashboards. */
 const ONLY_SHOWN = ["hz"];

@@ -202,6 +202,14 @@ export class ModelRedisOperations implements RedisOperations {
     return count;
   }
 
+  sizeWithFieldExpiry(db: number): number {
+    let count = 0;
+    for (const { collection } of this.#databases[db].keys.values()) {
+      if (collection !== undefined && collection.nextExpiryMs !== NO_EXPIRY) count += 1;
+    }
+    return count;
+  }
+
   keys(db: number): Iterable<Bytes> {
     return this.#databases[db].sorted.map(([key]) => key);
   }

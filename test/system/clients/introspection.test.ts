@@ -234,7 +234,7 @@ test("scripts that only read run beside CLIENT PAUSE WRITE and without enough re
 test("INFO estimates how long keys with an expiry still live", async () => {
   const averageOf = async () => {
     const info = String(await client.command("INFO", "keyspace"));
-    return Number(/^db0:keys=\d+,expires=\d+,avg_ttl=(\d+)\r$/m.exec(info)?.[1]);
+    return Number(/^db0:keys=\d+,expires=\d+,avg_ttl=(\d+),subexpiry=0\r$/m.exec(info)?.[1]);
   };
   await client.command("SET", "lasting", "x");
   expect(await averageOf()).toBe(0);

@@ -50,7 +50,7 @@ test("HELLO and INFO report availability-zone", async () => {
   const set = (zone: string) => client.command("CONFIG", "SET", "availability-zone", zone);
   expect(await set("a\r\nrole:slave")).toBeInstanceOf(RespError);
   expect(await set("")).toBe("OK");
-  expect(await last()).toEqual(["modules", []]);
+  expect(await last()).toEqual(["modules", await client.command("MODULE", "LIST")]);
 });
 
 test("Valkey's names of parameters work, and the slow log hides secrets", async () => {
@@ -121,4 +121,64 @@ test("a blocked command that loses its permission counts as rejected", async () 
   await client.command("LPUSH", "l", "x");
   expect(await reply).toBeInstanceOf(RespError);
   expect(await infoField(client, "cmdstat_blpop")).toMatch(/^calls=0,.*,rejected_calls=1,/);
+});
+
+test("INFO keyspace counts the hashes with expiring fields, also after a restart", async () => {
+  const balsa = await startBalsa({ http: false });
+  let client = await RespClient.open(balsa.port);
+  const countAfter = async (...commands: string[]) => {
+    for (const command of commands) {
+      expect(await client.command(...command.split(" "))).not.toBeInstanceOf(RespError);
+    }
+    return (await infoField(client, "db0"))?.replace(/^keys=\d+,expires=\d+,avg_ttl=\d+,/, "");
+  };
+  expect(await countAfter("HSET a f 1 g 2", "EXPIRE a 900")).toBe("subexpiry=0");
+  expect(await countAfter("HEXPIRE a 900 FIELDS 2 f g")).toBe("subexpiry=1");
+  expect(await countAfter("COPY a b", "COPY a c", "RENAME c d")).toBe("subexpiry=3");
+  expect(await countAfter("HPERSIST b FIELDS 1 f", "SET d text")).toBe("subexpiry=2");
+  await balsa.stop();
+  client = await RespClient.open((await startBalsa({ http: false, data: balsa.data })).port);
+  expect(await countAfter()).toBe("subexpiry=2");
+  expect(await countAfter("HDEL b g")).toBe("subexpiry=1");
+  expect(await countAfter("MOVE a 1")).toBe("subexpiry=0");
+  expect(await countAfter("SWAPDB 0 1")).toBe("subexpiry=1");
+});
+
+test("expired_keys_active leaves out writes whose expiry has passed", async () => {
+  const { client } = await connect();
+  const counts = async () => [
+    await infoField(client, "expired_keys"),
+    await infoField(client, "expired_keys_active"),
+  ];
+  await client.command("SET", "past", "x", "PXAT", "1");
+  expect(await counts()).toEqual(["1", "0"]);
+  await client.command("SET", "soon", "x", "PX", "1");
+  await until(async () => await infoField(client, "expired_keys") === "2", "the key to expire");
+  expect(await counts()).toEqual(["2", "1"]);
+  await client.command("CONFIG", "RESETSTAT");
+  expect(await counts()).toEqual(["0", "0"]);
+});
+
+test("new streams take their limits for IDMP from CONFIG SET", async () => {
+  const { client } = await connect(["--stream-idmp-maxsize", "7"]);
+  const run = (command: string) => client.command(...command.split(" "));
+  const limitsOf = async (key: string) => {
+    const info = await run(`XINFO STREAM ${key}`) as unknown[];
+    return ["idmp-duration", "idmp-maxsize"].map((name) => info[info.indexOf(name) + 1]);
+  };
+  expect(await infoField(client, "no_effect_stream_idmp_maxsize")).toContain("CONFIG SET");
+  await run("XADD old MAXLEN 0 * f v");
+  expect(await run("CONFIG SET stream-idmp-maxsize 0")).toMatchObject({
+    text: expect.stringContaining("must be between 1 and 10000"),
+  });
+  expect(await run("CONFIG SET stream-idmp-duration 900 stream-idmp-maxsize 1")).toBe("OK");
+  await run("XADD old * f v");
+  await run("XGROUP CREATE grouped g $ MKSTREAM");
+  const first = await run("XADD new IDMP p a * f v");
+  expect(await run("XADD new IDMP p a * f v")).toBe(first);
+  await run("XADD new IDMP p b * f v");
+  expect(await run("XADD new IDMP p a * f v")).not.toBe(first);
+  expect(await limitsOf("old")).toEqual([100, 100]);
+  expect(await limitsOf("grouped")).toEqual([900, 1]);
+  expect(await limitsOf("new")).toEqual([900, 1]);
 });

@@ -305,7 +305,8 @@ const SCRIPTS: Readonly<Record<string, string>> = {
 
 /** Removes fields that differ between the servers, or that only one of them has. */
 const mask: Mask = (raw) =>
-  raw.replace(/(modules\r\n)\*1\r\n[^]*?args\r\n/g, "$1").replace(/(\$2\r\nid\r\n:)\d+/g, "$1")
+  raw.replace(/(modules\r\n)\*\d+\r\n(?:[*%]\d\r\n\$4\r\nname\r\n[^]*?args\r\n\*0\r\n)+/g, "$1")
+    .replace(/(\$2\r\nid\r\n:)\d+/g, "$1")
     .replace(/(\$(?:7\r\nversion|4\r\nrole)\r\n)\$\d+\r\n[^\r]*/g, "$1");
 
 describe("as redis-server has it", () => {
