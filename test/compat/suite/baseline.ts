@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { startRedis } from "../../system/harness.ts";
+import { endlessTests } from "./known_failures.ts";
 import { cacheDirectory } from "./source.ts";
 import { runUnit, suiteName } from "./unit.ts";
 
@@ -8,7 +9,7 @@ import { runUnit, suiteName } from "./unit.ts";
 export interface UnitBaseline {
   /** The passed tests, with their duration in milliseconds. */
   readonly tests: Readonly<Record<string, number>>;
-  /** The failed tests, and the slow ones that are left out. */
+  /** The failed tests, and the slow and endless ones that are left out. */
   readonly skip: readonly string[];
 }
 
@@ -35,7 +36,7 @@ export async function baselineOf(
 }
 
 async function measure(suite: string, unit: string, isFast: boolean): Promise<UnitBaseline> {
-  const skip = new Set<string>();
+  const skip = new Set(endlessTests(unit));
   for (let pass = 1;; pass++) {
     const redis = await startRedis(["--enable-debug-command", "yes"]);
     const outcome = await runUnit({

@@ -57,7 +57,7 @@ const KNOWN: readonly KnownFailures[] = [
   },
   {
     reason: "clients' buffers do not count towards maxmemory: keys stay",
-    tests: { "unit/maxmemory": ["eviction due to *, client eviction: false"] },
+    tests: { "unit/maxmemory": ["eviction due to *"] },
   },
   {
     reason: "a large request is read in pieces, between commands of other clients",
@@ -81,18 +81,16 @@ const KNOWN: readonly KnownFailures[] = [
     tests: { "unit/multi": ["MULTI propagation of PUBLISH"] },
   },
   {
-    reason: "as in Redis 7.2, a consumer exists once it has asked, also in vain",
-    tests: {
-      "unit/type/stream-cgroups": ["Consumer without PEL is present in AOF after AOFRW"],
-    },
-  },
-  {
     reason: "for XREADGROUP replicas also get the group's counter, as XGROUP SETID",
     tests: { "unit/multi": ["MULTI propagation of XREADGROUP"] },
   },
   {
     reason: "a node listens where it was told to at its start",
     tests: { "unit/introspection": ["CONFIG SET rollback on apply error"] },
+  },
+  {
+    reason: "the first script of a node may be slow enough for the slow log, which INFO shows",
+    tests: { "unit/info": ["errorstats: failed call within LUA"] },
   },
   {
     reason: "there are no hidden parameters",
@@ -147,6 +145,7 @@ const KNOWN: readonly KnownFailures[] = [
         "No response for multi commands in pipeline if client output buffer limit is enforced",
       ],
     },
+    target: "follower",
   },
   {
     reason: "CLIENT LIST is answered before reads of the same moment, whose clients then go",
@@ -155,10 +154,17 @@ const KNOWN: readonly KnownFailures[] = [
         "avoid client eviction when client is freed by output buffer limit",
       ],
     },
+    target: "follower",
   },
   {
     reason: "a client that leaves replies unread gets no more, and so never exceeds the limit",
-    tests: { "unit/client-eviction": ["client evicted due to output buf"] },
+    tests: {
+      "unit/client-eviction": [
+        "client evicted due to output buf",
+        "client total memory grows during client no-evict",
+        "client total memory grows during maxmemory-clients disabled",
+      ],
+    },
     isEndless: true,
   },
 ];
