@@ -50,19 +50,15 @@ function* nearest(
   const { owner, version } = set.record!;
   const inOrder = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
   const top = new Top(count + SPARE, 0, inOrder);
-  const read = (id: number): Neighbor | undefined => {
-    const name = set.nameOf(id);
-    if (name === undefined) return undefined;
+  const read = (id: number, limit: number): Neighbor | undefined => {
+    const distance = set.distance(id, probe);
+    if (distance === undefined || distance > limit) return undefined;
+    const name = set.nameOf(id)!;
     const attribute = set.attribute(name)!;
     if (accepts?.(name, attribute) === false) return undefined;
-    let distance = 0;
-    set.visitLeaves(
-      set.vectors(id),
-      1,
-      probe.distances((_, found) => distance = Math.max(0, found)),
-    );
-    return distance <= distanceMax ? { id, distance, name, attribute } : undefined;
+    return { id, distance: Math.max(0, distance), name, attribute };
   };
+  const limit = () => top.bound?.distance ?? distanceMax;
   const scanner: Scanner = {
     tree: set,
     isOver: (steps = 16) => context.isOver(steps),
@@ -73,7 +69,7 @@ function* nearest(
       }
     },
     take(id) {
-      const neighbor = read(id);
+      const neighbor = read(id, limit());
       if (neighbor !== undefined) top.add(neighbor);
     },
   };
@@ -82,11 +78,11 @@ function* nearest(
     vectors: set.vectors(),
     codes: isExact || set.size < APPROXIMATED_MIN ? undefined : set.codes(),
     count,
-    distanceMax: () => top.bound?.distance ?? distanceMax,
+    distanceMax: limit,
   });
   let found = top.first()!;
   if (set.record!.version !== version) {
-    found = found.flatMap(({ id }) => read(id) ?? []).sort(inOrder);
+    found = found.flatMap(({ id }) => read(id, distanceMax) ?? []).sort(inOrder);
   }
   found = found.slice(0, count);
   for (const { name, attribute } of found) {

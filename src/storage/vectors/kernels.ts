@@ -9,14 +9,22 @@ const WASM_PAGE_BYTES = 65_536;
 /** The size of each operand area: for the longest vector, or a page of short ones. */
 const AREA_BYTES = 4 * DIMENSIONS_MAX + WASM_PAGE_BYTES;
 
-/** Takes two offsets in `memory`, and the number of floats or (`hamming`) of bytes. */
+/** Takes two offsets in `memory`, and the number of floats. */
 type Kernel = (a: number, b: number, count: number) => number;
 
 /** The functions of wasm/kernels.c, and their memory. Its content is valid until the next use. */
 export interface Kernels {
   readonly dot: Kernel;
   readonly squaredDistance: Kernel;
-  readonly hamming: Kernel;
+  readonly bounds: (
+    queryAt: number,
+    blockAt: number,
+    bytes: number,
+    limit: number,
+    foundAt: number,
+  ) => number;
+  /** The area for the results of `bounds`. */
+  readonly found: Float64Array;
   readonly memory: Buffer;
   readonly view: DataView;
   /** The offsets of the areas for the query, and for stored vectors. */
@@ -34,11 +42,13 @@ export function kernels(): Kernels {
 function load(): Kernels {
   const { exports } = new WebAssembly.Instance(compileModule(packed));
   const memory = exports.memory as WebAssembly.Memory;
+  const foundAt = memory.grow(1) * WASM_PAGE_BYTES;
   const queryAt = memory.grow(Math.ceil(2 * AREA_BYTES / WASM_PAGE_BYTES)) * WASM_PAGE_BYTES;
   return {
     dot: exports.dot as Kernel,
     squaredDistance: exports.squaredDistance as Kernel,
-    hamming: exports.hamming as Kernel,
+    bounds: exports.bounds as Kernels["bounds"],
+    found: new Float64Array(memory.buffer, foundAt, WASM_PAGE_BYTES / 8),
     memory: asBuffer(new Uint8Array(memory.buffer)),
     view: new DataView(memory.buffer),
     queryAt,

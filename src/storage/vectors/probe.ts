@@ -1,4 +1,4 @@
-import { type Bytes, writeBytes } from "../../base/bytes.ts";
+import { type Bytes, fromUint8Array, writeBytes } from "../../base/bytes.ts";
 import type { PackedPage } from "../pages/page.ts";
 import { codeBits, encodeCode, encodeVector, NORM_BYTES, normOf } from "./encoding.ts";
 import { type Kernels, kernels } from "./kernels.ts";
@@ -6,7 +6,7 @@ import { type Kernels, kernels } from "./kernels.ts";
 /** The squared Euclidean distance, 1 minus the inner product, or 1 minus the cosine. */
 export type Metric = "L2" | "IP" | "COSINE";
 
-/** Takes the tag of an entry, and its distance or a lower bound of it. */
+/** Takes the id of a vector, and its distance or a lower bound of it. */
 export type Measured = (tag: number, distance: number) => void;
 
 /** Takes the entries [from, to) of a leaf: see `PagedValue.visitLeaves`. */
@@ -22,8 +22,8 @@ export class Probe {
   readonly #norm: number;
   readonly #metric: Metric;
   readonly #kernels: Kernels = kernels();
-  /** The probe whose vector is in the memory of the kernels. */
-  static #loaded: Probe | undefined;
+  /** Identifies the vector or code that is in the query area of the kernels. */
+  static #loaded: object | undefined;
 
   constructor(vector: Float32Array, metric: Metric) {
     this.#vector = vector;
@@ -32,12 +32,19 @@ export class Probe {
     this.#metric = metric;
   }
 
+  /** The distance of the stored vector in an entry. */
+  distance(page: PackedPage, index: number): number {
+    const { memory, storedAt } = this.#kernels;
+    this.#load(this, this.#encoded);
+    page.copyValues(index, index + 1, memory, storedAt);
+    return this.#distanceAt(storedAt);
+  }
+
   /** Returns a visitor that reports the distance of each stored vector. */
   distances(measured: Measured): LeafVisitor {
-    const { memory, queryAt, storedAt } = this.#kernels;
+    const { memory, storedAt } = this.#kernels;
     return (page, from, to) => {
-      if (Probe.#loaded !== this) writeBytes(memory, this.#encoded, queryAt);
-      Probe.#loaded = this;
+      this.#load(this, this.#encoded);
       const shift = page.copyValues(from, to, memory, storedAt);
       for (let index = from; index < to; index++) {
         measured(page.tag(index), this.#distanceAt(page.valueAt(index) + shift));
@@ -45,21 +52,45 @@ export class Probe {
     };
   }
 
-  /** Returns a visitor that reports, for each code, a distance that few vectors fall short of. */
-  bounds(measured: Measured): LeafVisitor {
-    const { memory, view, hamming, queryAt, storedAt } = this.#kernels;
-    const code = encodeCode(this.#vector);
-    const cosines = cosineBounds(codeBits(this.#vector.length));
+  /**
+   * Returns a visitor that reports, for a code, a distance that few vectors fall short of. It omits
+   * the codes for which that exceeds `distanceMax`.
+   */
+  bounds(distanceMax: () => number, measured: Measured): LeafVisitor {
+    const { memory, bounds, found, queryAt, storedAt } = this.#kernels;
+    const query = this.#codeQuery();
+    const owner = {};
+    const foundAt = found.byteOffset;
     return (page, from, to) => {
-      Probe.#loaded = undefined;
-      writeBytes(memory, code, queryAt);
+      this.#load(owner, query);
       const shift = page.copyValues(from, to, memory, storedAt);
       for (let index = from; index < to; index++) {
-        const at = page.valueAt(index) + shift;
-        const different = hamming(queryAt + NORM_BYTES, at + NORM_BYTES, code.length - NORM_BYTES);
-        measured(page.tag(index), this.#distanceOf(cosines[different], view.getFloat32(at, true)));
+        const blockAt = page.valueAt(index) + shift;
+        const count = bounds(queryAt, blockAt, page.valueLength(index), distanceMax(), foundAt);
+        const firstId = page.tag(index);
+        for (let at = 0; at < 2 * count; at += 2) measured(firstId + found[at], found[at + 1]);
       }
     };
+  }
+
+  /** The `Query` of wasm/kernels.c. */
+  #codeQuery(): Bytes {
+    const norm = this.#norm;
+    const bits = codeBits(this.#vector.length);
+    const factors = {
+      L2: [norm * norm, 1, 2 * norm, 0],
+      IP: [1, 0, norm, 0],
+      COSINE: [1, 0, 0, 1],
+    };
+    const head = new Float64Array([...factors[this.#metric], bits]);
+    return fromUint8Array(new Uint8Array(head.buffer)) +
+      encodeCode(this.#vector).slice(NORM_BYTES) +
+      fromUint8Array(new Uint8Array(cosineBounds(bits).buffer));
+  }
+
+  #load(owner: object, query: Bytes): void {
+    if (Probe.#loaded !== owner) writeBytes(this.#kernels.memory, query, this.#kernels.queryAt);
+    Probe.#loaded = owner;
   }
 
   #distanceAt(at: number): number {
@@ -72,18 +103,11 @@ export class Probe {
     const scale = this.#metric === "IP" ? 1 : this.#norm * view.getFloat32(at, true);
     return Math.fround(1 - Math.fround(product / (scale || 1)));
   }
-
-  /** The distance of a vector with this norm, at an angle with this cosine. */
-  #distanceOf(cosine: number, norm: number): number {
-    const own = this.#norm;
-    if (this.#metric === "L2") return own * own + norm * norm - 2 * own * norm * cosine;
-    return 1 - (this.#metric === "IP" ? own * norm * cosine : cosine);
-  }
 }
 
 /** For each number of different bits, the cosine of the smallest probable angle. */
-function cosineBounds(bits: number): Float64Array {
-  return Float64Array.from({ length: bits + 1 }, (_, different) => {
+function cosineBounds(bits: number): Float32Array {
+  return Float32Array.from({ length: bits + 1 }, (_, different) => {
     const share = different / bits;
     const deviation = Math.sqrt((share * (1 - share) + 1 / bits) / bits);
     return Math.cos(Math.PI * Math.max(0, share - DEVIATIONS * deviation));

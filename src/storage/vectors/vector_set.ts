@@ -5,13 +5,9 @@ import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { type EntryRange, PagedValue } from "../pages/paged_value.ts";
-import {
-  CODED_DIMENSIONS_MIN,
-  encodeCode,
-  encodeVector,
-  floatsOf,
-  NORM_BYTES,
-} from "./encoding.ts";
+import { setCode } from "./code_blocks.ts";
+import { CODED_DIMENSIONS_MIN, encodeVector, floatsOf, NORM_BYTES } from "./encoding.ts";
+import type { Probe } from "./probe.ts";
 
 /** What all elements of a vector set have in common. */
 export interface VectorSetHeader {
@@ -41,7 +37,7 @@ export type VectorSetOperations = PagedVectorSet;
  *   NAMES     name  id   attribute
  *   ELEMENTS  id    -    norm, range, name
  *   VECTORS   id    id   see encoding.ts
- *   CODES     id    id   see encoding.ts
+ *   CODES     id    id   see code_blocks.ts
  */
 const HEADER = 0;
 const NAMES = 1;
@@ -117,10 +113,17 @@ export class PagedVectorSet extends PagedValue {
     return { direction, norm: norm as number, range: range as number };
   }
 
-  /** The entries with all vectors, or with that of one element. */
-  vectors(id?: number): EntryRange {
-    const [from, to] = id === undefined ? ["", "\xff"] : [idName(id), idName(id + 1)];
-    return { section: VECTORS, key: 0, from, to };
+  /** The distance of an element from a probe; undefined if there is none. */
+  distance(id: number, probe: Probe): number | undefined {
+    const { cursor } = this;
+    return this.seek(VECTORS, 0, idName(id))
+      ? probe.distance(cursor.leaf, cursor.index)
+      : undefined;
+  }
+
+  /** The entries with all vectors. */
+  vectors(): EntryRange {
+    return { section: VECTORS, key: 0, from: "", to: "\xff" };
   }
 
   /** The entries with all codes; undefined if the vectors are too short to have any. */
@@ -139,9 +142,7 @@ export class PagedVectorSet extends PagedValue {
     if (oldId === 0) this.put(NAMES, 0, name, id, "");
     this.put(ELEMENTS, 0, idName(id), 0, packNumbers([norm, range]) + name);
     this.put(VECTORS, 0, idName(id), id, encodeVector(direction));
-    if (direction.length >= CODED_DIMENSIONS_MIN) {
-      this.put(CODES, 0, idName(id), id, encodeCode(direction));
-    }
+    this.#setCode(id, direction.length, direction);
     this.changed(oldId === 0 ? 1 : 0, oldId === 0 ? bytes : 0);
     return oldId === 0;
   }
@@ -167,9 +168,16 @@ export class PagedVectorSet extends PagedValue {
     if (this.attribute(name) !== "") this.setAttribute(name, "");
     this.work.spend(ELEMENT_UNITS);
     this.delete(NAMES, 0, name);
-    for (const section of [ELEMENTS, VECTORS, CODES]) this.delete(section, 0, idName(id));
-    this.changed(-1, -sizeOf(name, this.header().dimensions));
+    for (const section of [ELEMENTS, VECTORS]) this.delete(section, 0, idName(id));
+    const { dimensions } = this.header();
+    this.#setCode(id, dimensions);
+    this.changed(-1, -sizeOf(name, dimensions));
     return true;
+  }
+
+  #setCode(id: number, dimensions: number, direction?: Float32Array): void {
+    if (dimensions < CODED_DIMENSIONS_MIN) return;
+    setCode(this, { section: CODES, key: 0, dimensions, nameOf: idName }, id, direction);
   }
 }
 

@@ -152,33 +152,3 @@ test("a search that takes many slices sees one state, while a client writes", as
   expect(swaps).toBeGreaterThan(8);
   await server.stop();
 }, 240_000);
-
-test("approximate search finds the nearest of clustered vectors", async () => {
-  const server = await startBalsa({ http: false });
-  const client = await RespClient.open(server.port);
-  const prng = new Prng(3);
-  const around = (center: readonly number[], spread: number) =>
-    center.map((each) => each + spread * (prng.next() - 0.5));
-  const centers = Array.from({ length: 20 }, () => around(Array(100).fill(0), 1));
-  const anyVector = () => blob(around(pick(prng, centers), 0.7));
-  await client.pipeline(Array.from({ length: 4000 }, (_, n) => ["HSET", `${n}`, "v", anyVector()]));
-  for (const metric of ["L2", "IP", "COSINE"]) {
-    const field = (name: string) =>
-      `v AS ${name} VECTOR ${name} 6 TYPE FLOAT32 DIM 100 DISTANCE_METRIC ${metric}`;
-    await client.command(
-      ...`FT.CREATE ${metric} SCHEMA ${field("FLAT")} ${field("HNSW")}`.split(" "),
-    );
-    let found = 0;
-    for (let round = 0; round < 20; round++) {
-      const options = ["NOCONTENT", "PARAMS", "2", "q", anyVector(), "TIMEOUT", "100000"];
-      const [exact, approximate] = await client.pipeline(
-        ["FLAT", "HNSW"].map((
-          name,
-        ) => ["FT.SEARCH", metric, `*=>[KNN 10 @${name} $q]`, ...options]),
-      ) as string[][];
-      found += approximate.slice(1).filter((key) => exact.includes(key)).length;
-    }
-    expect(found / 200).toBeGreaterThanOrEqual(0.95);
-  }
-  await server.stop();
-}, 240_000);

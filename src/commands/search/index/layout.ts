@@ -37,11 +37,14 @@ const END = "\xff\xff";
 /** All documents. */
 export const ALL_DOCUMENTS: EntryRange = { section: DOCUMENTS, key: 0, from: "", to: END };
 
-/** The vectors or codes of a field, or those of one document. */
-export function vectorRange(section: number, { number: key }: Field, id?: number): EntryRange {
-  return id === undefined
-    ? { section, key, from: "", to: END }
-    : { section, key, from: idName(id), to: idName(id + 1) };
+/** The vectors or codes of a field. */
+export function vectorRange(section: number, { number: key }: Field): EntryRange {
+  return { section, key, from: "", to: END };
+}
+
+/** The name of one of a document's vectors in a field, or of a block of codes. */
+export function vectorName(id: number, ordinal: number): Bytes {
+  return idName(id) + word(ordinal);
 }
 
 /** The list with the terms of a field. */

@@ -1,16 +1,12 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type Stemmer, stemmerOf } from "../../../base/stemmer.ts";
-import { word } from "../../../base/word.ts";
 import { keyOfName } from "../../../storage/collections/named_collection.ts";
 import { assertStored } from "../../../storage/errors.ts";
 import type { IndexStore, IndexTree } from "../../../storage/keys/index_store.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
-import {
-  CODED_DIMENSIONS_MIN,
-  encodeCode,
-  encodeVector,
-} from "../../../storage/vectors/encoding.ts";
+import { setCode } from "../../../storage/vectors/code_blocks.ts";
+import { CODED_DIMENSIONS_MIN, encodeVector } from "../../../storage/vectors/encoding.ts";
 import { idName } from "../../../storage/vectors/vector_set.ts";
 import { PathError } from "../../json/paths/path.ts";
 import { SearchError, shown } from "../arguments.ts";
@@ -25,6 +21,7 @@ import {
   POSTINGS,
   PROGRESS,
   termsOf,
+  vectorName,
   VECTORS,
 } from "./layout.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
@@ -190,12 +187,13 @@ export class SearchIndex {
     for (const item of added) tree.put(POSTINGS, ...postingOf(item, name), id, "");
     for (const field of fields) {
       const { number } = field;
+      let count = document?.values[number]?.length ?? 0;
       if (field.type === "VECTOR") {
-        const oldCount = Number(old?.values[number]?.[0] ?? 0);
-        this.#replaceVectors(field, id, oldCount, extracted?.vectors.get(field) ?? []);
+        const vectors = extracted?.vectors.get(field) ?? [];
+        this.#replaceVectors(field, id, Number(old?.values[number]?.[0] ?? 0), vectors);
+        count = vectors.length;
       }
-      const hasSeveral = (document?.values[number]?.length ?? 0) > 1;
-      if (hasSeveral && !progress.multiValued.includes(number)) progress.multiValued.push(number);
+      if (count > 1 && !progress.multiValued.includes(number)) progress.multiValued.push(number);
     }
     progress.documents += Number(document !== undefined) - Number(old !== undefined);
     progress.words += (document?.length ?? 0) - (old?.length ?? 0);
@@ -208,13 +206,15 @@ export class SearchIndex {
     oldCount: number,
     vectors: readonly Float32Array[],
   ): void {
+    const { number: key, dimensions } = field;
     for (let at = 0; at < Math.max(oldCount, vectors.length); at++) {
-      const name = idName(id) + word(at);
-      if (at >= vectors.length) {
-        for (const section of [VECTORS, CODES]) this.tree.delete(section, field.number, name);
-      } else if (this.#put(VECTORS, field.number, name, id, encodeVector(vectors[at]))) {
-        if (hasCodes(field)) this.tree.put(CODES, field.number, name, id, encodeCode(vectors[at]));
-      }
+      const name = vectorName(id, at);
+      const isChanged = at < vectors.length
+        ? this.#put(VECTORS, key, name, id, encodeVector(vectors[at]))
+        : this.tree.delete(VECTORS, key, name);
+      if (!isChanged || !hasCodes(field)) continue;
+      const nameOf = (firstId: number) => vectorName(firstId, at);
+      setCode(this.tree, { section: CODES, key, dimensions, nameOf }, id, vectors[at]);
     }
   }
 

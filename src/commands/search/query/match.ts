@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { distanceInside } from "../../geo/distance.ts";
 import { positionOf } from "../../geo/geohash.ts";
 import type { Document } from "../index/document.ts";
-import { vectorRange, VECTORS } from "../index/layout.ts";
+import { vectorName, VECTORS } from "../index/layout.ts";
 import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { selects } from "./patterns.ts";
@@ -32,9 +32,12 @@ export class Candidate {
 
   /** The distance of its nearest vector; Infinity if it has none. */
   distance({ field, probe }: VectorTerm): number {
+    const { tree, progress } = this.index;
     let least = Infinity;
-    const visit = probe.distances((_, distance) => least = Math.min(least, distance));
-    this.index.tree.visitLeaves(vectorRange(VECTORS, field, this.id), Infinity, visit);
+    for (let at = 0; tree.seek(VECTORS, field.number, vectorName(this.id, at)); at++) {
+      least = Math.min(least, probe.distance(tree.cursor.leaf, tree.cursor.index));
+      if (!progress.multiValued.includes(field.number)) break;
+    }
     return least;
   }
 

@@ -5,7 +5,7 @@ import { postings, termOfPosting } from "../index/layout.ts";
 import type { Task } from "../task.ts";
 
 /** The number of leaves that are read between two checks of the time. */
-const LEAVES_PER_STEP = 8;
+const LEAVES_PER_STEP = 16;
 /** The steps of about 1 µs that they may take, if they come from the disk. */
 const LEAF_STEPS = 16 * LEAVES_PER_STEP;
 
@@ -87,54 +87,77 @@ export function* scanNearest(scanner: Scanner, scan: NearestScan): Task<void> {
         if (distance <= distanceMax()) select(tag);
       }));
   }
-  const bounds = new Bounds(2 * scan.count + PROMISING_MIN);
-  yield* scanRange(scanner, codes, () => probe.bounds((tag, bound) => bounds.add(tag, bound)));
-  const { promising } = bounds;
-  for (const isFirstPass of [true, false]) {
-    for (const block of bounds.blocks) {
-      const selected = function* () {
-        for (let at = 0; at < block.length; at += 2) {
-          const bound = block[at + 1];
-          if (bound <= promising === isFirstPass && bound <= distanceMax()) yield block[at];
-        }
-      };
-      yield* takeAll(scanner, selected(), true);
-      if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
-    }
+  let bounds = new Bounds(2 * scan.count + PROMISING_MIN);
+  let dueSize = BLOCK_PAIRS;
+  const visit = probe.bounds(distanceMax, (tag, bound) => bounds.add(tag, bound));
+  for (let from: Bytes | undefined = codes.from; from !== undefined;) {
+    if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
+    from = scanner.tree.visitLeaves({ ...codes, from }, LEAVES_PER_STEP, visit);
+    if (from !== undefined && bounds.size < dueSize) continue;
+    // The promising vectors lower `distanceMax`, so that few of the later codes are kept.
+    bounds = yield* takeUpTo(scanner, bounds, bounds.promising, distanceMax);
+    dueSize = Math.max(dueSize, 2 * bounds.size);
   }
+  yield* takeUpTo(scanner, bounds, Infinity, distanceMax);
+}
+
+/** Passes on the tags with a bound up to `limit`. Returns the others within `distanceMax`. */
+function* takeUpTo(
+  scanner: Scanner,
+  bounds: Bounds,
+  limit: number,
+  distanceMax: () => number,
+): Task<Bounds> {
+  const others = new Bounds(bounds.count);
+  for (const block of bounds.drain()) {
+    for (let at = 0; at < block.length; at += 2) {
+      const bound = block[at + 1];
+      if (bound > distanceMax()) continue;
+      if (bound > limit) {
+        others.add(block[at], bound);
+        continue;
+      }
+      scanner.take(block[at], true);
+      if (scanner.isOver()) yield* scanner.pause();
+    }
+    if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
+  }
+  return others;
 }
 
 const PROMISING_MIN = 64;
-const BLOCK_PAIRS = 8192;
+const BLOCK_PAIRS = 2048;
 
-/** The tag and the lower bound of each code, in 16 bytes. */
+/** The tags and the lower bounds of some codes, in 16 bytes each. */
 class Bounds {
+  /** The number of promising codes. */
+  readonly count: number;
+  size = 0;
   readonly #blocks: Float64Array[] = [];
-  #used = 2 * BLOCK_PAIRS;
   /** The lowest bounds. All others are at least `#highest`. */
   #lowest: number[] = [];
   #highest = Infinity;
-  readonly #count: number;
 
   constructor(count: number) {
-    this.#count = count;
+    this.count = count;
   }
 
   add(tag: number, bound: number): void {
-    if (this.#used === 2 * BLOCK_PAIRS) {
-      this.#blocks.push(new Float64Array(2 * BLOCK_PAIRS));
-      this.#used = 0;
-    }
+    const at = 2 * (this.size++ % BLOCK_PAIRS);
+    if (at === 0) this.#blocks.push(new Float64Array(2 * BLOCK_PAIRS));
     const block = this.#blocks[this.#blocks.length - 1];
-    block[this.#used++] = tag;
-    block[this.#used++] = bound;
-    if (bound < this.#highest && this.#lowest.push(bound) === 2 * this.#count) this.#cut();
+    block[at] = tag;
+    block[at + 1] = bound;
+    if (bound < this.#highest && this.#lowest.push(bound) === 2 * this.count) this.#cut();
   }
 
-  /** Pairs of a tag and a bound. */
-  get blocks(): Float64Array[] {
-    const last = this.#blocks.length - 1;
-    return this.#blocks.map((block, at) => at === last ? block.subarray(0, this.#used) : block);
+  /** Removes and yields the blocks, which have pairs of a tag and a bound. */
+  *drain(): Generator<Float64Array> {
+    while (this.size > 0) {
+      const pairs = Math.min(this.size, BLOCK_PAIRS);
+      this.size -= pairs;
+      yield this.#blocks.shift()!.subarray(0, 2 * pairs);
+    }
   }
 
   /** The bound up to which `count` codes reach. */
@@ -144,7 +167,7 @@ class Bounds {
   }
 
   #cut(): void {
-    this.#lowest = this.#lowest.sort((a, b) => a - b).slice(0, this.#count);
-    this.#highest = this.#lowest[this.#count - 1] ?? Infinity;
+    this.#lowest = [...Float64Array.from(this.#lowest).sort().subarray(0, this.count)];
+    this.#highest = this.#lowest[this.count - 1] ?? Infinity;
   }
 }

@@ -4,6 +4,7 @@
 #define EXPORT(name) __attribute__((export_name(name)))
 
 typedef float unaligned_float __attribute__((aligned(1)));
+typedef unsigned long long unaligned_word __attribute__((aligned(1)));
 
 static inline v128_t product(v128_t a, v128_t b) { return wasm_f32x4_mul(a, b); }
 
@@ -38,14 +39,37 @@ float squared_distance(const unaligned_float *a, const unaligned_float *b, int c
   return sum_of(squared_difference, a, b, count);
 }
 
-// The number of different bits. `bytes` is a multiple of 16, and at most 32,768.
-EXPORT("hamming") int hamming(const char *a, const char *b, int bytes) {
-  v128_t sums = wasm_i16x8_splat(0);
-  for (int at = 0; at < bytes; at += 16) {
-    v128_t ones = wasm_i8x16_popcnt(wasm_v128_xor(wasm_v128_load(a + at), wasm_v128_load(b + at)));
-    sums = wasm_i16x8_add(sums, wasm_u16x8_extadd_pairwise_u8x16(ones));
+// What `bounds` compares codes with. With the norm n of a code and the cosine c for its number of
+// different bits, the bound is base + square * n * n - (product * n + cosine) * c.
+typedef struct {
+  double base, square, product, cosine;
+  // The number of bits, a multiple of 128.
+  double bits;
+  // The bits, and then a cosine as a float for each number from 0 to `bits`.
+  unsigned long long words[];
+} Query;
+
+// Finds the codes of a block (see code_blocks.ts) whose bound is at most `limit`. Writes the offset
+// of the id and the bound of each, and returns their number.
+EXPORT("bounds")
+int bounds(const Query *query, const unsigned char *block, int bytes, double limit, double *found) {
+  int words = (int)query->bits / 64, count = 0;
+  const float *cosines = (const float *)(query->words + words);
+  for (const unsigned char *end = block + bytes; block < end; block += 5 + 8 * words) {
+    const unaligned_word *code = (const unaligned_word *)(block + 5);
+    unsigned long long different = 0;
+    // On x86, SIMD has no instruction that counts bits.
+#pragma clang loop vectorize(disable)
+    for (int at = 0; at < words; at += 2) {
+      different += __builtin_popcountll(query->words[at] ^ code[at]);
+      different += __builtin_popcountll(query->words[at + 1] ^ code[at + 1]);
+    }
+    double norm = *(const unaligned_float *)(block + 1);
+    double bound = query->base + query->square * norm * norm -
+                   (query->product * norm + query->cosine) * cosines[different];
+    if (!(bound <= limit)) continue;
+    found[2 * count] = block[0];
+    found[2 * count++ + 1] = bound;
   }
-  sums = wasm_u32x4_extadd_pairwise_u16x8(sums);
-  return wasm_i32x4_extract_lane(sums, 0) + wasm_i32x4_extract_lane(sums, 1) +
-         wasm_i32x4_extract_lane(sums, 2) + wasm_i32x4_extract_lane(sums, 3);
+  return count;
 }

@@ -1,0 +1,38 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { PagedValue } from "../pages/paged_value.ts";
+import { codeBits, encodeCode, NORM_BYTES } from "./encoding.ts";
+
+/*
+ * The codes of consecutive ids share an entry, as a scan takes more time for an entry and its page
+ * than for a code. The tag is the first id of the block. The value has a record for each id with a
+ * code, in the order of the ids: its distance from the first id u8 | the code.
+ */
+
+/** The most codes in a block. */
+const BLOCK_CODES_MAX = 256;
+/** A larger block is faster to scan, and slower to change. Stored blocks depend on it. */
+const BLOCK_BYTES = 8000;
+
+/** Where the codes of some vectors are stored. */
+export interface CodeList {
+  readonly section: number;
+  readonly key: number;
+  readonly dimensions: number;
+  /** The name of the block that begins with an id. */
+  nameOf(firstId: number): Bytes;
+}
+
+/** Stores the code of a vector for an id. Without a vector it removes the code, if there is one. */
+export function setCode(tree: PagedValue, list: CodeList, id: number, vector?: Float32Array): void {
+  const size = 1 + NORM_BYTES + codeBits(list.dimensions) / 8;
+  const offset = id % Math.min(BLOCK_CODES_MAX, Math.floor(BLOCK_BYTES / size));
+  const name = list.nameOf(id - offset);
+  const old = tree.valueAt(list.section, list.key, name) ?? "";
+  let at = 0;
+  while (old.charCodeAt(at) < offset) at += size;
+  const record = vector === undefined ? "" : String.fromCharCode(offset) + encodeCode(vector);
+  const block = old.slice(0, at) + record +
+    old.slice(old.charCodeAt(at) === offset ? at + size : at);
+  if (block === "") tree.delete(list.section, list.key, name);
+  else tree.put(list.section, list.key, name, id - offset, block);
+}
