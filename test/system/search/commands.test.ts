@@ -41,7 +41,7 @@ test("words are stemmed, scored and matched in phrases", async () => {
   expect(await keys("@body:'fox quick'")).toBe("b a");
   expect(await keys("@body:fox cook")).toBe("");
   expect(await keys("@body:fox cook", "DIALECT", "2")).toBe("a");
-  expect(await keys('"the quick"')).toStartWith("Syntax error");
+  expect(await keys('(@body:"quick The fox")')).toBe("Syntax error at offset 14 near The");
   // One of two documents has the word once, with the weight 5, among 6 words; the mean is 5.
   const [, , score] = await run("FT.SEARCH idx cook WITHSCORES NOCONTENT") as string[];
   expect(Number(score)).toBeCloseTo(Math.log(2) * 5 * 2.2 / (5 + 1.2 * (0.25 + 0.75 * 6 / 5)));

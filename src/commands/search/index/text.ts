@@ -35,6 +35,14 @@ export function wordsOf(text: Bytes, stopWords: ReadonlySet<Bytes>): Bytes[] {
   return words;
 }
 
+/** Finds the first stop word in a text. */
+export function firstStopWord(
+  text: Bytes,
+  stopWords: ReadonlySet<Bytes>,
+): RegExpExecArray | undefined {
+  return [...text.matchAll(WORD)].find(([found]) => stopWords.has(foldCase(unescape(found))));
+}
+
 /** Returns the name of a language that has a stemmer. Throws SearchError. */
 export function parseLanguage(text: Bytes): string {
   const language = text.toLowerCase();

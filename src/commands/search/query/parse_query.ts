@@ -7,7 +7,7 @@ import { SearchError, shown, unsupported } from "../arguments.ts";
 import { normalTag } from "../index/document.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import { foldCase, unescape, wordsOf } from "../index/text.ts";
+import { firstStopWord, foldCase, unescape, wordsOf } from "../index/text.ts";
 import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
 import { affixPattern, fuzzyPattern, wildcardPattern } from "./patterns.ts";
 import {
@@ -239,9 +239,8 @@ class QueryParser {
     if (quoted !== undefined) {
       const words = wordsOf(quoted, stopWords).map((term) => wordOf({ kind: "exact", term }));
       words.forEach(() => this.#countTerm());
-      if (this.#options.isDialectOne && wordsOf(quoted, new Set()).length > words.length) {
-        throw reader.syntaxError("a phrase with a stop word needs DIALECT 2");
-      }
+      const stop = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
+      if (stop !== undefined) throw reader.unexpected(stop[0], quoted.length + 1 - stop.index);
       if (words.length <= 1) return words[0];
       return { kind: "phrase", parts: words.map((word) => [word]), slop: 0, inOrder: true };
     }

@@ -75,9 +75,12 @@ export class QueryReader {
   syntaxError(hint?: Bytes): SearchError {
     const rest = quoted(this.#text.slice(this.#at, this.#at + 32));
     const near = rest === "" ? "the end" : rest;
-    const text = `Syntax error at offset ${this.#at} near ${near}${hint ? `: ${hint}` : ""}`;
-    // Libraries look at the beginning of this error.
-    return new SearchError(withoutCode(text));
+    return syntaxError(this.#at, hint ? `${near}: ${hint}` : near);
+  }
+
+  /** The syntax error for a word that begins `bytes` before the position, in Redis's exact text. */
+  unexpected(word: Bytes, bytes: number): SearchError {
+    return syntaxError(this.#at - bytes, word);
   }
 
   #skip(pattern: RegExp): RegExpExecArray | null {
@@ -86,4 +89,9 @@ export class QueryReader {
     if (found !== null) this.#at = pattern.lastIndex;
     return found;
   }
+}
+
+function syntaxError(offset: number, near: Bytes): SearchError {
+  // Libraries look at the beginning of this error.
+  return new SearchError(withoutCode(`Syntax error at offset ${offset} near ${near}`));
 }
