@@ -150,7 +150,7 @@ class SearchRun<Row> implements Scanner {
     if (sort !== undefined || nearest !== undefined || this.#scorer !== undefined) {
       this.#steps += 16 + candidate.comparisons;
     }
-    this.#steps += this.#top.add({ id, score, distance, sortKey, row: undefined });
+    this.#top.add({ id, score, distance, sortKey, row: undefined });
   }
 
   readonly #inOrder = (a: Hit<Row>, b: Hit<Row>): number => {
