@@ -56,12 +56,12 @@ export const PIECE_BYTES = 256 * 1024;
  * The most pieces that a node has in flight; the next is sent when one is applied on that node.
  * Doubling their number or size made large values no faster, and concurrent small commands slower.
  */
-export const PIECES_UNDER_WAY_MAX = 4;
+export const PIECES_IN_PROGRESS_MAX = 4;
 /**
  * The same limit in a cluster while other clients write, as their commands wait until a majority
  * has synced the earlier pieces. A single node does not need the lower limit.
  */
-export const PIECES_BESIDE_OTHERS_MAX = 1;
+export const PIECES_WHILE_SHARED_MAX = 1;
 /**
  * Other clients count as idle after this many pieces were applied with no other command between.
  */

@@ -1,5 +1,5 @@
 import process from "node:process";
-import { giveWay } from "../../src/runtime/priority.ts";
+import { lowerPriority } from "../../src/runtime/priority.ts";
 import { CopyError } from "./read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
@@ -54,7 +54,7 @@ export async function saveToFile<Summary>(
   }
   const address = serverAddress(settings);
   if (address.db !== undefined) throw new UsageError(`--uri: ${allDatabases}`);
-  giveWay();
+  lowerPriority();
   const progress = new Progress({ isLogged: true });
   let client: RespClient | undefined;
   try {

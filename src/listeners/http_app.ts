@@ -171,7 +171,7 @@ class HttpListener {
       response = this.#problem(INTERNAL_ERROR);
     }
     if (!(response instanceof Promise)) return this.#finish(request, response);
-    this.counts.underWay++;
+    this.counts.inProgress++;
     const finish = (settled: HttpResponse) => {
       this.#ended();
       return this.#finish(request, settled);
@@ -180,13 +180,13 @@ class HttpListener {
   }
 
   #ended(): void {
-    if (--this.counts.underWay === 0) this.#onQuiet?.();
+    if (--this.counts.inProgress === 0) this.#onQuiet?.();
   }
 
   stop(): Promise<void> {
     this.streams.close();
     this.#cluster.stop();
-    if (this.counts.underWay === 0) return Promise.resolve();
+    if (this.counts.inProgress === 0) return Promise.resolve();
     return new Promise((resolve) => this.#onQuiet = resolve);
   }
 

@@ -19,7 +19,7 @@ export class DescriptorBudget {
   /** The highest possible `maxclients`. */
   readonly maxclients: number;
   /** The limit for each of the two kinds of unknown peers: in a TLS handshake, and after it. */
-  readonly strangersMax: number;
+  readonly unknownPeersMax: number;
   /** Whether the limit is too low for the reserves. */
   readonly #isTooLow: boolean;
   readonly #limit: number;
@@ -33,8 +33,8 @@ export class DescriptorBudget {
     const own = open + share(8, 56, 256) + (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
     const refused = share(64, 4, 128);
     this.#limit = limit;
-    this.strangersMax = share(32, 12, 256);
-    const left = limit - own - refused - 2 * this.strangersMax;
+    this.unknownPeersMax = share(32, 12, 256);
+    const left = limit - own - refused - 2 * this.unknownPeersMax;
     const clients = Math.max(left, CLIENTS_MIN);
     this.#isTooLow = left < CLIENTS_MIN;
     this.maxclients = Math.floor(clients * PROTOCOL_SHARE);

@@ -137,7 +137,7 @@ const OF_CLIENTS: readonly MetricFamily[] = [
   gauge(
     "http_requests_under_way",
     "HTTP requests that are not answered yet.",
-    ({ http }) => http?.underWay ?? 0,
+    ({ http }) => http?.inProgress ?? 0,
   ),
   gauge("http_streams", "Open event streams.", ({ http }) => http?.streams ?? 0),
   counter(

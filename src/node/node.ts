@@ -178,9 +178,9 @@ export class Node implements RunningServer {
   /** The network between nodes. */
   #net(): Net {
     const { tls } = this.#config;
-    const { strangersMax } = this.#descriptors;
-    if (tls === undefined || tls.peers === "off") return { ...SYSTEM.net, strangersMax };
-    return secureNet(tls.peers, () => this.#certificates!.material, strangersMax);
+    const { unknownPeersMax } = this.#descriptors;
+    if (tls === undefined || tls.peers === "off") return { ...SYSTEM.net, unknownPeersMax };
+    return secureNet(tls.peers, () => this.#certificates!.material, unknownPeersMax);
   }
 
   get #server(): Server | undefined {

@@ -226,7 +226,7 @@ export class RaftLog {
     return this.#persists.begin(term, votedFor, this.written);
   }
 
-  get persistsUnderWay(): boolean {
+  get persistsInProgress(): boolean {
     return !this.#persists.isEmpty;
   }
 

@@ -18,7 +18,7 @@ interface ReadRound {
  */
 export class ReadRounds {
   #waiting: number[] = [];
-  readonly #underWay: ReadRound[] = [];
+  readonly #inProgress: ReadRound[] = [];
   /** The latest round. 0 when there was none. */
   last = 0;
   readonly #sentMs = new Array<number>(ROUND_SLOTS).fill(0);
@@ -29,7 +29,7 @@ export class ReadRounds {
 
   /** Whether reads wait for a round and another round may begin. */
   get wantsRound(): boolean {
-    return this.#waiting.length > 0 && this.#underWay.length < READ_ROUNDS_MAX;
+    return this.#waiting.length > 0 && this.#inProgress.length < READ_ROUNDS_MAX;
   }
 
   begin(nowMs: number): void {
@@ -40,18 +40,18 @@ export class ReadRounds {
   /** Adds all waiting reads to the latest round. They may be served once `index` is applied. */
   assign(index: number): void {
     if (this.#waiting.length === 0) return;
-    this.#underWay.push({ round: this.last, index, ids: this.#waiting });
+    this.#inProgress.push({ round: this.last, index, ids: this.#waiting });
     this.#waiting = [];
   }
 
   /** Handles a quorum's answers to `round`: appends its reads and all earlier ones to `out`. */
   confirm(round: number, out: ReadState[]): void {
     let count = 0;
-    while (count < this.#underWay.length && this.#underWay[count].round <= round) {
-      const { ids, index } = this.#underWay[count++];
+    while (count < this.#inProgress.length && this.#inProgress[count].round <= round) {
+      const { ids, index } = this.#inProgress[count++];
       for (const id of ids) out.push({ id, index });
     }
-    if (count > 0) this.#underWay.splice(0, count);
+    if (count > 0) this.#inProgress.splice(0, count);
   }
 
   /** When `round` was sent, by the clock of the last tick. Undefined when that was too long ago. */
@@ -62,11 +62,11 @@ export class ReadRounds {
 
   /** Appends all unconfirmed reads to `out`, as they cannot be confirmed any more. */
   fail(out: number[]): void {
-    for (const { ids } of this.#underWay) {
+    for (const { ids } of this.#inProgress) {
       for (const id of ids) out.push(id);
     }
     for (const id of this.#waiting) out.push(id);
-    this.#underWay.length = 0;
+    this.#inProgress.length = 0;
     this.#waiting = [];
   }
 }

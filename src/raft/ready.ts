@@ -42,7 +42,7 @@ export class ReadyMaker {
     const mustPersist = hardState !== undefined || entries.length > 0;
     let messagesAfterPersist: readonly Message[] = NONE;
     let persistToken: PersistToken | undefined;
-    if (mustPersist || (state.messagesAfterPersist.length > 0 && log.persistsUnderWay)) {
+    if (mustPersist || (state.messagesAfterPersist.length > 0 && log.persistsInProgress)) {
       messagesAfterPersist = this.#takeMessages("messagesAfterPersist");
       persistToken = log.beginPersist(state.term, state.votedFor);
     } else {

@@ -13,7 +13,7 @@ const NICEST = 19;
  * own. On Linux a thread has a priority of its own; elsewhere it is that of the process, and stays
  * unless the whole process does such work. It stays too where the system does not allow a change.
  */
-export function giveWay(isWholeProcess = false, nice = NICE): void {
+export function lowerPriority(isWholeProcess = false, nice = NICE): void {
   if (!isWholeProcess && process.platform !== "linux") return;
   try {
     // The program may have been started with `nice` itself.

@@ -18,7 +18,7 @@ import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";
 import { WorkerLogWriter } from "../storage/workers/log_writer.ts";
 import { DiskReserve } from "../storage/reserve.ts";
-import { checkStateAside, type CheckTask } from "../storage/snapshots/check.ts";
+import { checkStateInBackground, type CheckTask } from "../storage/snapshots/check.ts";
 import { SnapshotMaker } from "../storage/snapshots/maker.ts";
 import {
   SqliteStateFile,
@@ -85,7 +85,7 @@ export const SYSTEM_STORAGE: StorageOutside = {
   checkpointer: (state, driver) => new WorkerCheckpointer(state, driver.name),
   logWriter: (driver) => new WorkerLogWriter(driver.name),
   stateFile: (options) => new SqliteStateFile(options),
-  checkState: checkStateAside,
+  checkState: checkStateInBackground,
   writeRdb: writeRdbInWorker,
 };
 
@@ -271,7 +271,7 @@ async function syncIfThere(disk: Disk, path: string): Promise<void> {
   if (disk.size(path) === undefined) return;
   const fd = disk.open(path, "r+");
   try {
-    await disk.syncAside(fd);
+    await disk.syncInBackground(fd);
   } finally {
     disk.close(fd);
   }

@@ -138,27 +138,27 @@ export function watch(
 
 function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // Entries that a thread writes at the end of the log, until the oracle knows that it has ended.
-  let underWay: { readonly appended: () => void; readonly lastIndex: number } | undefined;
+  let inProgress: { readonly appended: () => void; readonly lastIndex: number } | undefined;
   const append = log.append.bind(log);
   log.append = (entries, hardState, written) => {
     oracle.appending(id, entries, hardState);
     const appended = () => oracle.appended(id, entries, hardState);
     const ended = (outcome: AppendOutcome) => {
-      if (outcome === "durable") underWay?.appended();
-      underWay = undefined;
+      if (outcome === "durable") inProgress?.appended();
+      inProgress = undefined;
       written?.(outcome);
     };
     if (append(entries, hardState, written && ended)) {
       appended();
       return true;
     }
-    underWay = { appended, lastIndex: entries[entries.length - 1].index };
+    inProgress = { appended, lastIndex: entries[entries.length - 1].index };
     return false;
   };
   const settle = (): void => {
     log.settle();
-    if (underWay !== undefined && log.lastIndex >= underWay.lastIndex) underWay.appended();
-    underWay = undefined;
+    if (inProgress !== undefined && log.lastIndex >= inProgress.lastIndex) inProgress.appended();
+    inProgress = undefined;
   };
   const compact = log.compact.bind(log);
   log.compact = (meta) => {

@@ -13,7 +13,7 @@ import {
 import { durableFiles, SYSTEM_CALLS } from "./durable_files.ts";
 import { spaceOf } from "./file_system.ts";
 import { errnoOf } from "./files.ts";
-import { removeAside } from "./remove_aside.ts";
+import { removeInBackground } from "./remove_aside.ts";
 
 export const SYSTEM_DISK: Disk = {
   ...durableFiles(SYSTEM_CALLS),
@@ -21,7 +21,7 @@ export const SYSTEM_DISK: Disk = {
   close: closeSync,
   read: readSync,
   write: writeSync,
-  removeAside: (path) => removeAside(SYSTEM_DISK, path),
+  removeInBackground: (path) => removeInBackground(SYSTEM_DISK, path),
   truncate: ftruncateSync,
   list: (directory) => readdirSync(directory),
   makeDirectory: (path) => {

@@ -14,7 +14,7 @@ export interface Disk {
   /** Makes a file's data durable. The file must be open for writing (Windows). */
   sync(fd: number): void;
   /** Like `sync`, but without blocking the event loop. */
-  syncAside(fd: number): Promise<void>;
+  syncInBackground(fd: number): Promise<void>;
   /** Makes created, renamed and removed names in a directory durable. */
   syncDirectory(path: string): void;
   /** Neither file may be open (Windows). */
@@ -22,7 +22,7 @@ export interface Disk {
   /** Does nothing when the file does not exist. The file must not be open (Windows). */
   remove(path: string): void;
   /** Removes a file that is no longer needed, step by step: see remove_aside.ts. */
-  removeAside(path: string): void;
+  removeInBackground(path: string): void;
   list(directory: string): string[];
   makeDirectory(path: string): void;
   /** The file's size in bytes. Undefined when it does not exist. */

@@ -6,14 +6,14 @@ import { errnoOf } from "./files.ts";
 /** The methods of Disk that differ between operating systems. */
 export type DurableFiles = Pick<
   Disk,
-  "sync" | "syncAside" | "syncDirectory" | "rename" | "remove"
+  "sync" | "syncInBackground" | "syncDirectory" | "rename" | "remove"
 >;
 
 /** The runtime's file functions. Tests can replace them to simulate another operating system. */
 export interface FileCalls {
   readonly platform: string;
   fsync(fd: number): void;
-  fsyncAside(fd: number): Promise<void>;
+  fsyncInBackground(fd: number): Promise<void>;
   /** Makes the drive write its cache, if fsync does not. */
   flushDrive?(fd: number): void;
   rename(from: string, to: string): void;
@@ -73,8 +73,8 @@ export function durableFiles(calls: FileCalls): DurableFiles {
   };
   return {
     sync,
-    async syncAside(fd) {
-      await calls.fsyncAside(fd);
+    async syncInBackground(fd) {
+      await calls.fsyncInBackground(fd);
       calls.flushDrive?.(fd);
     },
     syncDirectory(path) {
@@ -95,7 +95,7 @@ export function durableFiles(calls: FileCalls): DurableFiles {
 export const SYSTEM_CALLS: FileCalls = {
   platform: process.platform,
   fsync: fsyncSync,
-  fsyncAside: (fd) =>
+  fsyncInBackground: (fd) =>
     new Promise((resolve, reject) => {
       fsync(fd, (error) => error === null ? resolve() : reject(error));
     }),

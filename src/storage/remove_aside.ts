@@ -14,7 +14,7 @@ const PAUSE_MS = 10;
  * delay the log's fsyncs as long. So a large file gets another name and becomes shorter in steps.
  * If the process ends before that, its next start removes the rest.
  */
-export function removeAside(disk: Disk, path: string): void {
+export function removeInBackground(disk: Disk, path: string): void {
   const bytes = disk.size(path) ?? 0;
   if (bytes <= STEP_BYTES) return disk.remove(path);
   const doomed = doomedPath(dirname(path));
@@ -26,7 +26,7 @@ export function removeAside(disk: Disk, path: string): void {
  * Replaces a file with another one. Another thread then removes the old file. It is not truncated,
  * as it may be open or have another link. `directory`: that of the snapshots.
  */
-export function replaceAside(disk: Disk, from: string, to: string, directory: string): void {
+export function replaceInBackground(disk: Disk, from: string, to: string, directory: string): void {
   const former = doomedPath(directory);
   let isLinked = true;
   try {

@@ -40,8 +40,8 @@ export interface PeerListener {
 export interface Net {
   /** Absent: connections are plaintext. */
   readonly tls?: TlsNeed;
-  /** How many connections may be open beyond one for each member; STRANGERS_MAX if absent. */
-  readonly strangersMax?: number;
+  /** How many connections may be open beyond one for each member; UNKNOWN_PEERS_MAX if absent. */
+  readonly unknownPeersMax?: number;
   /** `isClear`: without TLS, whatever `tls` says. */
   connect(to: HostPort, isClear?: boolean): PeerSocket;
   /**
@@ -56,8 +56,8 @@ export interface Net {
   ): Promise<PeerListener>;
 }
 
-/** The default of `Net.strangersMax`. */
-export const STRANGERS_MAX = 256;
+/** The default of `Net.unknownPeersMax`. */
+export const UNKNOWN_PEERS_MAX = 256;
 /** The first byte of a TLS connection. Without TLS it is 0: the first frames are short. */
 export const TLS_FIRST_BYTE = 0x16;
 /** With keepalive, TCP detects a dead peer even if nothing is sent to it. */

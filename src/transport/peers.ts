@@ -6,7 +6,7 @@ import { RepeatedLines } from "../base/repeated_lines.ts";
 import { FRAME, type Frame } from "./frame.ts";
 import type { PeerIdentity, Purpose } from "./handshake.ts";
 import { splitAddress } from "./address.ts";
-import { type Net, type PeerListener, type PeerSocket, STRANGERS_MAX } from "./net.ts";
+import { type Net, type PeerListener, type PeerSocket, UNKNOWN_PEERS_MAX } from "./net.ts";
 import {
   type ConnectionOptions,
   HANDSHAKE_TIMEOUT_MS,
@@ -295,8 +295,8 @@ export class Peers {
   }
 
   #accept(socket: PeerSocket): void {
-    const { strangersMax = STRANGERS_MAX } = this.#options.net;
-    if (this.#stopped || this.#connections.size - this.#members.size > strangersMax) {
+    const { unknownPeersMax = UNKNOWN_PEERS_MAX } = this.#options.net;
+    if (this.#stopped || this.#connections.size - this.#members.size > unknownPeersMax) {
       socket.on("error", () => {});
       socket.destroy();
       return;

@@ -15,10 +15,10 @@ import {
   listenTcp,
   type Net,
   type PeerSocket,
-  STRANGERS_MAX,
   SYSTEM_NET,
   TLS_FIRST_BYTE,
   type TlsNeed,
+  UNKNOWN_PEERS_MAX,
 } from "./net.ts";
 
 /** The certificate that a node presents to the others. */
@@ -36,22 +36,22 @@ const SETUP_TIMEOUT_MS = 5000;
 /**
  * The system's network with TLS, in which both ends show a certificate. The listener also accepts
  * plaintext connections, and leaves it to the handshake to refuse them. `certificate` returns the
- * same object until the certificate changes; connections that are open keep theirs. `strangersMax`
+ * same object until the certificate changes; connections that are open keep theirs. `unknownPeersMax`
  * also limits the connections that are not set up yet.
  */
 export function secureNet(
   tls: TlsNeed,
   certificate: () => PeerCertificate,
-  strangersMax = STRANGERS_MAX,
+  unknownPeersMax = UNKNOWN_PEERS_MAX,
 ): Net {
   return {
     tls,
-    strangersMax,
+    unknownPeersMax,
     connect: (to, isClear = false) =>
       isClear ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
     listen: (at, accept, failed, refused = () => {}) => {
       const detector = new TlsDetector(certificate, accept, refused);
-      return listenTcp(at, (socket) => detector.open(socket, strangersMax), failed);
+      return listenTcp(at, (socket) => detector.open(socket, unknownPeersMax), failed);
     },
   };
 }

@@ -5,18 +5,21 @@ import { testWhere } from "../machine.ts";
 
 const MODULE = join(import.meta.dir, "../../src/runtime/priority.ts");
 
-/** The priority of a process after `giveWay`, which was started as one that is `nice`. */
+/** The priority of a process after `lowerPriority`, which was started as one that is `nice`. */
 function after(nice: number): number {
-  const code = `import { giveWay } from ${JSON.stringify(MODULE)};` +
-    'giveWay(true); console.log(require("node:os").getPriority());';
+  const code = `import { lowerPriority } from ${JSON.stringify(MODULE)};` +
+    'lowerPriority(true); console.log(require("node:os").getPriority());';
   const words = ["nice", "-n", String(nice), process.execPath, "-e", code];
   return Number(Bun.spawnSync(words).stdout.toString());
 }
 
 // Windows has no `nice`.
-testWhere(process.platform !== "win32", "Unix")("giveWay: behind others of the same start", () => {
-  const own = Number(Bun.spawnSync(["nice"]).stdout.toString());
-  expect(after(0)).toBe(Math.min(own + 10, 19));
-  expect(after(3)).toBe(Math.min(own + 13, 19));
-  expect(after(15)).toBe(19);
-});
+testWhere(process.platform !== "win32", "Unix")(
+  "lowerPriority: behind others of the same start",
+  () => {
+    const own = Number(Bun.spawnSync(["nice"]).stdout.toString());
+    expect(after(0)).toBe(Math.min(own + 10, 19));
+    expect(after(3)).toBe(Math.min(own + 13, 19));
+    expect(after(15)).toBe(19);
+  },
+);

@@ -24,7 +24,7 @@ function systemOf(platform: string, isBun = false): FileCalls {
   return {
     platform,
     fsync: () => called.push("fsync"),
-    fsyncAside: () => Promise.resolve(void called.push("fsync aside")),
+    fsyncInBackground: () => Promise.resolve(void called.push("fsync aside")),
     flushDrive: isBun ? () => called.push("flush") : undefined,
     rename: () => change("rename"),
     remove: () => change("remove"),
@@ -33,9 +33,9 @@ function systemOf(platform: string, isBun = false): FileCalls {
 }
 
 test("on macOS Bun has the drive write its cache", async () => {
-  const { sync, syncAside, syncDirectory } = durableFiles(systemOf("darwin", true));
+  const { sync, syncInBackground, syncDirectory } = durableFiles(systemOf("darwin", true));
   sync(3);
-  await syncAside(3);
+  await syncInBackground(3);
   syncDirectory(directory);
   expect(called).toEqual(["fsync", "flush", "fsync aside", "flush", "fsync", "flush"]);
 });

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { SYSTEM_DISK } from "../../src/storage/disk.ts";
-import { replaceAside } from "../../src/storage/remove_aside.ts";
+import { replaceInBackground } from "../../src/storage/remove_aside.ts";
 
 const MIB = 1024 * 1024;
 
@@ -14,7 +14,7 @@ test("a file replaces another one, of which only links are left", async () => {
   try {
     for (const text of ["first", "second", "third"]) {
       writeFileSync(from, text);
-      replaceAside(SYSTEM_DISK, from, to, directory);
+      replaceInBackground(SYSTEM_DISK, from, to, directory);
       expect(readFileSync(to, "utf8")).toBe(text);
       if (text === "first") linkSync(to, join(directory, "link"));
     }
@@ -32,18 +32,18 @@ test("a large file loses its name at once, and its space step by step", async ()
   const path = join(directory, "snapshot");
   try {
     writeFileSync(path, new Uint8Array(MIB));
-    SYSTEM_DISK.removeAside(path);
+    SYSTEM_DISK.removeInBackground(path);
     expect(readdirSync(directory)).toEqual([]);
 
     writeFileSync(path, new Uint8Array(8 * MIB));
     linkSync(path, join(directory, "link"));
-    SYSTEM_DISK.removeAside(path);
+    SYSTEM_DISK.removeInBackground(path);
     while (readdirSync(directory).length > 1) await setTimeout(1);
     expect(sizes()).toEqual([8 * MIB]);
     rmSync(join(directory, "link"));
 
     writeFileSync(path, new Uint8Array(20 * MIB));
-    SYSTEM_DISK.removeAside(path);
+    SYSTEM_DISK.removeInBackground(path);
     expect(SYSTEM_DISK.size(path)).toBeUndefined();
     // Another file of this name is not touched.
     writeFileSync(path, new Uint8Array(8 * MIB));

@@ -17,7 +17,7 @@ export class BodyReader {
   readonly #totalBytesMax: number;
   readonly #counts: HttpCounts;
   /** The declared or received bytes of all bodies being read. */
-  #bytesUnderWay = 0;
+  #bytesInProgress = 0;
 
   constructor(limits: BodyLimits, counts: HttpCounts) {
     this.#totalBytesMax = HTTP_BODIES_MAX * limits.bytesMax;
@@ -37,7 +37,7 @@ export class BodyReader {
       this.#counts.bytesIn += whole.length;
       return whole;
     }
-    if (this.#bytesUnderWay + declared > this.#totalBytesMax) return TOO_MANY;
+    if (this.#bytesInProgress + declared > this.#totalBytesMax) return TOO_MANY;
     return this.#receive(body, declared);
   }
 
@@ -49,13 +49,13 @@ export class BodyReader {
     let bytes = 0;
     let held = declared;
     let isOver = false;
-    this.#bytesUnderWay += declared;
+    this.#bytesInProgress += declared;
     const finish = (outcome: Buffer | HttpProblem) => {
       if (isOver) return;
       isOver = true;
       clearInterval(timer);
       pieces.length = 0;
-      this.#bytesUnderWay -= held;
+      this.#bytesInProgress -= held;
       resolve(outcome);
     };
     const timer = setInterval(() => {
@@ -70,10 +70,10 @@ export class BodyReader {
         pieces.push(piece);
         const more = Math.max(0, bytes - held);
         held += more;
-        this.#bytesUnderWay += more;
+        this.#bytesInProgress += more;
         const { bytesMax } = this.#limits;
         if (bytes > bytesMax) finish(tooLarge(bytesMax, `at least ${bytes}`));
-        else if (this.#bytesUnderWay > this.#totalBytesMax) finish(TOO_MANY);
+        else if (this.#bytesInProgress > this.#totalBytesMax) finish(TOO_MANY);
       },
       end: (isComplete) => finish(isComplete ? Buffer.concat(pieces, bytes) : INCOMPLETE),
     });

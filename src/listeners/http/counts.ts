@@ -3,7 +3,7 @@ export class HttpCounts {
   /** Responses by status code. */
   readonly answers = new Map<number, number>();
   /** Requests without a response yet. */
-  underWay = 0;
+  inProgress = 0;
   /** Received bytes of request bodies. */
   bytesIn = 0;
   /** Sent bytes of response bodies, including streams. */

@@ -172,18 +172,18 @@ export async function* inOrder<T, R>(
   begin: (item: T) => Promise<R>,
   bytesOf: (item: T) => number,
 ): AsyncGenerator<R> {
-  const underWay: { readonly result: Promise<R>; readonly bytes: number }[] = [];
+  const inProgress: { readonly result: Promise<R>; readonly bytes: number }[] = [];
   let aheadBytes = 0;
   for await (const item of items) {
     const result = begin(item);
     result.catch(() => {}); // It is awaited below.
-    underWay.push({ result, bytes: bytesOf(item) });
+    inProgress.push({ result, bytes: bytesOf(item) });
     aheadBytes += bytesOf(item);
-    while (underWay.length > AHEAD || (underWay.length > 1 && aheadBytes > AHEAD_BYTES)) {
-      const next = underWay.shift()!;
+    while (inProgress.length > AHEAD || (inProgress.length > 1 && aheadBytes > AHEAD_BYTES)) {
+      const next = inProgress.shift()!;
       aheadBytes -= next.bytes;
       yield await next.result;
     }
   }
-  for (const { result } of underWay) yield await result;
+  for (const { result } of inProgress) yield await result;
 }

@@ -42,7 +42,7 @@ export class LoadedDirectory implements LoadingTarget {
   /** Starts the log after the index of the complete state.db, which is synced meanwhile. */
   async take(state: LoadedState): Promise<void> {
     const file = this.disk.open(this.statePath, "r+");
-    const synced = this.disk.syncAside(file).finally(() => this.disk.close(file));
+    const synced = this.disk.syncInBackground(file).finally(() => this.disk.close(file));
     const begun = this.#beginLog(state);
     // Whatever fails, the file must not be open any more when the directory is removed.
     await Promise.allSettled([synced, begun]);

@@ -4,7 +4,7 @@ import type { KeyVersion } from "../../listeners/console/api_types.ts";
 import type { Entry } from "../../raft/types.ts";
 import { MapReply, type Reply, Status } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
+import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { ReplayObserver } from "./replay.ts";
 import { SavedKeys } from "./saved_keys.ts";
 import { entryTimeMs } from "../backups/source.ts";
@@ -47,7 +47,7 @@ export class KeyVersions implements ReplayObserver {
   touched(kind: TouchKind, db: number, key: Bytes): void {
     const isOurs = kind === "swap"
       ? db === this.#db || Number(key) === this.#db
-      : db === this.#db && (kind === "flush" || (key === this.#key && !isAside(kind)));
+      : db === this.#db && (kind === "flush" || (key === this.#key && !isSignalOnly(kind)));
     if (!isOurs || this.#unread?.index === this.#entry.index) return;
     this.#unread = { ...this.#entry, changes: (this.#unread?.changes ?? 0) + 1 };
   }

@@ -5,7 +5,7 @@ import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
 import { encodeReply } from "../../resp/encoder.ts";
-import { giveWay } from "../../runtime/priority.ts";
+import { lowerPriority } from "../../runtime/priority.ts";
 import { diskReserveBytes } from "../../server/cluster/disk_guard.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { BackupError } from "../backups/copy_file.ts";
@@ -187,7 +187,7 @@ function checkSpace(path: string, neededBytes: number): void {
 
 function letNodeGoFirst(): void {
   try {
-    giveWay(true);
+    lowerPriority(true);
     writeFileSync("/proc/self/oom_score_adj", OOM_SCORE);
   } catch {
     // This system has no such file.

@@ -66,7 +66,7 @@ export class InProgress<T> {
   }
 
   /** One of the commands in the log is large: nothing may overtake it. */
-  get largeUnderWay(): boolean {
+  get largeInProgress(): boolean {
     return this.#hasLarge;
   }
 

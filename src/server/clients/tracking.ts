@@ -8,7 +8,7 @@ import {
   type TrackingState,
 } from "../../commands/connection/tracking_view.ts";
 import { PushReply } from "../../resp/reply.ts";
-import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
+import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
@@ -183,7 +183,7 @@ export class Tracking implements TouchListener {
   }
 
   touched(kind: TouchKind, _db: number, key: Bytes): void {
-    if (kind === "swap" || kind === "flush" || isAside(kind)) return;
+    if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
     const [isNew, by] = [!this.#changed.has(key), this.#changed.get(key)];
     this.#before.push({ key, isNew, by, readers: this.#readers.get(key) });
     this.#changed.set(key, this.#current);

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
+import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { TouchListener } from "./touches.ts";
 import { versionOf } from "./versions.ts";
 
@@ -35,7 +35,7 @@ export class Watchers implements TouchListener {
       this.#databaseTouched(db);
       return this.#databaseTouched(Number(key));
     }
-    if (isAside(kind)) return;
+    if (isSignalOnly(kind)) return;
     const isGone = kind !== "set";
     for (const watches of this.#byKey.get(nameOf(db, key)) ?? []) watches.touched(db, key, isGone);
   }

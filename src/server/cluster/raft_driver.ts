@@ -66,7 +66,7 @@ export class RaftDriver {
   /** What the core handed out and is not durable yet, in order. */
   readonly #unwritten: Persist[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
-  #underWay = 0;
+  #inProgress = 0;
   /** How long the current write has taken, up to `#timedMs` on the clock. */
   #writeMs = 0;
   #timedMs = 0;
@@ -105,7 +105,7 @@ export class RaftDriver {
   /** Runs the timers; `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
     this.lag.running(nowMs);
-    if (this.#underWay > 0) this.#timeWrite(nowMs);
+    if (this.#inProgress > 0) this.#timeWrite(nowMs);
     this.raft.tick(nowMs);
     if (this.#isFull && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + DISK_FULL_RETRY_MS;
@@ -116,7 +116,7 @@ export class RaftDriver {
 
   /** Learns what another thread has made durable in the meantime. Call `advance` after it. */
   poll(): void {
-    if (this.#underWay > 0) this.#log.poll();
+    if (this.#inProgress > 0) this.#log.poll();
   }
 
   /** Works until the core has nothing more to do. */
@@ -187,9 +187,9 @@ export class RaftDriver {
    * was full, so items are written one by one, as a small one may fit.
    */
   #write(isRetry = false): void {
-    while (this.#unwritten.length > 0 && this.#underWay === 0 && (!this.#isFull || isRetry)) {
+    while (this.#unwritten.length > 0 && this.#inProgress === 0 && (!this.#isFull || isRetry)) {
       const { count, ...gathered } = this.#gather(this.#isFull ? 1 : Infinity);
-      this.#underWay = count;
+      this.#inProgress = count;
       const startMs = this.#clock.monotonicMs();
       const isDurable = this.#append(gathered);
       this.#timedMs = this.#clock.monotonicMs();
@@ -266,15 +266,15 @@ export class RaftDriver {
 
   /** The disk is full: nothing of the current write was written. */
   #foundFull(): void {
-    this.#underWay = 0;
+    this.#inProgress = 0;
     this.#isFull = true;
   }
 
   /** The current write is durable. */
   #written(): void {
     this.lag.wrote(this.#writeMs);
-    const written = this.#unwritten.splice(0, this.#underWay);
-    this.#underWay = 0;
+    const written = this.#unwritten.splice(0, this.#inProgress);
+    this.#inProgress = 0;
     this.#isFull = false;
     for (const { token, messages } of written) {
       if (token !== undefined) this.raft.persisted(token);

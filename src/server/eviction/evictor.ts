@@ -96,8 +96,8 @@ export class Evictor {
   #excess(limit: DataLimit, freed = 0): number {
     const keptFree = Math.min(limit.maxBytes * this.#freeShare, FREE_BYTES_MAX);
     // Evicting everything would not help writes that cannot fit anyway.
-    const underWay = Math.min(this.#options.writes.waitingBytes, limit.maxBytes / 2);
-    return this.#limits.usedBytes(limit, underWay - freed) - (limit.maxBytes - keptFree);
+    const inProgress = Math.min(this.#options.writes.waitingBytes, limit.maxBytes / 2);
+    return this.#limits.usedBytes(limit, inProgress - freed) - (limit.maxBytes - keptFree);
   }
 
   /** Adds keys to `words` until their deletion makes enough space. */

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DumpsView } from "../../commands/server/dumps_view.ts";
-import { replaceAside } from "../../storage/remove_aside.ts";
+import { replaceInBackground } from "../../storage/remove_aside.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 export interface DumpsOptions {
@@ -63,7 +63,7 @@ export class Dumps implements DumpsView {
     this.#beganMs = clock.monotonicMs();
     try {
       const file = await rdb.write(true);
-      replaceAside(disk, file.path, this.#path, directory.snapshotsPath);
+      replaceInBackground(disk, file.path, this.#path, directory.snapshotsPath);
       disk.syncDirectory(directory.path);
       this.savedAtMs = clock.wallMs();
       this.#savedChanges = changes;

@@ -29,6 +29,6 @@ export class RdbReader {
     if (this.#fd === undefined) return;
     this.#disk.close(this.#fd);
     this.#fd = undefined;
-    this.#disk.removeAside(this.#file.path);
+    this.#disk.removeInBackground(this.#file.path);
   }
 }

@@ -1,6 +1,6 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { giveWay } from "../../runtime/priority.ts";
+import { lowerPriority } from "../../runtime/priority.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { type RdbTask, type RdbTaskResult, writeRdbNow } from "./task.ts";
@@ -8,7 +8,7 @@ import { type RdbTask, type RdbTaskResult, writeRdbNow } from "./task.ts";
 // The thread of writeRdbInWorker. It writes one file, answers and ends.
 assert(parentPort !== null, "the RDB worker is started as a worker");
 const port = parentPort;
-giveWay();
+lowerPriority();
 // There is no top-level await, as Bun's bytecode does not support it.
 run(workerData as RdbTask).then((result) => port.postMessage(result));
 

@@ -7,7 +7,7 @@ import type { Waiting } from "../../commands/waiting_part.ts";
 import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { isAside, type TouchKind } from "../../storage/metadata/change_recorder.ts";
+import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { StreamId } from "../../storage/streams/id.ts";
@@ -75,7 +75,7 @@ export class Effects implements EffectsView, TouchListener {
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // A change of the value matters more than one of a stream's groups.
-    if (isAside(kind) && this.#touched.has(id)) return;
+    if (isSignalOnly(kind) && this.#touched.has(id)) return;
     this.#touched.set(id, { kind, db, key });
   }
 
@@ -109,7 +109,7 @@ export class Effects implements EffectsView, TouchListener {
     const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
     this.#guarded(context, () => {
       context.db = db;
-      const isOfGroups = [...this.#touched.values()].every(({ kind }) => isAside(kind));
+      const isOfGroups = [...this.#touched.values()].every(({ kind }) => isSignalOnly(kind));
       const changes = { isOfGroups, trimmed: this.#trimmed };
       const commands = isSimple
         ? rewritten(command, argv, reply as Reply, context, changes)

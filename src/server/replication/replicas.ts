@@ -237,7 +237,7 @@ export class Replicas {
       if (missing === undefined) throw new Error("it was too slow");
       this.#goOnline(replica, missing);
     } finally {
-      rdb.disk.removeAside(file.path);
+      rdb.disk.removeInBackground(file.path);
     }
   }
 

@@ -1,7 +1,7 @@
 import {
   PIECES_ALONE_MIN,
-  PIECES_BESIDE_OTHERS_MAX,
-  PIECES_UNDER_WAY_MAX,
+  PIECES_IN_PROGRESS_MAX,
+  PIECES_WHILE_SHARED_MAX,
 } from "../../constants.ts";
 import { NOT_DONE } from "../errors.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
@@ -54,7 +54,7 @@ export class LargeCommands {
   /** Puts the next pieces into the outbox. `isLone`: the cluster has no other node that votes. */
   feed(isLone = false): void {
     const isAlone = isLone || this.#alone >= PIECES_ALONE_MIN;
-    const piecesMax = isAlone ? PIECES_UNDER_WAY_MAX : PIECES_BESIDE_OTHERS_MAX;
+    const piecesMax = isAlone ? PIECES_IN_PROGRESS_MAX : PIECES_WHILE_SHARED_MAX;
     while (this.#waiting.length > 0 && this.#outbox.pieces < piecesMax) {
       const piece = this.#waiting[0].next();
       this.#outbox.push(piece);

@@ -140,7 +140,7 @@ export class Writes {
     const { session } = pending;
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
-    if (!session.largeUnderWay) return this.#push(pending, bytes);
+    if (!session.largeInProgress) return this.#push(pending, bytes);
     this.large.push(pending, bytes);
   }
 

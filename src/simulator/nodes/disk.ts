@@ -143,7 +143,7 @@ export class SimDisk implements Disk {
     this.#faults.after("fsync");
   }
 
-  syncAside(fd: number): Promise<void> {
+  syncInBackground(fd: number): Promise<void> {
     return new Promise((resolve) => {
       this.sync(fd);
       resolve();
@@ -180,7 +180,7 @@ export class SimDisk implements Disk {
     this.#faults.after("remove");
   }
 
-  removeAside(path: string): void {
+  removeInBackground(path: string): void {
     this.remove(path);
   }
 

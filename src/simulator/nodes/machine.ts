@@ -343,7 +343,7 @@ const SYSTEM_DISK_NOW: Disk = {
   ...SYSTEM_DISK,
   // The size of the reserve is a share of this.
   totalBytes: () => 1024 * 1024,
-  syncAside: (fd) => {
+  syncInBackground: (fd) => {
     SYSTEM_DISK.sync(fd);
     return Promise.resolve();
   },

@@ -1,6 +1,6 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { giveWay, SLIGHTLY_NICE } from "../../runtime/priority.ts";
+import { lowerPriority, SLIGHTLY_NICE } from "../../runtime/priority.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { WorkerOutcome } from "../workers/outcome.ts";
@@ -22,7 +22,7 @@ const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 
 async function run(port: MessagePort, { path, driver, memory }: StateWorkerData): Promise<void> {
   // With several nodes on few cores, their flushes would hold up the loops.
-  giveWay(false, SLIGHTLY_NICE);
+  lowerPriority(false, SLIGHTLY_NICE);
   const received: unknown[] = [];
   const early = (message: unknown) => received.push(message);
   port.on("message", early);

@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, writeBytes } from "../../base/bytes.ts";
-import { isAside, type TouchKind } from "../metadata/change_recorder.ts";
+import { isSignalOnly, type TouchKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
 import { ABSENT, type CacheRecord, DETAILS_BYTES, STORED, TREE } from "../cache/record.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
@@ -380,7 +380,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     }
     const isNew = record.version === 0;
     this.context.changed(isNew ? "set" : kind, this, key);
-    if (isNew || !isAside(kind)) record.version = ledger.version += versions;
+    if (isNew || !isSignalOnly(kind)) record.version = ledger.version += versions;
   }
 
   // --- expiry --------------------------------------------------------------------------------

@@ -12,11 +12,11 @@ export type ChangeKind = "set" | "del" | "expired" | "flush" | "swap";
  * Changes that leave a key's value as it is. "aside": a stream's consumer groups changed. "wake":
  * clients blocked on the key must check it again.
  */
-export type AsideKind = "aside" | "wake";
+export type SignalKind = "aside" | "wake";
 
-export type TouchKind = ChangeKind | AsideKind;
+export type TouchKind = ChangeKind | SignalKind;
 
-export function isAside(kind: TouchKind): kind is AsideKind {
+export function isSignalOnly(kind: TouchKind): kind is SignalKind {
   return kind === "aside" || kind === "wake";
 }
 
@@ -53,7 +53,7 @@ export class ChangeRecorder {
 
   touch(touched: TouchKind, db: number, key: Bytes): void {
     if (this.listener !== undefined) this.listener(touched, db, key);
-    const kind = isAside(touched) ? "set" : touched;
+    const kind = isSignalOnly(touched) ? "set" : touched;
     const last = this.#count - 1;
     const isSame = last >= 0 && this.#keys[last] === key && this.#dbs[last] === db;
     if (isSame && !isOfDatabase(this.#kinds[last]) && !isOfDatabase(kind)) {

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { AsideKind } from "../metadata/change_recorder.ts";
+import type { SignalKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
 import type { CacheRecord } from "../cache/record.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
@@ -51,7 +51,7 @@ export interface TreeChange {
   readonly bytes: number;
   /** By how much the version of the key increases. It must be the same in every release. */
   readonly versions: number;
-  readonly kind: "set" | AsideKind;
+  readonly kind: "set" | SignalKind;
 }
 
 /**

@@ -30,7 +30,7 @@ export function checkState(driver: SqliteDriver, statePath: string): void {
 }
 
 /** Runs `checkState` on another thread. */
-export function checkStateAside(task: CheckTask): Promise<void> {
+export function checkStateInBackground(task: CheckTask): Promise<void> {
   return new Promise((resolve, reject) => {
     const worker = startWorker("snapshot_worker.ts", task, import.meta.url);
     worker.once("message", ({ code, message }: CheckResult) => {

@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
-import { hashAside, publish, type SnapshotInfo } from "./snapshot.ts";
+import { hashInBackground, publish, type SnapshotInfo } from "./snapshot.ts";
 
 /**
  * Receives a snapshot in consecutive chunks, into a temporary file. The file survives a restart, so
@@ -70,7 +70,7 @@ export class SnapshotReceiver {
   sync(): Promise<void> {
     const fd = this.#fd;
     assert(fd !== undefined, "an open file is synced");
-    return this.#disk.syncAside(fd);
+    return this.#disk.syncInBackground(fd);
   }
 
   /**
@@ -106,7 +106,7 @@ export class SnapshotReceiver {
 
   async #hashReceived(clock: Clock): Promise<void> {
     const size = Math.min(this.#disk.size(this.#path) ?? 0, this.info.bytes);
-    this.#offset = await hashAside(this.#disk, () => this.#fd, size, this.#hash, clock);
+    this.#offset = await hashInBackground(this.#disk, () => this.#fd, size, this.#hash, clock);
   }
 }
 

@@ -71,7 +71,7 @@ export function publish(
  * Hashes the first `bytes` bytes of a file, and lets other work run in between. It stops when `fd`
  * returns undefined. Returns the number of hashed bytes.
  */
-export async function hashAside(
+export async function hashInBackground(
   disk: Disk,
   fd: () => number | undefined,
   bytes: number,

@@ -1,13 +1,13 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { giveWay, SLIGHTLY_NICE } from "../../runtime/priority.ts";
+import { lowerPriority, SLIGHTLY_NICE } from "../../runtime/priority.ts";
 import { type CheckResult, checkState, type CheckTask } from "../snapshots/check.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 
-// The thread of checkStateAside. It checks state.db for one snapshot, answers and ends.
+// The thread of checkStateInBackground. It checks state.db for one snapshot, answers and ends.
 assert(parentPort !== null, "the snapshot worker is started as a worker");
 const port = parentPort;
-giveWay(false, SLIGHTLY_NICE);
+lowerPriority(false, SLIGHTLY_NICE);
 // There is no top-level await, as Bun's bytecode does not support it.
 run(workerData as CheckTask).then((result) => port.postMessage(result));
 

@@ -79,7 +79,7 @@ export class SnapshotStore {
   #remove(info: SnapshotInfo): void {
     // The description is removed first, as a file without one is ignored.
     this.disk.remove(descriptionPath(this.#directory, info));
-    this.disk.removeAside(snapshotPath(this.#directory, info));
+    this.disk.removeInBackground(snapshotPath(this.#directory, info));
   }
 
   #removeOthers(): void {

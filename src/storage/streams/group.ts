@@ -2,7 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
-import type { AsideKind } from "../metadata/change_recorder.ts";
+import type { SignalKind } from "../metadata/change_recorder.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { PagedValue } from "../pages/paged_value.ts";
@@ -66,7 +66,7 @@ export class PagedGroup implements StreamGroup {
   }
 
   /** Changes of groups keep the version of the key, as they do not break a WATCH. */
-  #changed(bytes: number, kind: AsideKind = "aside"): void {
+  #changed(bytes: number, kind: SignalKind = "aside"): void {
     this.#stream.changed(0, bytes, 1, kind);
   }
 

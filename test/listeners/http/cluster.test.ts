@@ -103,7 +103,7 @@ test("GET /cluster waits for a change of the state that it is given", async () =
     expect([next === state, term]).toEqual([false, status.term]);
     expect((await ask(`state=${state}&wait=30000`))[1].state).toBe(next);
     const last = ask(`state=${next}&wait=30000`);
-    await until(() => app.counts.underWay === 1, "a request that waits");
+    await until(() => app.counts.inProgress === 1, "a request that waits");
     // A node that stops does not wait for it.
     await app.stop();
     expect((await last)[0]).toBe(200);

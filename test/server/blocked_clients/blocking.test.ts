@@ -163,7 +163,7 @@ test("what follows a large command that waits is held back no longer than that w
   blocking.served(1, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
   expect(session.idle).toBe(true);
-  expect(session.largeUnderWay).toBe(false);
+  expect(session.largeInProgress).toBe(false);
 });
 
 test("a read that waits looks again after a snapshot, which may have brought what it waits for", () => {

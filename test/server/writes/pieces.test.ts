@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { joinedIn, partsOf, pushJoined } from "../../../src/base/joined_bytes.ts";
-import { PIECES_ALONE_MIN, PIECES_UNDER_WAY_MAX } from "../../../src/constants.ts";
+import { PIECES_ALONE_MIN, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import { LargeCommands } from "../../../src/server/writes/large_commands.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
@@ -62,13 +62,16 @@ test("what goes into the log in pieces comes out as it was", () => {
 test("few pieces are in progress, so that other commands go between them", () => {
   push(COMMANDS[0]);
   large.feed();
-  expect(outbox.length).toBe(PIECES_UNDER_WAY_MAX);
+  expect(outbox.length).toBe(PIECES_IN_PROGRESS_MAX);
   outbox.push(pendingOf(new FakeSession(), ["GET", "small"]));
   outbox.settle(1);
   large.feed();
   const { commands } = outbox.takeUnsent();
   const small = commands.findIndex(({ argv }) => argv[0] === "GET");
-  expect([small, commands.length]).toEqual([PIECES_UNDER_WAY_MAX - 1, PIECES_UNDER_WAY_MAX + 1]);
+  expect([small, commands.length]).toEqual([
+    PIECES_IN_PROGRESS_MAX - 1,
+    PIECES_IN_PROGRESS_MAX + 1,
+  ]);
 });
 
 test("beside other commands there is one piece at a time", () => {
@@ -82,14 +85,14 @@ test("beside other commands there is one piece at a time", () => {
     large.pieceApplied();
   }
   large.feed();
-  expect(outbox.pieces).toBe(PIECES_UNDER_WAY_MAX);
+  expect(outbox.pieces).toBe(PIECES_IN_PROGRESS_MAX);
 });
 
 test("a lone node has several pieces in progress, also beside other commands", () => {
   push(["SET", "key", "v".repeat(500)]);
   large.otherApplied();
   large.feed(true);
-  expect(outbox.pieces).toBe(PIECES_UNDER_WAY_MAX);
+  expect(outbox.pieces).toBe(PIECES_IN_PROGRESS_MAX);
 });
 
 test("a long argument that came in parts goes on in parts, and is never joined", () => {

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
-import { PIECE_BYTES, PIECES_UNDER_WAY_MAX } from "../../../src/constants.ts";
+import { PIECE_BYTES, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
 import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
@@ -297,7 +297,7 @@ test("a large command whose time is up is answered after what came before it", (
 
 test("what follows a large command is answered after it, whichever command came between its pieces", () => {
   // The whole large command is in the outbox, behind earlier commands. The later ones are not.
-  const bytes = (PIECES_UNDER_WAY_MAX - 1.5) * PIECE_BYTES;
+  const bytes = (PIECES_IN_PROGRESS_MAX - 1.5) * PIECE_BYTES;
   writes.take(pendingOf(session, ["SET", "a", "x".repeat(bytes)], 2000));
   // A read that went to the log.
   writes.take(pendingOf(session, ["GET", "b"], 2000));
