@@ -17,8 +17,6 @@ export interface KeyPositions {
 }
 
 interface CommandBase {
-  /** The command takes about a microsecond for any data, so its calls are timed in batches. */
-  readonly isQuick?: boolean;
   /** In lower case; a subcommand's name is "object|encoding". */
   readonly name: string;
   /** Number of arguments, including the name; a negative arity is a minimum. */
@@ -152,7 +150,6 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     path: from.path,
     arity: from.arity,
     run: run ?? from.run,
-    isQuick: from.isQuick,
     isStep: from.isStep,
     isApart: from.isApart,
     noAuth: from.noAuth,

@@ -146,12 +146,11 @@ function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 
 export const connectionCommands: readonly Command[] = [
   localCommand("ping", -1, ping, {
-    isQuick: true,
     allowedWhileSubscribed: true,
     readOnlyToken: true,
     isApart: true,
   }),
-  localCommand("echo", 2, echo, { isQuick: true, readOnlyToken: true, isApart: true }),
+  localCommand("echo", 2, echo, { readOnlyToken: true, isApart: true }),
   localCommand("auth", -2, auth, {
     noAuth: true,
     noHttp: true,

@@ -160,7 +160,6 @@ function persistNoop(context: DataContext, argv: readonly Bytes[]): Reply | unde
 function expireCommand(name: string, run: DataRun): DataCommand {
   return writeCommand(name, -3, run, {
     keys: FIRST_KEY,
-    isQuick: true,
     changesExpiryOnly: true,
     noopReply: (context, argv) =>
       context.find(argv[1]) === undefined ? run(context, argv) : undefined,
@@ -173,13 +172,12 @@ export const expireCommands: readonly Command[] = [
   expireCommand("pexpire", pexpire),
   expireCommand("expireat", expireat),
   expireCommand("pexpireat", pexpireat),
-  readCommand("ttl", 2, ttl, { keys: FIRST_KEY, isQuick: true }),
-  readCommand("pttl", 2, pttl, { keys: FIRST_KEY, isQuick: true }),
+  readCommand("ttl", 2, ttl, { keys: FIRST_KEY }),
+  readCommand("pttl", 2, pttl, { keys: FIRST_KEY }),
   readCommand("expiretime", 2, expiretime, { keys: FIRST_KEY }),
   readCommand("pexpiretime", 2, pexpiretime, { keys: FIRST_KEY }),
   writeCommand("persist", 2, persist, {
     keys: FIRST_KEY,
-    isQuick: true,
     rewrite: verbatim,
     noopReply: persistNoop,
   }),

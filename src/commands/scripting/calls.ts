@@ -218,7 +218,7 @@ export class ScriptCalls implements ScriptHost {
     }
     const runnable = command as RunnableCommand;
     if (callObserver === undefined) return this.#runAllowed(runnable, argv);
-    callObserver.begins(runnable);
+    callObserver.begins();
     const reply = this.#runAllowed(runnable, argv);
     callObserver.ran(runnable, argv, this.#context.db, reply);
     if (reply instanceof ErrorReply) this.#noteError(reply);

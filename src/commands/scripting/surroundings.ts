@@ -13,7 +13,7 @@ export interface CallObserver {
   /** The client whose command is running. */
   caller: ClientView | undefined;
   /** Called before a command runs. */
-  begins(command: RunnableCommand): void;
+  begins(): void;
   /** Called after a command ran. `db` is the script's selected database at that time. */
   ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void;
   /** Called when a command was refused. `command` is undefined if there is no such command. */

@@ -375,13 +375,12 @@ function rewriteSet(argv: readonly Bytes[]): Commands | undefined {
 
 /** The commands on whole string values. */
 export const stringCommands: readonly Command[] = [
-  readCommand("get", 2, get, { keys: FIRST_KEY, isQuick: true }),
+  readCommand("get", 2, get, { keys: FIRST_KEY }),
   {
     ...since(
       2,
       writeCommand("set", -3, set, {
         keys: FIRST_KEY,
-        isQuick: true,
         denyOom: true,
         rewrite: rewriteSet,
         noopReply: setNoop,
@@ -392,17 +391,15 @@ export const stringCommands: readonly Command[] = [
   },
   writeCommand("setnx", 3, setnx, {
     keys: FIRST_KEY,
-    isQuick: true,
     denyOom: true,
     noopReply: setnxNoop,
   }),
-  writeCommand("setex", 4, setex, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
-  writeCommand("psetex", 4, psetex, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
-  writeCommand("getset", 3, getset, { keys: FIRST_KEY, isQuick: true, denyOom: true }),
-  writeCommand("getdel", 2, getdel, { keys: FIRST_KEY, isQuick: true, noopReply: ifMissing(null) }),
+  writeCommand("setex", 4, setex, { keys: FIRST_KEY, denyOom: true }),
+  writeCommand("psetex", 4, psetex, { keys: FIRST_KEY, denyOom: true }),
+  writeCommand("getset", 3, getset, { keys: FIRST_KEY, denyOom: true }),
+  writeCommand("getdel", 2, getdel, { keys: FIRST_KEY, noopReply: ifMissing(null) }),
   writeCommand("getex", -2, getex, {
     keys: FIRST_KEY,
-    isQuick: true,
     changesExpiryOnly: true,
     noopReply: getexNoop,
   }),

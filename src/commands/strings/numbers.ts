@@ -68,25 +68,21 @@ function incrbyfloat(context: DataContext, argv: readonly Bytes[]): Reply {
 export const stringNumberCommands: readonly Command[] = [
   writeCommand("incr", 2, incr, {
     keys: FIRST_KEY,
-    isQuick: true,
     denyOom: true,
     rewrite: verbatim,
   }),
   writeCommand("decr", 2, decr, {
     keys: FIRST_KEY,
-    isQuick: true,
     denyOom: true,
     rewrite: verbatim,
   }),
   writeCommand("incrby", 3, incrby, {
     keys: FIRST_KEY,
-    isQuick: true,
     denyOom: true,
     rewrite: verbatim,
   }),
   writeCommand("decrby", 3, decrby, {
     keys: FIRST_KEY,
-    isQuick: true,
     denyOom: true,
     rewrite: verbatim,
   }),

@@ -74,7 +74,7 @@ function getrange(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on parts of string values. */
 export const stringRangeCommands: readonly Command[] = [
-  readCommand("strlen", 2, strlen, { keys: FIRST_KEY, isQuick: true }),
+  readCommand("strlen", 2, strlen, { keys: FIRST_KEY }),
   writeCommand("append", 3, append, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
   writeCommand("setrange", 4, setrange, { keys: FIRST_KEY, denyOom: true, rewrite: verbatim }),
   readCommand("getrange", 4, getrange, { keys: FIRST_KEY }),

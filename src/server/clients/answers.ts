@@ -5,7 +5,6 @@ import { findCommand } from "../../commands/table.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { ErrorReply, type Reply, SequenceReply } from "../../resp/reply.ts";
 import { Metrics } from "../metrics/metrics.ts";
-import { SampleTimer } from "../metrics/call_timer.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
@@ -58,7 +57,6 @@ export class Answers {
   /** Returns the error for a command in progress that its user may no longer run. */
   revoked: (pending: Pending) => ErrorReply | undefined = () => undefined;
   readonly #options: AnswersOptions;
-  readonly #timer: SampleTimer;
   #clockCalls = 0;
   #cachedClockMs = 0;
   /** Sessions with new replies since the last flush. */
@@ -67,7 +65,6 @@ export class Answers {
   constructor(options: AnswersOptions) {
     this.#options = options;
     this.nowMs = options.clock.monotonicMs();
-    this.#timer = new SampleTimer(() => options.clock.monotonicMs());
   }
 
   /** Notes that a command of a session begins. */
@@ -108,14 +105,14 @@ export class Answers {
     session.lastCommand = command.name;
     this.metrics.countRequest(session.traffic);
     const { clock, fatal } = this.#options;
-    this.#timer.before(command);
+    const startMs = clock.monotonicMs();
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
     this.ownMessages.begin(session);
     const reply = command.run({ client: session, node: this.#options.node() }, argv);
     if (this.onBegin !== undefined) this.onBegin(session, command, argv);
     const silent = isSkipped || session.replyMode !== "on";
-    const ranMs = this.#timer.after(command);
+    const ranMs = clock.monotonicMs() - startMs;
     const finish = (value: Reply, latencyMs: number) => {
       this.metrics.countCall(command, ranMs, value, latencyMs);
       this.#report(session, command, argv, ranMs, value);
@@ -130,7 +127,6 @@ export class Answers {
     }
     this.ownMessages.end();
     session.localBegins();
-    const startMs = clock.monotonicMs() - ranMs;
     reply.then((value) => {
       session.localEnds();
       finish(value, clock.monotonicMs() - startMs);

@@ -7,7 +7,7 @@ import type {
 } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Answers } from "../clients/answers.ts";
-import { SampleTimer } from "../metrics/call_timer.ts";
+import { CallTimer } from "../metrics/call_timer.ts";
 import type { Monitors } from "./monitors.ts";
 import type { ClientView } from "../../commands/client_view.ts";
 import type { Session } from "../clients/session.ts";
@@ -17,20 +17,20 @@ export class ObservedCalls implements CallOutlet {
   caller: ClientView | undefined;
   readonly #answers: Answers;
   readonly #monitors: Monitors;
-  readonly #timer: SampleTimer;
+  readonly #timer: CallTimer;
 
   constructor(answers: Answers, monitors: Monitors) {
     this.#answers = answers;
     this.#monitors = monitors;
-    this.#timer = new SampleTimer(() => answers.monotonicMs());
+    this.#timer = new CallTimer(() => answers.monotonicMs());
   }
 
-  begins(command: RunnableCommand): void {
-    this.#timer.before(command);
+  begins(): void {
+    this.#timer.start();
   }
 
   ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
-    this.report(command, argv, db, this.#timer.after(command), reply);
+    this.report(command, argv, db, this.#timer.lap(), reply);
   }
 
   report(
@@ -61,21 +61,21 @@ const HELD_MAX = 10_000;
 export class HeldCalls implements CallObserver {
   caller: ClientView | undefined;
   readonly #scripting: ScriptSurroundings;
-  readonly #timer: SampleTimer;
+  readonly #timer: CallTimer;
   #held: ((outlet: CallOutlet) => void)[] = [];
 
   /** `nowMs`: milliseconds of a monotonic clock. */
   constructor(scripting: ScriptSurroundings, nowMs: () => number) {
     this.#scripting = scripting;
-    this.#timer = new SampleTimer(nowMs);
+    this.#timer = new CallTimer(nowMs);
   }
 
-  begins(command: RunnableCommand): void {
-    this.#timer.before(command);
+  begins(): void {
+    this.#timer.start();
   }
 
   ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
-    const durationMs = this.#timer.after(command);
+    const durationMs = this.#timer.lap();
     // The reply may be large, and only errors matter.
     const kept = reply instanceof ErrorReply ? reply : null;
     this.#hold((outlet) => outlet.report(command, argv, db, durationMs, kept));

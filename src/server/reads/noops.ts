@@ -71,7 +71,6 @@ export class Noops {
     return {
       ...command,
       path: "read",
-      isQuick: true,
       tries: command,
       noopReply: undefined,
       waiting: undefined,

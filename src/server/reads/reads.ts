@@ -10,7 +10,6 @@ import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
-import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
 import type { Metadata } from "../metadata.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
@@ -86,7 +85,6 @@ export class Reads {
   readonly #options: ReadsOptions;
   readonly #context: DataContext;
   readonly #timer: CallTimer;
-  readonly #prefetcher: KeyPrefetcher;
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
   readonly noops: Noops;
@@ -102,7 +100,6 @@ export class Reads {
   constructor(options: ReadsOptions) {
     this.#options = options;
     this.#nextId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
-    this.#prefetcher = new KeyPrefetcher(options.ops);
     this.#timer = new CallTimer(() => options.clock.monotonicMs());
     const { scripting } = options;
     this.#context = new DataContext(options.ops, options.prng, { scripting });
@@ -379,9 +376,7 @@ export class Reads {
     context.wall = ops.applied.wall;
     const timer = this.#timer;
     timer.start();
-    for (let at = 0; at < reads.length; at++) {
-      this.#prefetcher.before(reads, at);
-      const pending = reads[at];
+    for (const pending of reads) {
       const { session } = pending;
       // A write is carried out although its client has gone.
       if (session.closed && pending.command.tries === undefined) {
@@ -394,7 +389,6 @@ export class Reads {
       context.dueSeen = false;
       context.noTouch = session.noTouch;
       const command = pending.command;
-      timer.before(command);
       const reply = session.pendingLog > 0 ? null : this.#answer(pending, command);
       session.readEnds();
       if (
@@ -406,7 +400,7 @@ export class Reads {
       }
       this.#calls.release();
       if (reply === undefined) continue;
-      if (reply === NO_SPACE_NOW || !complete(pending, reply, timer.after(command))) {
+      if (reply === NO_SPACE_NOW || !complete(pending, reply, timer.lap())) {
         this.#waitingReads.add(pending, reply);
       }
     }

@@ -19,7 +19,6 @@ import { type Batch, type BatchCommand, decodeBatch, type Segment } from "../ent
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
 import { NOT_DONE } from "../errors.ts";
-import { KeyPrefetcher } from "../writes/key_prefetcher.ts";
 import { deleteExpired } from "./expiry.ts";
 import { Pieces } from "../writes/pieces.ts";
 import type { Effects } from "../replication/effects.ts";
@@ -73,7 +72,6 @@ export class StateMachine implements Applying {
   readonly #waiting: WaitingCommands;
   /** The random numbers of the entry that is being applied. */
   #prng = new Prng(0);
-  readonly #prefetcher: KeyPrefetcher;
   readonly #metadata: Metadata;
   readonly #pieces: Pieces;
   #index = 0;
@@ -112,7 +110,6 @@ export class StateMachine implements Applying {
     };
     this.#local = local;
     this.#context.onFlush = () => local.notifications.flushed();
-    this.#prefetcher = new KeyPrefetcher(ops);
     this.#timer = new CallTimer(() => local.monotonicMs());
     this.#waiters = waiters;
     this.#waiting = new WaitingCommands(waiters, this.#context, local.blocking);
@@ -308,7 +305,6 @@ export class StateMachine implements Applying {
     } else {
       for (let i = skip; i < commands.length; i++) {
         this.#position++;
-        this.#prefetcher.before(commands, i);
         const failure = this.#begins();
         const applied = this.#pieces.complete(node, commands[i]);
         if (applied === undefined) continue;
@@ -328,7 +324,6 @@ export class StateMachine implements Applying {
     const { changes: { recorder }, scripting: { outlets: { calls } } } = this.#metadata;
     for (let i = skip; i < commands.length; i++) {
       this.#position++;
-      this.#prefetcher.before(commands, i);
       const sequence = firstSequence + i;
       const failure = this.#begins();
       const pending = this.#pendingOf(sequence);
@@ -344,7 +339,6 @@ export class StateMachine implements Applying {
       context.db = applied.db;
       const command = pending.command;
       if (calls !== undefined) calls.caller = pending.session;
-      timer.before(command);
       context.deepestFirst = pending.session.deepestFirst;
       context.isLocal = command.path === "read";
       context.callObserver = calls;
@@ -360,7 +354,7 @@ export class StateMachine implements Applying {
       this.#endCommand(command, applied.argv, pending.session);
       if (reply !== undefined) {
         if (command.path === "write") this.#digest = digestReply(this.#digest, reply);
-        this.#local.reply(pending, reply, timer.after(command));
+        this.#local.reply(pending, reply, timer.lap());
       }
       this.#local.ownMessages?.end();
       if (recorder.listener !== undefined) this.#serveWoken();

@@ -30,16 +30,6 @@ export function encodeTransaction(
   return words;
 }
 
-/** Where the first write begins in the words of an EXEC, with its database. */
-export function firstWriteIn(words: readonly Bytes[]): number {
-  return 3 + 3 * Number(words[2]);
-}
-
-/** Where the write after the one at `at` begins. */
-export function nextWriteIn(words: readonly Bytes[], at: number): number {
-  return at + 2 + Number(words[at + 1]);
-}
-
 interface TransactionEntry {
   readonly watched: readonly WatchedKey[];
   readonly writes: readonly BatchCommand[];
@@ -53,7 +43,7 @@ function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
   }
   const writes: BatchCommand[] = [];
   while (at < words.length) {
-    const end = nextWriteIn(words, at);
+    const end = at + 2 + Number(words[at + 1]);
     writes.push({ db: Number(words[at]), argv: words.slice(at + 2, end) });
     at = end;
   }

@@ -187,10 +187,6 @@ export class SqlRedisOperations implements RedisOperations {
     return length;
   }
 
-  prefetch(db: number, keys: readonly Bytes[], count: number): void {
-    this.#state.keyspaces[db].prefetch(keys, count);
-  }
-
   readTogether(run: () => void): void {
     this.flusher.readTogether(run);
   }
