@@ -7,8 +7,8 @@ const MEAN_SHARE = 0.05;
 /** Longer commits count as this many milliseconds, so that a single slow one has little effect. */
 const COMMIT_MS_MAX = 10;
 /** The disk is slow if the mean is above SLOW_MS, and fast again below FAST_MS. In milliseconds. */
-const SLOW_MS = 1;
-const FAST_MS = 0.5;
+const SLOW_MS = 3;
+const FAST_MS = 2;
 
 /**
  * The commits of a log. Each is an fsync, whose duration is measured. After a fatal error there are

@@ -224,16 +224,17 @@ test("a worker that cannot open its database is an error", async () => {
 });
 
 describe("auto", () => {
-  test("a disk is slow when its commits take more than a millisecond, a spike makes none", () => {
+  test("a disk is slow while commits take several milliseconds, not after one slow commit", () => {
     const pace = new LogCommits();
     for (let i = 0; i < 100; i++) pace.observe(0.2);
     pace.observe(500);
     expect(pace.isSlow).toBe(false);
     for (let i = 0; i < 20; i++) pace.observe(5);
     expect(pace.isSlow).toBe(true);
-    for (let i = 0; i < 100; i++) pace.observe(0.8);
+    for (let i = 0; i < 100; i++) pace.observe(2.5);
     expect(pace.isSlow).toBe(true);
-    for (let i = 0; i < 100; i++) pace.observe(0.2);
+    // Under load, large appends take this long on a fast disk too.
+    for (let i = 0; i < 100; i++) pace.observe(1);
     expect(pace.isSlow).toBe(false);
   });
 
