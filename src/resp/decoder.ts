@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, joinBuffers, sliceBytes } from "../base/bytes.ts";
+import { sliceWord } from "../base/recent_words.ts";
 import {
   BULK_BYTES_MAX,
   INLINE_BYTES_MAX,
@@ -136,7 +137,7 @@ export class RequestDecoder {
       const length = this.#readHeader(buffer, DOLLAR);
       const at = this.#at;
       if (length < 0 || at + length + 2 > buffer.length || length >= this.bulkBytesMax) break;
-      argv[read] = sliceBytes(buffer, at, at + length);
+      argv[read] = sliceWord(buffer, at, at + length);
       this.#at = at + length + 2;
     }
     const bytes = this.#at - start + count * ARGUMENT_OVERHEAD_BYTES;

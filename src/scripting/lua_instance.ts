@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { AssertionError } from "../base/assert.ts";
-import { type Bytes, type LatinBuffer, sliceBytes, writeBytes } from "../base/bytes.ts";
+import { type Bytes, type LatinBuffer, writeBytes } from "../base/bytes.ts";
+import { sliceWord } from "../base/recent_words.ts";
 import { SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../constants.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
 
@@ -165,7 +166,7 @@ export class LuaInstance {
       argv.push(
         length === IS_DOUBLE
           ? this.host!.numberText(memory.readDoubleLE(start))
-          : sliceBytes(memory, start, start + length),
+          : sliceWord(memory, start, start + length),
       );
     }
     return argv;

@@ -17,6 +17,8 @@ export type StringEncoding = "raw" | "embstr";
 
 /** The `expireAtMs` of a key that never expires. */
 export const NO_EXPIRY = Infinity;
+/** The most keys of one `prefetch`. */
+export const PREFETCH_MAX = 64;
 
 /** A stored key with its metadata, as it was at the lookup. Read a long value before it changes. */
 export interface KeyRecord {
@@ -110,6 +112,8 @@ export interface RedisOperations {
   // --- one key -------------------------------------------------------------------------------
   /** The record of a key. Undefined when the key does not exist. */
   find(db: number, key: Bytes): KeyRecord | undefined;
+  /** A hint that these keys, at most PREFETCH_MAX, will be looked up next. It changes nothing. */
+  prefetch?(db: number, keys: readonly Bytes[]): void;
   /** Runs a series of commands, whose reads from the disk then take less time. */
   readTogether?(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */

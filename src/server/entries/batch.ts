@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { ByteWriter } from "../../base/byte_writer.ts";
 import { type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
+import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 
@@ -325,7 +326,7 @@ class Reader {
 
   bytes(length: number): Bytes {
     const start = this.#take(length);
-    return sliceBytes(this.#buffer, start, start + length);
+    return sliceWord(this.#buffer, start, start + length);
   }
 
   end(): void {

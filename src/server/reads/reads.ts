@@ -10,6 +10,7 @@ import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
+import { prefetchKeys } from "../entries/key_prefetch.ts";
 import type { Metadata } from "../metadata.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
@@ -376,7 +377,9 @@ export class Reads {
     context.wall = ops.applied.wall;
     const timer = this.#timer;
     timer.start();
-    for (const pending of reads) {
+    for (let at = 0; at < reads.length; at++) {
+      prefetchKeys(ops, reads, at);
+      const pending = reads[at];
       const { session } = pending;
       // A write is carried out although its client has gone.
       if (session.closed && pending.command.tries === undefined) {

@@ -16,6 +16,7 @@ import type { OriginState, RedisOperations } from "../../storage/redis_operation
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { Metadata } from "../metadata.ts";
 import { type Batch, type BatchCommand, decodeBatch, type Segment } from "../entries/batch.ts";
+import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
 import { NOT_DONE } from "../errors.ts";
@@ -304,6 +305,7 @@ export class StateMachine implements Applying {
       this.#applyLocal(commands, firstSequence, skip);
     } else {
       for (let i = skip; i < commands.length; i++) {
+        prefetchKeys(this.#ops, commands, i);
         this.#position++;
         const failure = this.#begins();
         const applied = this.#pieces.complete(node, commands[i]);
@@ -323,6 +325,7 @@ export class StateMachine implements Applying {
     const { node, incarnation } = this.#local;
     const { changes: { recorder }, scripting: { outlets: { calls } } } = this.#metadata;
     for (let i = skip; i < commands.length; i++) {
+      prefetchKeys(this.#ops, commands, i);
       this.#position++;
       const sequence = firstSequence + i;
       const failure = this.#begins();

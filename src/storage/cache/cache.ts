@@ -130,6 +130,25 @@ export class Cache {
     return undefined;
   }
 
+  /**
+   * Loads the memory that lookups of the first `count` hashes will need, so that the processor
+   * waits for many loads at once. It overwrites the hashes, so that no compiler removes the loads.
+   */
+  prefetch(hashes: Int32Array, count: number): void {
+    for (let i = 0; i < count; i++) {
+      const hash = hashes[i];
+      const pairs = this.#table.shardOf(hash);
+      let at = firstIndex(pairs, hash);
+      while (pairs[at] !== hash && pairs[at] !== 0) at = nextIndex(pairs, at);
+      hashes[i] = pairs[at] === 0 ? -1 : pairs[at + 1];
+    }
+    for (let i = 0; i < count; i++) {
+      if (hashes[i] === -1) continue;
+      const { segment, at } = this.#slabs.recordAt(hashes[i]);
+      hashes[i] = segment.bytes[at] + segment.bytes[at + HEADER_BYTES];
+    }
+  }
+
   /** A random record. Undefined at times, even if there are records. */
   draw(random: () => number): CacheRecord | undefined {
     const address = this.#table.draw(random);

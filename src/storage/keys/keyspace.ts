@@ -10,7 +10,7 @@ import type { StateTables, StoredDatabase, StoredExpiry } from "../flush/tables.
 import { hashOf } from "../../base/name_hash.ts";
 import { clearPage, hasChildren, isWholePage, PAGE_HEADER_BYTES } from "../pages/page.ts";
 import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.ts";
-import { NO_EXPIRY } from "../redis_operations.ts";
+import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
@@ -33,6 +33,8 @@ export interface KeyspaceContext extends ValueContext {
   /** Called at each change of a key. */
   changed(kind: TouchKind, keyspace: Keyspace, key: Bytes): void;
 }
+
+const prefetched = new Int32Array(PREFETCH_MAX);
 
 /**
  * The keys of one slot: records in the cache, and rows in SQL.
@@ -143,6 +145,12 @@ export class Keyspace implements ValueHost, CachedKeys {
     }
     record.usedAtS = nowS;
     return record;
+  }
+
+  /** See Cache.prefetch. */
+  prefetch(keys: readonly Bytes[]): void {
+    for (let i = 0; i < keys.length; i++) prefetched[i] = hashOf(keys[i], this.#seed);
+    this.#cache.prefetch(prefetched, keys.length);
   }
 
   /** Reads the key of the last `peek` from SQL, if it may be there. */

@@ -187,6 +187,10 @@ export class SqlRedisOperations implements RedisOperations {
     return length;
   }
 
+  prefetch(db: number, keys: readonly Bytes[]): void {
+    this.#state.keyspaces[db].prefetch(keys);
+  }
+
   readTogether(run: () => void): void {
     this.flusher.readTogether(run);
   }

@@ -1,4 +1,5 @@
-import { type Buffer, type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
+import { type Buffer, type Bytes, writeBytes } from "../../base/bytes.ts";
+import { sliceWord } from "../../base/recent_words.ts";
 import type { CacheRecord } from "../cache/record.ts";
 
 /*
@@ -114,7 +115,7 @@ export class PackedPage {
     const start = this.#startOf(index);
     const from = this.#nameAt(start);
     const to = this.#tagAt(start);
-    return from === to ? "" : sliceBytes(this.#bytes, from, to);
+    return from === to ? "" : sliceWord(this.#bytes, from, to);
   }
 
   tag(index: number): number {
@@ -128,7 +129,7 @@ export class PackedPage {
   value(index: number): Bytes {
     const from = this.valueAt(index);
     const to = this.#startOf(index + 1);
-    return from === to ? "" : sliceBytes(this.#bytes, from, to);
+    return from === to ? "" : sliceWord(this.#bytes, from, to);
   }
 
   valueLength(index: number): number {

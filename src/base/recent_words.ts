@@ -1,0 +1,27 @@
+import type { Buffer } from "node:buffer";
+import { type Bytes, sliceBytes } from "./bytes.ts";
+
+/** Comparing a longer string takes about as long as making it. */
+const LENGTH_MAX = 15;
+const SLOTS = 512;
+
+/** The last short string of each slot. */
+const recent: Bytes[] = new Array(SLOTS).fill("");
+
+/**
+ * Like `sliceBytes`, but returns the same string again for a short word that came recently: names
+ * of commands, options, fields and busy keys. It needs no new memory, and has its hash already.
+ */
+export function sliceWord(buffer: Buffer, start: number, end: number): Bytes {
+  const length = end - start;
+  if (length > LENGTH_MAX || length === 0) return sliceBytes(buffer, start, end);
+  const mixed = length * 67 + buffer[start] * 13 + buffer[start + (length >> 1)] * 29;
+  const slot = (mixed + buffer[end - 1] * 3) & (SLOTS - 1);
+  const known = recent[slot];
+  if (known.length === length) {
+    let at = length - 1;
+    while (at >= 0 && buffer[start + at] === known.charCodeAt(at)) at--;
+    if (at < 0) return known;
+  }
+  return recent[slot] = sliceBytes(buffer, start, end);
+}
