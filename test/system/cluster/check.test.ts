@@ -35,8 +35,9 @@ for (const runtime of ["bun", "deno"] as const) {
   test(`balsa check on ${runtime}: a cluster passes under kill -9 and SIGSTOP`, async () => {
     const cluster = await TestCluster.start();
     const ports = cluster.nodes.map(({ port }) => port);
-    const check = startCheck(ports, ["--seconds", "7", "--timeout", "1500ms"], runtime);
-    await check.waitFor(/[1-9]\d* operations/);
+    const check = startCheck(ports, ["--seconds", "10", "--timeout", "1500ms"], runtime);
+    // On a busy machine, few operations complete between the faults.
+    await check.waitFor(/\d{3,} operations/);
     const killed = await cluster.leader();
     await killed.kill9();
     await sleep(500);
