@@ -290,7 +290,8 @@ export class PackedPage {
 
   /** The start of an entry, counted from the first one. */
   #offsetOf(index: number): number {
-    return index === 0 ? 0 : this.#view.getUint32(this.#slots + index * SLOT_BYTES - 4) | 0;
+    // With an unsigned result or a double as the offset, Bun's engine stops inlining the read.
+    return index === 0 ? 0 : this.#view.getInt32((this.#slots + index * SLOT_BYTES - 4) | 0);
   }
 
   #startOf(index: number): number {
