@@ -148,6 +148,8 @@ test.each([
   [`FT.SEARCH idx ${"(".repeat(100)}`, "nested more than 64"],
   ["FT.SEARCH idx @a:{$p}", "No such parameter 'p'"],
   ["FT.SEARCH idx x HIGHLIGHT", "HIGHLIGHT is not supported"],
+  ["FT.AGGREGATE idx * GROUPBY 0 REDUCE MEDIAN 0", "The reducer MEDIAN is not supported"],
+  ["FT.AGGREGATE idx * GROUPBY 0 REDUCE SUM 0", "Missing arguments for the reducer SUM"],
   ["FT.SEARCH idx x SORTBY b", "not loaded nor in schema"],
   ["FT.CREATE new TEMPORARY 5 SCHEMA a TAG", "TEMPORARY is not supported"],
   ["FT.CREATE new SCHEMA a TAG a TEXT", "Duplicate field"],

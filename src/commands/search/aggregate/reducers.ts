@@ -20,7 +20,17 @@ export function parseReducer(
 ): () => Accumulator {
   if (name === "COUNT") return () => folding(undefined, 0, (count) => count + 1);
   const of = args.isEnd ? "" : property();
+  const reducer = reducerOf(name, of, args, property);
   if (of === "") throw new SearchError(`Missing arguments for the reducer ${name}`);
+  return reducer;
+}
+
+function reducerOf(
+  name: string,
+  of: Bytes,
+  args: Arguments,
+  property: () => Bytes,
+): () => Accumulator {
   switch (name) {
     case "SUM":
       return () => folding(of, 0, (sum, number) => sum + number);
