@@ -1,7 +1,10 @@
 import { INDEX_DATABASE } from "../../constants.ts";
+import { FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
+import { PART_BYTES, STRING_PARTS } from "../collections/long_string.ts";
 import { BY_NAME } from "../collections/named_collection.ts";
 import { BY_SCORE } from "../collections/sorted_set.ts";
+import { JSON_TEXT } from "../json/document.ts";
 import { PAGE_BYTES, PAGE_HEADER_BYTES, SLOT_BYTES } from "../pages/page.ts";
 import { TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
@@ -87,17 +90,29 @@ function idOf(name: string): string {
   return `substr(${text}, 2, ${length}) || '-' || substr(${text}, ${length} + 3)`;
 }
 
+/** A log time in milliseconds as a date of the present wall clock. */
+function utc(ms: string): string {
+  const offset = "(SELECT coalesce(json_extract(wall, '$.offsetMs'), 0) FROM applied)";
+  return `strftime('%Y-%m-%d %H:%M:%f', (${ms} + ${offset}) / 1000.0, 'unixepoch')`;
+}
+
 /** The views for people: keys, and the elements of collections with their keys. */
 const VIEWS: Readonly<Record<string, string>> = {
-  // Expiry times are those of the present wall clock.
   redis: `SELECT d.db, k.key, k.type, iif(k.owner IS NULL, k.value, '') AS value,
-      strftime('%Y-%m-%d %H:%M:%f',
-        (k.expire_at_ms + coalesce(json_extract(a.wall, '$.offsetMs'), 0)) / 1000.0, 'unixepoch'
-      ) AS expires_utc
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}, applied AS a`,
+      ${utc("k.expire_at_ms")} AS expires_utc
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}`,
   page_entries: PAGE_ENTRIES,
   hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
     FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,
+  hash_expiries: `SELECT db, key, field, ${utc(double("time"))} AS expires_utc FROM (
+    SELECT db, key, ${plain("name")} AS field, ${unsigned("value", "1", 8)} AS time
+    FROM ${entries("hash", FIELD_EXPIRIES)})`,
+  long_strings: `SELECT db, key, ${double("bits")} * ${PART_BYTES} AS start,
+      ${plain("value")} AS value
+    FROM ${entries("string", STRING_PARTS)} ORDER BY owner, bits`,
+  json_documents: `SELECT db, key, iif(section = ${JSON_TEXT}, 'text', 'change') AS kind,
+      ${plain("value")} AS value
+    FROM page_entries WHERE type = 'ReJSON-RL' ORDER BY owner, section, bits`,
   sets: `SELECT db, key, ${plain("name")} AS member
     FROM ${entries("set", BY_NAME)} ORDER BY owner, tag_size, tag`,
   lists: `SELECT db, key, ${plain("value")} AS value

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { UINT64_MAX } from "../../../src/base/uint64.ts";
+import { parseJson } from "../../../src/storage/json/parse.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { bytesFromSql } from "../../../src/storage/sqlite/bytes.ts";
@@ -59,5 +60,37 @@ test.each([3, 3000])("the views show all elements of collections of %d", (size) 
   expect(sql.prepare("SELECT count(*) AS n FROM sets WHERE member = 'name:7'").get()?.n).toBe(
     Number(size > 7),
   );
+  void ops.close();
+});
+
+test("the views show long strings, JSON documents and the expiries of fields", () => {
+  const sql = driver.open(":memory:", { synchronous: "normal", memory: true });
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e9, now: () => 0 });
+  ops.setApplied({ ...ops.applied, index: 1, version: 6 });
+  const long = "caf\xe9".repeat(1500) + "\0".repeat(2 ** 20) + "end";
+  ops.set(0, "long", long, NO_EXPIRY);
+  const text = JSON.stringify({ a: "x".repeat(9000) });
+  const document = ops.edit(0, "j", "ReJSON-RL");
+  document.assign(parseJson(text), text);
+  document.change({ kind: "set", location: ["b"], value: "new" });
+  ops.edit(0, "h", "hash").set("lasting", "1", NO_EXPIRY);
+  ops.edit(0, "h", "hash").set("expiring", "2", 1798303008399);
+  ops.setApplied({ ...ops.applied, index: 2 });
+  ops.flushAll();
+  const rows = (view: string) => sql.prepare(`SELECT * FROM ${view}`).all();
+  const bytes = (value: unknown) => bytesFromSql(value as string | Uint8Array);
+
+  let joined = "";
+  for (const { start, value } of rows("long_strings")) {
+    joined = joined.padEnd(Number(start), "\0") + bytes(value);
+  }
+  expect(joined === long).toBe(true);
+  const parts = (kind: string) =>
+    rows("json_documents").filter((row) => row.kind === kind).map(({ value }) => bytes(value));
+  expect(parts("text").join("")).toBe(text);
+  expect(parts("change")).toEqual(['["set",["b"],"new"]']);
+  expect(rows("hash_expiries")).toEqual([
+    { db: 0, key: "h", field: "expiring", expires_utc: "2026-12-26 16:36:48.399" },
+  ]);
   void ops.close();
 });
