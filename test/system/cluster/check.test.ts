@@ -31,6 +31,10 @@ async function endOf({ server, output }: Launched): Promise<{ code: number | nul
   return { code, text: output() };
 }
 
+function lastCount(text: string, pattern: RegExp): number {
+  return Number([...text.matchAll(pattern)].at(-1)?.[1]);
+}
+
 for (const runtime of ["bun", "deno"] as const) {
   test(`balsa check on ${runtime}: a cluster passes under kill -9 and SIGSTOP`, async () => {
     const cluster = await TestCluster.start();
@@ -44,12 +48,14 @@ for (const runtime of ["bun", "deno"] as const) {
     killed.start();
     const paused = await cluster.leader();
     paused.signal("SIGSTOP");
+    const countAtPause = lastCount(check.output(), /(\d+) operations,/g);
     await sleep(2000);
     paused.signal("SIGCONT");
     const { code, text } = await endOf(check);
     expect(text).toMatch(
       /\noperations +\d{3,} .*\noutcomes unknown +\d+\n.*\nverdict +linearizable/,
     );
+    expect(lastCount(text, /\noperations +(\d+)/g)).toBeGreaterThan(countAtPause);
     expect(text).not.toContain("unexpected");
     expect(code).toBe(0);
     const client = await RespClient.open(killed.port);
