@@ -172,6 +172,22 @@ export class ByProtocolReply {
   }
 }
 
+/** A long reply with its sizes, so that its delivery need not visit all its parts at once. */
+export class MeasuredReply extends ByProtocolReply {
+  readonly sizes: ReplySizes;
+  constructor(reply: Reply, sizes: ReplySizes) {
+    super(reply, reply);
+    this.sizes = sizes;
+  }
+}
+
+/** The results of `encodedBytes` for one RESP version, and of `memoryBytes`. */
+export interface ReplySizes {
+  readonly protocol: 2 | 3;
+  readonly encodedBytes: number;
+  readonly memoryBytes: number;
+}
+
 /** Several replies in sequence, as for SUBSCRIBE with several channels; at least one. */
 export class SequenceReply {
   declare readonly kind: "sequence";

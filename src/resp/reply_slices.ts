@@ -2,7 +2,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../constants.ts";
 import { type Contents, contentsOf, flattened, headOf, type Protocol } from "./contents.ts";
 import { encodeAnnouncement, encodeFitting, encodeReply } from "./encoder.ts";
-import { DoubleReply, type Reply, Status } from "./reply.ts";
+import { DoubleReply, MeasuredReply, type Reply, Status } from "./reply.ts";
 
 /** Shorter nested replies are encoded at once. */
 const WHOLE_BYTES_MAX = 16 * 1024;
@@ -78,10 +78,18 @@ export class ReplySlices {
       return `$${reply.length}\r\n`;
     }
     const contents = contentsOf(reply, protocol) as Contents;
-    const { items, pairs, protocols, before } = contents;
-    this.#rows.push({ items: items ?? flattened(pairs ?? []), protocol, protocols, at: 0 });
-    return before === undefined ? headOf(contents) : encodeAnnouncement(before);
+    this.#rows.push(rowOf(contents, protocol));
+    return startOf(contents);
   }
+}
+
+function rowOf({ items, pairs = [], protocols }: Contents, protocol: Protocol): Row {
+  return { items: items ?? flattened(pairs), protocol, protocols, at: 0 };
+}
+
+/** The bytes before the first item. */
+function startOf(contents: Contents): Bytes {
+  return contents.before === undefined ? headOf(contents) : encodeAnnouncement(contents.before);
 }
 
 /** The number of digits of a length. */
@@ -95,27 +103,56 @@ function isScalar(reply: Reply): boolean {
     reply instanceof DoubleReply;
 }
 
-/** Returns the size of the encoded reply in bytes. */
-export function encodedBytes(reply: Reply, protocol: Protocol): number {
+/** Returns the size of the encoded reply in bytes. It may stop counting beyond `bytesMax`. */
+export function encodedBytes(reply: Reply, protocol: Protocol, bytesMax = Infinity): number {
   if (typeof reply === "string") return reply.length + digitsOf(reply.length) + 5;
   if (Array.isArray(reply)) {
     let bytes = digitsOf(reply.length) + 3;
-    for (let i = 0; i < reply.length; i++) bytes += encodedBytes(reply[i], protocol);
+    for (let i = 0; i < reply.length && bytes <= bytesMax; i++) {
+      bytes += encodedBytes(reply[i], protocol, bytesMax - bytes);
+    }
     return bytes;
+  }
+  if (reply instanceof MeasuredReply && reply.sizes.protocol === protocol) {
+    return reply.sizes.encodedBytes;
   }
   const contents = isScalar(reply) ? undefined : contentsOf(reply, protocol);
   if (contents === undefined) return encodeReply(reply, protocol).length;
-  const { items, pairs = [], protocols, before } = contents;
-  let bytes = before === undefined ? headOf(contents).length : encodeAnnouncement(before).length;
-  if (items !== undefined) {
-    for (let i = 0; i < items.length; i++) {
-      bytes += encodedBytes(items[i], protocols?.[i] ?? protocol);
-    }
+  const { items = [], pairs = [], protocols } = contents;
+  let bytes = startOf(contents).length;
+  for (let i = 0; i < items.length && bytes <= bytesMax; i++) {
+    bytes += encodedBytes(items[i], protocols?.[i] ?? protocol, bytesMax - bytes);
   }
-  for (let i = 0; i < pairs.length; i++) {
-    bytes += encodedBytes(pairs[i][0], protocol) + encodedBytes(pairs[i][1], protocol);
+  for (let i = 0; i < pairs.length && bytes <= bytesMax; i++) {
+    bytes += encodedBytes(pairs[i][0], protocol) +
+      encodedBytes(pairs[i][1], protocol, bytesMax - bytes);
   }
   return bytes;
+}
+
+/** Measures a reply, and yields whenever `isOver` returns true. */
+export function* measured(
+  reply: Reply,
+  protocol: Protocol,
+  isOver: () => boolean,
+): Generator<undefined, MeasuredReply> {
+  const sizes = { protocol, encodedBytes: 0, memoryBytes: 0 };
+  const rows: Row[] = [{ items: [reply], protocol, protocols: undefined, at: 0 }];
+  for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
+    while (row.at < row.items.length) {
+      const itemProtocol: Protocol = row.protocols?.[row.at] ?? row.protocol;
+      const item: Reply = row.items[row.at++];
+      const contents = contentsOf(item, itemProtocol);
+      sizes.encodedBytes += contents ? startOf(contents).length : encodedBytes(item, itemProtocol);
+      sizes.memoryBytes += contents ? REFERENCE_BYTES : memoryBytes(item);
+      if (contents !== undefined) {
+        rows.push(row);
+        row = rowOf(contents, itemProtocol);
+      }
+      if (isOver()) yield;
+    }
+  }
+  return new MeasuredReply(reply, sizes);
 }
 
 /**
@@ -125,6 +162,7 @@ export function memoryBytes(reply: Reply): number {
   if (typeof reply === "string") return reply.length + REPLY_STRING_BYTES;
   if (Array.isArray(reply)) return REFERENCE_BYTES + memoryOfAll(reply);
   if (isScalar(reply)) return REFERENCE_BYTES;
+  if (reply instanceof MeasuredReply) return reply.sizes.memoryBytes;
   const { items = [], pairs = [] } = contentsOf(reply, 2) ?? {};
   let bytes = REFERENCE_BYTES + memoryOfAll(items);
   for (let i = 0; i < pairs.length; i++) bytes += memoryOfAll(pairs[i]);

@@ -5,7 +5,7 @@ import { POSTINGS, VECTORS } from "./index/layout.ts";
 import type { Field } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
-import { statusMap } from "./search.ts";
+import { statusMap } from "./results.ts";
 import type { Task, TaskContext } from "./task.ts";
 
 type Entries = (readonly [string, Reply])[];

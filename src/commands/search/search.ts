@@ -1,13 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../constants.ts";
-import {
-  ByProtocolReply,
-  DoubleReply,
-  MapReply,
-  type Reply,
-  SetReply,
-  Status,
-} from "../../resp/reply.ts";
+import { DoubleReply, MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import type { LocalContext } from "../local_context.ts";
 import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
 import { postingsWithPrefix, termList } from "./index/layout.ts";
@@ -21,6 +14,7 @@ import type { Candidate } from "./query/match.ts";
 import { parseQuery, RESULTS_MAX } from "./query/parse_query.ts";
 import { joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
+import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
 import { Outdated, type Task, type TaskContext } from "./task.ts";
 
 /** The approximate memory of a match in a reply, without its strings. */
@@ -99,12 +93,8 @@ export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Promise<R
   const options = new SearchOptions(new Arguments(argv, 3));
   return readIndex(local, argv[1], function* (context, index) {
     const selection = selectionOf(index, argv[2], options);
-    const { total, rows } = yield* search(
-      context,
-      index,
-      requestOf(context, index, selection, options),
-    );
-    return replyOf(total, rows, options);
+    const found = yield* search(context, index, requestOf(context, index, selection, options));
+    return yield* resultsReply(context, local.client, found, (row) => partsOf(row, options));
   }, options.timeoutMs);
 }
 
@@ -145,9 +135,13 @@ function requestOf(
     keyOf: (candidate: Candidate) =>
       sortedDistance ? candidate.distance(sortedDistance) : sortKeyOf(candidate, sortBy.name),
   };
+  // As in RediSearch, the distances and the property of SORTBY come first.
+  const first = options.returned ??
+    [...distances.keys(), ...sortBy ? [sortBy.name] : []].map((name) => [name, name] as const);
+  const properties = { distances, first };
   const load = (candidate: Candidate, score: number): Row => {
-    const { key } = candidate.document;
-    const content = options.hasContent ? contentOf(context, candidate, distances, options) : [];
+    const { key } = candidate;
+    const content = options.hasContent ? contentOf(context, candidate, properties, options) : [];
     context.hold(key.length + ROW_BYTES);
     const sortKey = options.withSortKeys ? sort?.keyOf(candidate) ?? null : null;
     return { key, score, sortKey, content };
@@ -155,19 +149,25 @@ function requestOf(
   return { ...selection, offset, count, sort, load };
 }
 
+/** The properties that a request names. */
+interface Properties {
+  readonly distances: ReadonlyMap<Bytes, VectorTerm>;
+  /** Those that each row begins with, and their names in the reply. */
+  readonly first: readonly (readonly [property: Bytes, as: Bytes])[];
+}
+
 function contentOf(
   context: TaskContext,
   candidate: Candidate,
-  distances: ReadonlyMap<Bytes, VectorTerm>,
-  { returned, sortBy, dialect }: SearchOptions,
+  { distances, first }: Properties,
+  { returned, dialect }: SearchOptions,
 ): Row["content"] {
   const { index } = candidate;
-  const source = index.source(candidate.document.key)!;
-  const content = new Map<Bytes, Bytes>();
-  const add = (name: Bytes, text: Bytes | undefined) => {
-    if (text === undefined || content.has(name)) return;
+  const source = index.source(candidate.key)!;
+  const content: (readonly [Bytes, Bytes])[] = [];
+  const add = (name: Bytes, text: Bytes) => {
     context.hold(name.length + text.length + 2 * REPLY_STRING_BYTES);
-    content.set(name, text);
+    content.push([name, text]);
   };
   const textOf = (property: Bytes) => {
     const term = distances.get(property);
@@ -175,46 +175,31 @@ function contentOf(
     const distance = candidate.distance(term);
     return distance === Infinity ? undefined : distanceText(distance);
   };
-  if (returned !== undefined) {
-    for (const [property, name] of returned) add(name, textOf(property));
-    return [...content];
+  const names = new Set<Bytes>();
+  for (const [property, name] of first) {
+    const text = names.has(name) ? undefined : textOf(property);
+    if (text === undefined) continue;
+    names.add(name);
+    add(name, text);
   }
-  // As in RediSearch, the distances and the property of SORTBY come first.
-  for (const name of [...distances.keys(), ...sortBy ? [sortBy.name] : []]) add(name, textOf(name));
-  for (const [name, value] of source.entries()) add(name, propertyText(index, [value], dialect));
-  return [...content];
+  if (returned !== undefined) return content;
+  for (const [name, value] of source.entries()) {
+    if (!names.has(name)) add(name, propertyText(index, [value], dialect)!);
+  }
+  return content;
 }
 
-function replyOf(total: number, rows: readonly Row[], options: SearchOptions): Reply {
-  const flat: Reply[] = [total];
-  const results = rows.map(({ key, score, sortKey, content }) => {
-    const parts: [string, Reply][] = [["id", key]];
-    if (options.withScores) parts.push(["score", new DoubleReply(String(score))]);
-    if (options.withSortKeys) {
-      const prefix = typeof sortKey === "number" ? "#" : "$";
-      parts.push(["sortkey", sortKey === null ? null : prefix + sortKey]);
-    }
-    if (options.hasContent) parts.push(["extra_attributes", new MapReply(content)]);
-    for (const [, part] of parts) flat.push(part);
-    return statusMap([...parts, ["values", []]]);
-  });
-  return new ByProtocolReply(flat, resultsMap(total, results));
-}
+const [ID, SCORE, SORT_KEY] = ["id", "score", "sortkey"].map((name) => new Status(name));
 
-/** The RESP3 form of the results of FT.SEARCH and FT.AGGREGATE. */
-export function resultsMap(total: number, results: readonly Reply[]): Reply {
-  return statusMap([
-    ["attributes", []],
-    ["format", new Status("STRING")],
-    ["results", results],
-    ["total_results", total],
-    ["warning", []],
-  ]);
-}
-
-/** A map whose keys are simple strings. */
-export function statusMap(entries: readonly (readonly [string, Reply])[]): MapReply {
-  return new MapReply(entries.map(([name, value]) => [new Status(name), value]));
+function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions): ResultParts {
+  const parts: [Status, Reply][] = [[ID, key]];
+  if (options.withScores) parts.push([SCORE, new DoubleReply(String(score))]);
+  if (options.withSortKeys) {
+    const prefix = typeof sortKey === "number" ? "#" : "$";
+    parts.push([SORT_KEY, sortKey === null ? null : prefix + sortKey]);
+  }
+  if (options.hasContent) parts.push([ATTRIBUTES, new MapReply(content)]);
+  return parts;
 }
 
 /** FT.TAGVALS index field */
@@ -230,7 +215,7 @@ export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Promise<
         context.hold(term.length + REPLY_STRING_BYTES);
         tags.push(term);
       }
-      if (context.isOver(4)) yield;
+      if (context.isOver(8)) yield;
       if (index.isClosed) throw new Outdated();
     }
     return new SetReply(tags);

@@ -10,7 +10,7 @@ import { verbatim } from "../rewrite.ts";
 import { sampleCount, takeSample } from "../sample.ts";
 import { Arguments, orRefusal, SearchError } from "../search/arguments.ts";
 import { SEARCH_SINCE } from "../search/commands.ts";
-import { statusMap } from "../search/search.ts";
+import { statusMap } from "../search/results.ts";
 import { since } from "../since.ts";
 import {
   fitted,

@@ -11,8 +11,9 @@ import { SEARCH_SINCE } from "../search/commands.ts";
 import { Arguments, SearchError } from "../search/arguments.ts";
 import { indexRead } from "../search/commands.ts";
 import { RESULTS_MAX } from "../search/query/parse_query.ts";
-import { scanNearest, type Scanner } from "../search/query/scan.ts";
+import { scanNearest, type Scanner, takeAll } from "../search/query/scan.ts";
 import { Top } from "../search/query/top.ts";
+import { mapped } from "../search/sliced.ts";
 import { Outdated, type Task, type TaskContext } from "../search/task.ts";
 import { parseFilter } from "./filter.ts";
 import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
@@ -49,7 +50,7 @@ function* nearest(
   const probe = new Probe(direction, "COSINE");
   const { owner, version } = set.record!;
   const inOrder = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
-  const top = new Top(count + SPARE, 0, inOrder);
+  let top = new Top(count + SPARE, 0, inOrder);
   const read = (id: number, limit: number): Neighbor | undefined => {
     const distance = set.distance(id, probe);
     if (distance === undefined || distance > limit) return undefined;
@@ -80,14 +81,15 @@ function* nearest(
     count,
     distanceMax: limit,
   });
-  let found = top.first()!;
   if (set.record!.version !== version) {
-    found = found.flatMap(({ id }) => read(id, distanceMax) ?? []).sort(inOrder);
+    const before = top.first()!;
+    top = new Top(count, 0, inOrder);
+    yield* takeAll(scanner, before.map(({ id }) => id), true);
   }
-  found = found.slice(0, count);
-  for (const { name, attribute } of found) {
-    context.hold(name.length + attribute.length + 4 * REPLY_STRING_BYTES);
-  }
+  const found = top.first()!.slice(0, count);
+  let bytes = 0;
+  for (const { name, attribute } of found) bytes += name.length + attribute.length;
+  context.hold(bytes + found.length * 4 * REPLY_STRING_BYTES);
   return found;
 }
 
@@ -166,19 +168,14 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
       accepts,
     });
     if (!withScores && !withAttributes) return found.map(({ name }) => name);
-    const entries = found.map((each) => {
-      const details = [
-        ...withScores ? [scoreOf(each)] : [],
-        ...withAttributes ? [each.attribute || null] : [],
-      ];
-      return [each.name, details] as const;
-    });
-    return new ByProtocolReply(
-      entries.flatMap(([name, details]) => [name, ...details]),
-      new MapReply(
-        entries.map(([name, details]) => [name, details.length === 1 ? details[0] : details]),
-      ),
-    );
+    const flat: Reply[] = [];
+    const entries = yield* mapped(found, (each): [Reply, Reply] => {
+      const details = withScores ? [scoreOf(each)] : [];
+      if (withAttributes) details.push(each.attribute || null);
+      flat.push(each.name, ...details);
+      return [each.name, details.length === 1 ? details[0] : details];
+    }, context);
+    return new ByProtocolReply(flat, new MapReply(entries));
   });
 }
 

@@ -69,7 +69,8 @@ export class JsonSlices {
       this.#textAt = 0;
       return '"';
     }
-    const contents = encodedBytes(reply, 2) > WHOLE_BYTES_MAX ? contentsOf(reply, 2) : undefined;
+    const isLong = encodedBytes(reply, 2, WHOLE_BYTES_MAX) > WHOLE_BYTES_MAX;
+    const contents = isLong ? contentsOf(reply, 2) : undefined;
     if (contents === undefined) return valueJson(reply, this.#isBase64);
     this.#arrays.push({ items: contents.items ?? flattened(contents.pairs ?? []), at: 0 });
     return "[";

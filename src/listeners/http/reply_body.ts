@@ -30,7 +30,7 @@ export function areLong(replies: readonly Reply[]): boolean {
 }
 
 function approximateBytes(reply: Reply): number {
-  return typeof reply === "string" ? reply.length : encodedBytes(reply, 2);
+  return typeof reply === "string" ? reply.length : encodedBytes(reply, 2, STREAMED_BYTES_MIN);
 }
 
 export interface ReplyBodyOptions {

@@ -54,7 +54,7 @@ export class TurnOutput {
   }
 
   #addLater(reply: Reply, protocol: Protocol): boolean {
-    const bytes = encodedBytes(reply, protocol);
+    const bytes = encodedBytes(reply, protocol, OUTPUT_CHUNK_BYTES);
     if (bytes > OUTPUT_CHUNK_BYTES) return false;
     this.#addPart({ reply, protocol }, bytes);
     return true;

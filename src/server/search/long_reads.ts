@@ -15,6 +15,7 @@ import {
 } from "../../commands/search/task.ts";
 import type { SearchView } from "../../commands/search/view.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { measured } from "../../resp/reply_slices.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
@@ -23,7 +24,9 @@ import type { Session } from "../clients/session.ts";
 /** How long all long reads together may block the loop at a time. */
 const SLICE_MS = 4;
 /** The steps between two readings of the clock. */
-const STEPS_PER_CHECK = 128;
+const STEPS_PER_CHECK = 8;
+/** A read that holds this much memory may have a long reply, which is measured in slices too. */
+const MEASURED_BYTES_MIN = 256 * 1024;
 /** The pause of a read that waits for background work. */
 const IDLE_MS = 2;
 /** The number of due keys among which a read looks for its own. */
@@ -134,7 +137,7 @@ export class LongReads implements SearchView {
       return timedOut(running.timeoutMs);
     }
     try {
-      const step = (running.task ??= running.read.run(this.#contextOf(running))).next();
+      const step = (running.task ??= this.#start(running)).next();
       if (step.done) return step.value;
       if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
       else this.#add(running);
@@ -142,10 +145,17 @@ export class LongReads implements SearchView {
       if (error instanceof SearchError) return error.reply;
       if (!(error instanceof Outdated)) return this.#options.threw(error);
       this.#end(running);
-      running.task = running.read.run(this.#contextOf(running));
+      running.task = this.#start(running);
       this.#add(running);
     }
     return undefined;
+  }
+
+  *#start(running: Running): Task<Reply> {
+    const context = this.#contextOf(running);
+    const reply = yield* running.read.run(context);
+    if (running.heldBytes < MEASURED_BYTES_MIN || reply instanceof ErrorReply) return reply;
+    return yield* measured(reply, running.session.protocol, context.isOver);
   }
 
   #end(running: Running): void {
@@ -156,6 +166,7 @@ export class LongReads implements SearchView {
 
   #contextOf(running: Running): TaskContext {
     const { ops, clock, memoryBytes } = this.#options;
+    const bytesMax = memoryBytes();
     const { db, restriction: user } = running.session;
     // The log deletes a limited number of expired keys with each entry.
     const hasExpired = ops.nextExpiryMs() <= ops.applied.logTimeMs;
@@ -175,10 +186,8 @@ export class LongReads implements SearchView {
       },
       hold: (bytes) => {
         running.heldBytes += bytes;
-        if ((this.#heldBytes += bytes) <= memoryBytes()) return;
-        throw new SearchError(
-          running.heldBytes > memoryBytes() ? tooMuchMemory(memoryBytes()) : BUSY,
-        );
+        if ((this.#heldBytes += bytes) <= bytesMax) return;
+        throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);
       },
     };
   }

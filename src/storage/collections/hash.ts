@@ -76,6 +76,10 @@ export class PagedHash extends NamedCollection implements HashOperations {
     }, 1);
   }
 
+  pairs(): Iterable<readonly [Bytes, Bytes]> {
+    return this.listed(({ name, value }) => [name, value], 1);
+  }
+
   expired(timeMs: number, limit: number): readonly Bytes[] {
     const names: Bytes[] = [];
     const walk = this.walkFrom(BY_EXPIRY);

@@ -67,6 +67,8 @@ export interface HashOperations extends PagedOperations {
   remove(field: Bytes): boolean;
   /** All fields. Do not change the hash during the iteration. */
   entries(): Iterable<readonly [Bytes, HashField]>;
+  /** Like `entries`, with only the values. */
+  pairs(): Iterable<readonly [Bytes, Bytes]>;
   /**
    * A random field, all with the same probability. `random` gives one number in [0, 1), which must
    * be the same on every node.

@@ -66,6 +66,10 @@ export class ModelHash extends ModelCollection implements HashOperations {
     return this.#rows[Math.floor(random() * this.#rows.length)].name;
   }
 
+  pairs(): Iterable<readonly [Bytes, Bytes]> {
+    return Array.from(this.entries(), ([name, { value }]) => [name, value] as const);
+  }
+
   expired(timeMs: number, limit: number): readonly Bytes[] {
     const order = this.#rows.filter(({ expireAtMs }) => expireAtMs <= timeMs);
     order.sort((a, b) => a.expireAtMs - b.expireAtMs);

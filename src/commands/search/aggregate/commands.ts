@@ -1,9 +1,9 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { ByProtocolReply, MapReply, OK, type Reply } from "../../../resp/reply.ts";
+import { MapReply, OK, type Reply } from "../../../resp/reply.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
 import { readIndex } from "../lookup.ts";
-import { resultsMap, statusMap } from "../search.ts";
+import { ATTRIBUTES, type ResultParts, resultsReply } from "../results.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
 import { Aggregation } from "./aggregation.ts";
 import { Pipeline } from "./pipeline.ts";
@@ -15,7 +15,7 @@ export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Promis
   return readIndex(local, argv[1], function* (context, index) {
     const aggregation = new Aggregation(context, index, argv[2], pipeline);
     if (pipeline.cursor === undefined) {
-      return replyOf(aggregation, yield* aggregation.read(context, Infinity));
+      return yield* readRows(local, context, aggregation, Infinity);
     }
     // Ids from the clock are not those of another node, or of an earlier run.
     const id = 1 + local.node.nowUs() % 2 ** 46;
@@ -66,7 +66,7 @@ function* readPart(
 ): Task<Reply> {
   const { node } = local;
   context.hold(node.search.cursors.heldBytes(node.monotonicMs()));
-  const reply = replyOf(aggregation, yield* aggregation.read(context, count));
+  const reply = yield* readRows(local, context, aggregation, count);
   if (aggregation.isDone) return [reply, 0];
   const expiresAtMs = node.monotonicMs() + aggregation.pipeline.cursor!.idleMs;
   const { heldBytes } = aggregation;
@@ -80,11 +80,18 @@ function ownerOf({ client }: LocalContext): Bytes {
   return `${client.db} ${client.user}`;
 }
 
-function replyOf({ total }: Aggregation, rows: readonly Row[]): Reply {
-  const maps = rows.map((row) =>
-    new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)]))
-  );
-  const results = maps.map((map) => statusMap([["extra_attributes", map], ["values", []]]));
-  total ??= rows.length;
-  return new ByProtocolReply([total, ...maps], resultsMap(total, results));
+/** Reads the next rows, and returns their reply. */
+function* readRows(
+  { client }: LocalContext,
+  context: TaskContext,
+  aggregation: Aggregation,
+  count: number,
+): Task<Reply> {
+  const rows = yield* aggregation.read(context, count);
+  const total = aggregation.total ?? rows.length;
+  return yield* resultsReply(context, client, { total, rows }, partsOf);
+}
+
+function partsOf(row: Row): ResultParts {
+  return [[ATTRIBUTES, new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)]))]];
 }

@@ -1,12 +1,15 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { Prng } from "../../../base/prng.ts";
 import { type Arguments, SearchError, unsupported } from "../arguments.ts";
+import { type Slice, sorted } from "../sliced.ts";
 import { bytesOf, compareValues, type Row, toNumber, toText, type Value } from "./values.ts";
 
 /** The state of a reducer for one group. */
 export interface Accumulator {
   /** Returns the bytes of memory that it has taken for the row. */
   add(row: Row): number;
+  /** Long work between the last `add` and `result`. */
+  finish?(slice: Slice): Generator<undefined, unknown>;
   result(): Value;
 }
 
@@ -113,8 +116,8 @@ function quantile(of: Bytes, share: number): Accumulator {
   const numbers: number[] = [];
   return {
     add: (row) => 16 + withNumber(row, of, (number) => numbers.push(number)),
-    result: () =>
-      Float64Array.from(numbers).sort()[Math.max(0, Math.ceil(share * numbers.length) - 1)] ?? NaN,
+    finish: (slice) => sorted(numbers, (a, b) => a - b || 0, slice),
+    result: () => numbers[Math.max(0, Math.ceil(share * numbers.length) - 1)] ?? NaN,
   };
 }
 

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { mapped, sorted } from "../sliced.ts";
 import type { Expression } from "./expression.ts";
 import type { Accumulator } from "./reducers.ts";
 import {
@@ -25,8 +26,8 @@ export interface StepContext {
 
 export type Step = (rows: Rows, context: StepContext) => Rows;
 
-/** The number of rows that are sorted without a pause. */
-const RUN_ROWS = 1024;
+/** A sorting step takes this many rows at least before it drops some. */
+const SORTED_ROWS_MIN = 1024;
 /** The approximate memory of a group, and of each reducer in it. */
 const GROUP_BYTES = 256;
 
@@ -80,9 +81,12 @@ export function groupStep(
     context.total = groups.size;
     for (const { values, accumulators } of groups.values()) {
       const row: Row = new Map(properties.map((name, at) => [name, values[at]]));
-      for (const [at, [name]] of reducers.entries()) row.set(name, accumulators[at].result());
+      for (const [at, accumulator] of accumulators.entries()) {
+        if (accumulator.finish !== undefined) yield* accumulator.finish(context);
+        row.set(reducers[at][0], accumulator.result());
+      }
       yield row;
-      if (context.isOver(4)) yield;
+      if (context.isOver(8)) yield;
     }
   };
 }
@@ -110,7 +114,7 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
     let total = 0;
     function* cut(): Generator<undefined> {
       kept = yield* sorted(kept, compare, context);
-      for (const row of kept.splice(count)) context.hold(-rowBytes(row));
+      yield* mapped(kept.splice(count), (row) => context.hold(-rowBytes(row)), context);
     }
     for (const row of rows) {
       if (row === undefined) {
@@ -119,33 +123,13 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
       }
       total++;
       context.hold(rowBytes(row));
-      if (kept.push(row) >= 2 * count + RUN_ROWS) yield* cut();
+      if (kept.push(row) >= 2 * count + SORTED_ROWS_MIN) yield* cut();
     }
     yield* cut();
     context.total = total;
     for (const row of kept) {
       yield row;
-      if (context.isOver(2)) yield;
+      if (context.isOver(8)) yield;
     }
   };
-}
-
-/** A stable merge sort that pauses. */
-export function* sorted<T>(
-  rows: T[],
-  compare: (a: T, b: T) => number,
-  context: Pick<StepContext, "isOver">,
-): Generator<undefined, T[]> {
-  if (rows.length <= RUN_ROWS) {
-    if (context.isOver(rows.length)) yield;
-    return rows.sort(compare);
-  }
-  const left = yield* sorted(rows.slice(0, rows.length >> 1), compare, context);
-  const right = yield* sorted(rows.slice(rows.length >> 1), compare, context);
-  for (let [at, l, r] = [0, 0, 0]; at < rows.length; at++) {
-    const isLeft = r === right.length || (l < left.length && compare(left[l], right[r]) <= 0);
-    rows[at] = isLeft ? left[l++] : right[r++];
-    if (context.isOver()) yield;
-  }
-  return rows;
 }

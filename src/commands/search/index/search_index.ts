@@ -123,6 +123,13 @@ export class SearchIndex {
     return text === undefined ? undefined : JSON.parse(text);
   }
 
+  /** The key of an existing document. It is read without parsing the values. */
+  keyOf(id: number): Bytes {
+    const text = this.tree.valueAt(DOCUMENTS, 0, idName(id))!;
+    // Within a JSON string, each quote follows a backslash.
+    return JSON.parse(text.slice('{"key":'.length, text.indexOf(',"score":')));
+  }
+
   /** The present value of a key; undefined unless it has the type of the index. */
   source(key: Bytes): Source | undefined {
     return sourceOf(this.ops, this.definition, key);

@@ -44,9 +44,7 @@ export function sourceOf(
       const field = hash.get(name);
       return field === undefined ? [] : [field.value];
     },
-    *entries() {
-      for (const [name, { value }] of hash.entries()) yield [name, value];
-    },
+    entries: () => hash.pairs(),
   };
 }
 

@@ -49,6 +49,8 @@ const VISITED_MAX = 256;
 const SPARE_HITS = 8;
 /** Reading one vector by its id takes about as long as scanning this many. */
 const SEEK_COST = 4;
+/** The steps for reading a document. It may be large, so they are enough for a check of the time. */
+const DOCUMENT_STEPS = 16;
 /** With fewer documents, an exact search is fast enough. */
 const APPROXIMATED_MIN = 1000;
 
@@ -79,9 +81,10 @@ class SearchRun<Row> implements Scanner {
   readonly #context: TaskContext;
   readonly #index: SearchIndex;
   readonly #request: SearchRequest<Row>;
-  readonly #plan: Plan;
   readonly #scorer: Scorer | undefined;
   readonly #top: Top<Hit<Row>>;
+  /** For a KNN query: the nearest matches so far, in the order of the reply. */
+  readonly #reordered: Top<Hit<Row>> | undefined;
   readonly #matched = new IdSet();
   /** The documents that have changed since they may have been examined. */
   readonly #changed = new Set<number>();
@@ -99,12 +102,12 @@ class SearchRun<Row> implements Scanner {
     this.#context = context;
     this.#index = index;
     this.#request = request;
-    this.#plan = planOf(index, query);
     const isScored = [...partsOf(query)].some(({ kind }) => kind === "word" || kind === "constant");
     this.#scorer = isScored ? new Scorer(index) : undefined;
     this.#top = nearest === undefined
       ? new Top(count === 0 ? 0 : offset + count, spare, this.#inOrder)
-      : new Top(nearest.count, spare, (a, b) => a.distance - b.distance || a.id - b.id);
+      : new Top<Hit<Row>>(nearest.count, spare, byDistance);
+    this.#reordered = nearest && new Top(Infinity, 0, this.#inOrder);
   }
 
   get tree(): SearchIndex["tree"] {
@@ -125,6 +128,7 @@ class SearchRun<Row> implements Scanner {
   readonly changed = (id: number): void => {
     this.#matched.delete(id);
     this.#top.delete(id);
+    this.#reordered?.delete(id);
     this.#changed.add(id);
   };
 
@@ -135,21 +139,16 @@ class SearchRun<Row> implements Scanner {
     const candidate = new Candidate(this.#index, id);
     // A changed document is examined at the end.
     if (isStale && this.#changed.has(id)) return;
-    if (!this.#isExact) {
-      const isMatch = candidate.exists && candidate.matches(query);
-      this.#steps += 8 + candidate.comparisons;
-      if (!isMatch) return;
-    }
-    if (!context.seesAll && !context.isVisible(candidate.document.key)) return;
+    const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
+    if (isRanked || !this.#isExact || !context.seesAll) this.#steps += DOCUMENT_STEPS;
+    if (!this.#isExact && !(candidate.exists && candidate.matches(query))) return;
+    if (!context.seesAll && !context.isVisible(candidate.key)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
     this.#matched.add(id);
     if (count === 0 && nearest === undefined) return;
     const score = this.#scorer?.score(candidate, query) ?? 0;
     const sortKey = sort?.keyOf(candidate, score) ?? null;
-    if (sort !== undefined || nearest !== undefined || this.#scorer !== undefined) {
-      this.#steps += 16 + candidate.comparisons;
-    }
     this.#top.add({ id, score, distance, sortKey, row: undefined });
   }
 
@@ -162,22 +161,23 @@ class SearchRun<Row> implements Scanner {
 
   /** Returns undefined if too many matches of the page have changed. */
   *run(listsAll: boolean): Task<SearchResult<Row> | undefined> {
-    const { nearest, offset, count } = this.#request;
-    const counted = listsAll ? undefined : this.#pageOfRange();
+    const { query, nearest, offset, count } = this.#request;
+    const plan = yield* planOf(this.#index, query, this);
+    const counted = listsAll ? undefined : yield* this.#pageOfRange(plan);
     if (counted !== undefined) return counted;
     if (nearest !== undefined && nearest.count === 0) return { total: 0, rows: [], ids: [] };
-    yield* this.#scan();
+    yield* this.#scan(plan);
     this.#isExact = false;
     for (;;) {
       yield* takeAll(this, drained(this.#changed), false);
-      const hits = this.#top.first();
-      if (hits === undefined) return undefined;
-      if (nearest !== undefined) hits.sort(this.#inOrder);
+      const first = this.#top.first();
+      if (first === undefined) return undefined;
+      const hits = nearest === undefined ? first : yield* this.#reorder(first);
       const page = hits.slice(offset, offset + count);
       for (const hit of page) {
         if (hit.row !== undefined || this.#changed.has(hit.id)) continue;
         hit.row = this.#request.load(new Candidate(this.#index, hit.id), hit.score);
-        if (this.isOver(32)) yield* this.pause();
+        if (this.isOver(DOCUMENT_STEPS)) yield* this.pause();
       }
       if (this.#changed.size > 0) continue;
       const rows = page.map(({ row }) => row as Row);
@@ -187,25 +187,47 @@ class SearchRun<Row> implements Scanner {
     }
   }
 
-  /** Answers in logarithmic time if the matches are many entries of one range, in any order. */
-  #pageOfRange(): SearchResult<Row> | undefined {
-    const { nearest, sort, offset, count, load } = this.#request;
-    const { isCounted, size, sources } = this.#plan;
-    const isUnordered = nearest === undefined && sort === undefined && this.#scorer === undefined;
-    if (!isCounted || !isUnordered || !this.#context.seesAll) return undefined;
-    if (size <= VISITED_MAX || count > VISITED_MAX) return undefined;
-    const { section, key, from } = (sources[0] as { range: EntryRange }).range;
-    const walk = this.tree.walk(section, this.tree.rankOf(section, key, from) + offset);
-    const rows: Row[] = [];
-    while (rows.length < Math.min(count, size - offset) && walk.next()) {
-      rows.push(load(new Candidate(this.#index, walk.tag), 0));
+  /** Sorts the nearest matches for the reply. A further call only inserts the new ones. */
+  *#reorder(nearest: readonly Hit<Row>[]): Task<Hit<Row>[]> {
+    const reordered = this.#reordered!;
+    for (const hit of nearest) {
+      if (reordered.has(hit.id) || this.#changed.has(hit.id)) continue;
+      reordered.add(hit);
+      if (this.isOver(4)) yield* this.pause();
     }
-    return { total: size, rows, ids: undefined };
+    const last = nearest.at(-1);
+    return last === undefined ? [] : reordered.first()!.filter((hit) => byDistance(hit, last) <= 0);
   }
 
-  *#scan(): Task<void> {
+  /** Answers in logarithmic time if the matches are many entries of one range, in any order. */
+  *#pageOfRange(plan: Plan): Task<SearchResult<Row> | undefined> {
+    const { query, nearest, sort, offset, count, load } = this.#request;
+    const isUnordered = nearest === undefined && sort === undefined && this.#scorer === undefined;
+    if (!isUnordered || !this.#context.seesAll || count > VISITED_MAX) return undefined;
+    const rows = new Map<number, Row>();
+    for (
+      ;
+      plan.isCounted && plan.size > VISITED_MAX;
+      plan = yield* planOf(this.#index, query, this)
+    ) {
+      for (const id of drained(this.#changed)) rows.delete(id);
+      const { section, key, from } = (plan.sources[0] as { range: EntryRange }).range;
+      const walk = this.tree.walk(section, this.tree.rankOf(section, key, from) + offset);
+      const ids: number[] = [];
+      while (ids.length < Math.min(count, plan.size - offset) && walk.next()) ids.push(walk.tag);
+      for (const id of ids) {
+        if (rows.has(id) || this.#changed.has(id)) continue;
+        rows.set(id, load(new Candidate(this.#index, id), 0));
+        if (this.isOver(DOCUMENT_STEPS)) yield* this.pause();
+      }
+      if (this.#changed.size > 0) continue;
+      return { total: plan.size, rows: ids.map((id) => rows.get(id) as Row), ids: undefined };
+    }
+    return undefined;
+  }
+
+  *#scan({ sources, size, isExact }: Plan): Task<void> {
     const { nearest, query } = this.#request;
-    const { sources, size, isExact } = this.#plan;
     if (nearest !== undefined && size * SEEK_COST >= this.#index.progress.documents) {
       this.#isExact = query.kind === "all";
       const distanceMax = () => this.#top.bound?.distance ?? Infinity;
@@ -223,7 +245,7 @@ class SearchRun<Row> implements Scanner {
     if (test === undefined) return yield* scanRange(this, range);
     for (const term of termsIn(this.tree, range)) {
       if (test(term)) yield* scanRange(this, postings(range.key, term));
-      if (this.isOver(4)) yield* this.pause();
+      if (this.isOver(8)) yield* this.pause();
     }
   }
 
@@ -239,6 +261,10 @@ class SearchRun<Row> implements Scanner {
     const vectors = vectorRange(VECTORS, field);
     return scanNearest(this, { probe, vectors, codes, count, distanceMax });
   }
+}
+
+function byDistance(a: Hit<unknown>, b: Hit<unknown>): number {
+  return a.distance - b.distance || a.id - b.id;
 }
 
 /** Removes and yields the items of a set, also those that are added meanwhile. */

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { distanceInside } from "../../geo/distance.ts";
 import { positionOf } from "../../geo/geohash.ts";
+import { SearchError } from "../arguments.ts";
 import type { Document } from "../index/document.ts";
 import { vectorName, VECTORS } from "../index/layout.ts";
 import type { TextField } from "../index/schema.ts";
@@ -8,13 +9,21 @@ import type { SearchIndex } from "../index/search_index.ts";
 import { selects } from "./patterns.ts";
 import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
 
+/** After this many passes over the words of a document, they are looked up by their stems. */
+const PASSES_MAX = 4;
+/** The limit for the work on one document, which has no pauses. */
+const COMPARISONS_MAX = 2_000_000;
+
 /** A document of an index, which is read only if a question needs it. Valid until a change. */
 export class Candidate {
   readonly index: SearchIndex;
   readonly id: number;
-  /** The number of conditions and words that were compared, as a measure of the work. */
-  comparisons = 0;
+  /** The number of conditions, words and values that were compared. */
+  #comparisons = 0;
   #document: Document | undefined;
+  #key: Bytes | undefined;
+  /** The words of some fields by their stems. */
+  #stems: Map<TextField, Map<Bytes, Bytes[]>> | undefined;
 
   constructor(index: SearchIndex, id: number) {
     this.index = index;
@@ -30,6 +39,10 @@ export class Candidate {
     return this.#document ??= this.index.document(this.id)!;
   }
 
+  get key(): Bytes {
+    return this.#key ??= this.#document?.key ?? this.index.keyOf(this.id);
+  }
+
   /** The distance of its nearest vector; Infinity if it has none. */
   distance({ field, probe }: VectorTerm): number {
     const { tree, progress } = this.index;
@@ -41,20 +54,48 @@ export class Candidate {
     return least;
   }
 
+  /** Lists with all the words of a field that a query may select, and possibly others. */
+  wordsFor({ pattern }: WordQuery, field: TextField): readonly (readonly Bytes[])[] {
+    const isFew = this.#comparisons < PASSES_MAX * this.document.length;
+    if (isFew || pattern.kind === "expanded") return this.#texts(field);
+    const { stem } = this.index;
+    const byStem = this.#byStem(field);
+    const stems = new Set([stem(pattern.term)]);
+    if (pattern.kind === "stemmed") stems.add(pattern.stem).add(stem(pattern.stem));
+    return Array.from(stems, (each) => byStem.get(each) ?? []);
+  }
+
   /** The words of each text in a field. */
-  texts(field: TextField): readonly (readonly Bytes[])[] {
+  #texts(field: TextField): readonly (readonly Bytes[])[] {
     return this.document.values[field.number] as Bytes[][] | null ?? [];
+  }
+
+  #byStem(field: TextField): ReadonlyMap<Bytes, readonly Bytes[]> {
+    const stems = this.#stems ??= new Map();
+    if (!stems.has(field)) {
+      stems.set(field, Map.groupBy(this.#texts(field).flat(), (word) => this.index.stem(word)));
+    }
+    return stems.get(field);
+  }
+
+  #count(comparisons: number): void {
+    if ((this.#comparisons += comparisons) <= COMPARISONS_MAX) return;
+    throw new SearchError(
+      `The query needs more than ${COMPARISONS_MAX} comparisons for one key: use fewer or ` +
+        "shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
+    );
   }
 
   /** Whether a word of a field is one that the query asks for. */
   isWord(query: WordQuery, field: TextField, word: Bytes): boolean {
-    this.comparisons++;
+    this.#count(1);
     const isStemmed = query.pattern.kind === "stemmed" && !field.flags.includes("NOSTEM");
     return selects(query.pattern, word, isStemmed ? this.index.stem : undefined);
   }
 
+  /** Throws SearchError if it would take too long. */
   matches(query: Query): boolean {
-    this.comparisons++;
+    this.#count(1);
     switch (query.kind) {
       case "all":
       case "optional":
@@ -70,16 +111,18 @@ export class Candidate {
         return this.matches(query.part);
       case "word":
         return query.fields.some((field) =>
-          this.texts(field).some((words) => words.some((word) => this.isWord(query, field, word)))
+          this.wordsFor(query, field).some((words) =>
+            words.some((word) => this.isWord(query, field, word))
+          )
         );
       case "phrase":
         return query.parts[0].some(({ fields }) =>
           fields.some((field) =>
-            this.texts(field).some((words) => this.#hasPhrase(query, field, words))
+            this.#texts(field).some((words) => this.#hasPhrase(query, field, words))
           )
         );
       case "keys":
-        return query.keys.has(this.document.key);
+        return query.keys.has(this.key);
       case "near":
         return this.distance(query) <= query.radius;
     }
@@ -87,6 +130,7 @@ export class Candidate {
     if (query.kind === "missing" || values === null) {
       return query.kind === "missing" && values === null;
     }
+    this.#count(values.length);
     if (query.kind === "tag") return (values as Bytes[]).some((tag) => selects(query.pattern, tag));
     return (values as number[]).some((value) =>
       query.kind === "range"

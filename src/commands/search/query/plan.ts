@@ -11,7 +11,9 @@ import {
 } from "../index/layout.ts";
 import type { Field } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
+import type { Task } from "../task.ts";
 import type { Query, TermPattern, VectorTerm } from "./query.ts";
+import type { Pacer } from "./scan.ts";
 
 /** Entries whose tags are the ids of candidates. */
 export type IdSource =
@@ -23,7 +25,7 @@ export type IdSource =
 /** Where to find all matches of a query. */
 export interface Plan {
   readonly sources: readonly IdSource[];
-  /** The most entries that the sources have. */
+  /** The number of entries in the sources. It is current only if `isCounted`. */
   readonly size: number;
   /** Whether all candidates match, so that their documents need not be read. */
   readonly isExact: boolean;
@@ -35,7 +37,15 @@ export interface Plan {
  * Chooses the candidates for a query. Of an "and" it takes the part with the fewest entries, which
  * the counts in the tree give in logarithmic time. The other parts are checked for each document.
  */
-export function planOf(index: SearchIndex, query: Query): Plan {
+export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Plan> {
+  function* plansOf(parts: readonly Query[]): Task<Plan[]> {
+    const plans: Plan[] = [];
+    for (const part of parts) {
+      if (pacer.isOver(16)) yield* pacer.pause();
+      plans.push(yield* planOf(index, part, pacer));
+    }
+    return plans;
+  }
   const of = (sources: readonly IdSource[], isExact: boolean, isUnique = false): Plan => {
     let size = 0;
     for (const source of sources) {
@@ -54,18 +64,18 @@ export function planOf(index: SearchIndex, query: Query): Plan {
       return of([{ range: ALL_DOCUMENTS }], false);
     case "weighted":
     case "constant":
-      return planOf(index, query.part);
+      return yield* planOf(index, query.part, pacer);
     case "and":
     case "phrase": {
       const parts = query.kind === "phrase"
         ? query.parts.map((words): Query => ({ kind: "or", parts: words }))
         : query.parts;
-      const plans = parts.map((part) => planOf(index, part));
+      const plans = yield* plansOf(parts);
       const { sources, size } = plans.reduce((best, plan) => plan.size < best.size ? plan : best);
       return { sources, size, isExact: false, isCounted: false };
     }
     case "or": {
-      const plans = query.parts.map((part) => planOf(index, part));
+      const plans = yield* plansOf(query.parts);
       return {
         sources: plans.flatMap(({ sources }) => sources),
         size: plans.reduce((sum, { size }) => sum + size, 0),

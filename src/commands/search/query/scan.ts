@@ -9,14 +9,18 @@ const LEAVES_PER_STEP = 16;
 /** The steps of about 1 µs that they may take, if they come from the disk. */
 const LEAF_STEPS = 16 * LEAVES_PER_STEP;
 
-/** What the scans need of their caller. */
-export interface Scanner {
-  /** The tree may have changed after each `yield`. */
-  readonly tree: PagedValue;
+/** Divides the reading of a tree into slices. */
+export interface Pacer {
   /** Whether the slice has ended: see TaskContext. */
   isOver(steps?: number): boolean;
   /** Yields, and throws `Outdated` if the tree is gone by then. */
   pause(): Task<void>;
+}
+
+/** What the scans need of their caller. */
+export interface Scanner extends Pacer {
+  /** The tree may have changed after each `yield`. */
+  readonly tree: PagedValue;
   /** Takes the tag of an entry. `isStale`: the entry may have changed or gone since it was read. */
   take(tag: number, isStale: boolean): void;
 }

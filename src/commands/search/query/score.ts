@@ -53,7 +53,7 @@ export class Scorer {
   #ofWord(candidate: Candidate, query: WordQuery): number {
     const frequencies = new Map<Bytes, number>();
     for (const field of query.fields) {
-      for (const words of candidate.texts(field)) {
+      for (const words of candidate.wordsFor(query, field)) {
         for (const word of words) {
           if (!candidate.isWord(query, field, word)) continue;
           const term = query.pattern.kind === "stemmed" ? query.pattern.stem : word;

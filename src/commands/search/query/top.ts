@@ -1,10 +1,12 @@
-/** Keeps the first items of an order. Items may be deleted again, so it keeps some spare ones. */
+/**
+ * Keeps the first items of an order. Items may be deleted again, so it keeps some spare ones. They
+ * are always sorted, so that no single call takes long.
+ */
 export class Top<T extends { readonly id: number }> {
   /** Once items are dropped: no kept item comes after it, and no dropped one before it. */
   bound: T | undefined;
-  readonly #items = new Map<number, T>();
-  /** A binary heap with the last item on top. Deleted items stay until they reach the top. */
-  readonly #heap: T[] = [];
+  readonly #byId = new Map<number, T>();
+  readonly #items: T[] = [];
   readonly #count: number;
   readonly #kept: number;
   readonly #compare: (a: T, b: T) => number;
@@ -15,48 +17,38 @@ export class Top<T extends { readonly id: number }> {
     this.#compare = compare;
   }
 
+  has(id: number): boolean {
+    return this.#byId.has(id);
+  }
+
+  /** Adds an item, or replaces the one with its id. */
   add(item: T): void {
+    const items = this.#items;
+    this.delete(item.id);
     if (this.bound !== undefined && this.#compare(item, this.bound) > 0) return;
-    this.#items.set(item.id, item);
-    this.#push(item);
-    while (this.#items.size > this.#kept) {
-      const last = this.#pop();
-      if (this.#items.get(last.id) === last) this.#items.delete(last.id);
-      this.bound = this.#heap[0];
+    let [low, high] = [0, items.length];
+    while (low < high) {
+      const middle = low + high >> 1;
+      if (this.#compare(items[middle], item) > 0) high = middle;
+      else low = middle + 1;
     }
+    items.splice(low, 0, item);
+    this.#byId.set(item.id, item);
+    if (items.length <= this.#kept) return;
+    this.#byId.delete(items.pop()!.id);
+    this.bound = items.at(-1);
   }
 
   delete(id: number): void {
-    this.#items.delete(id);
+    const item = this.#byId.get(id);
+    if (item === undefined) return;
+    this.#byId.delete(id);
+    this.#items.splice(this.#items.indexOf(item), 1);
   }
 
   /** The first items. Undefined if so many were deleted that dropped ones would be among them. */
   first(): T[] | undefined {
-    if (this.bound !== undefined && this.#items.size < this.#count) return undefined;
-    return [...this.#items.values()].sort(this.#compare).slice(0, this.#count);
-  }
-
-  #push(item: T): void {
-    const heap = this.#heap;
-    let at = heap.length;
-    for (; at > 0 && this.#compare(heap[at - 1 >> 1], item) < 0; at = at - 1 >> 1) {
-      heap[at] = heap[at - 1 >> 1];
-    }
-    heap[at] = item;
-  }
-
-  #pop(): T {
-    const heap = this.#heap;
-    const top = heap[0];
-    const item = heap[heap.length - 1];
-    let at = 0;
-    for (let child = 1; child < heap.length; at = child, child = 2 * at + 1) {
-      if (child + 1 < heap.length && this.#compare(heap[child + 1], heap[child]) > 0) child++;
-      if (this.#compare(heap[child], item) <= 0) break;
-      heap[at] = heap[child];
-    }
-    heap[at] = item;
-    heap.pop();
-    return top;
+    if (this.bound !== undefined && this.#items.length < this.#count) return undefined;
+    return this.#items.slice(0, this.#count);
   }
 }

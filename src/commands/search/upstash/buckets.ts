@@ -3,9 +3,9 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { formatTimestamp } from "../../../base/rfc3339.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
-import { sorted } from "../aggregate/steps.ts";
 import type { Document } from "../index/document.ts";
 import { compareKeys } from "../query/execute.ts";
+import { mapped, sorted } from "../sliced.ts";
 import type { Task } from "../task.ts";
 import {
   type Aggregator,
@@ -75,7 +75,9 @@ class Buckets<Key extends Scalar> {
       replies.push(new MapReply([...headOf(key, bucket.count), ...yield* bucket.entries()]));
       if (this.#operand.context.isOver(4)) yield;
     }
-    return nameOf ? new MapReply(keys.map((key, at) => [nameOf(key), replies[at]])) : replies;
+    if (nameOf === undefined) return replies;
+    const names = yield* mapped(keys, nameOf, this.#operand.context);
+    return new MapReply(names.map((name, at) => [name, replies[at]]));
   }
 }
 
@@ -212,7 +214,11 @@ function histogram(
     return {
       add: (document) => buckets.add(document, operand.valuesOf(document), keysOf),
       *reply() {
-        let keys = [...buckets.byKey].flatMap(([key, { count }]) => count >= countMin ? [key] : []);
+        let keys: number[] = [];
+        for (const [key, { count }] of buckets.byKey) {
+          if (count >= countMin) keys.push(key);
+          if (context.isOver()) yield;
+        }
         if (countMin === 0) {
           for (const bound of extended) keys.push(keyOf(Math.min(max, Math.max(min, bound))));
         }

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
-import { sorted } from "../aggregate/steps.ts";
 import { compareKeys } from "../query/execute.ts";
+import { sorted } from "../sliced.ts";
 import type { Task } from "../task.ts";
 import type { Aggregator, Operand } from "./aggregator.ts";
 

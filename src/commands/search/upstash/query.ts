@@ -70,7 +70,7 @@ export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Promis
     const { sort, scoreOf } = rankingOf(index, filter, options);
     const contentOf = contentReader(context, index, filter.query, options);
     const load = (candidate: Candidate, relevance: number): Reply => {
-      const { key } = candidate.document;
+      const { key } = candidate;
       context.hold(key.length + ITEM_BYTES);
       const score = numberReply(scoreOf(candidate, relevance));
       return options.hasContent ? [key, score, contentOf(key)] : [key, score];

@@ -1,0 +1,42 @@
+/** Operations on long arrays that yield when the slice has ended. */
+
+import type { TaskContext } from "./task.ts";
+
+export type Slice = Pick<TaskContext, "isOver">;
+
+/** The number of items that are sorted without a pause. */
+const RUN_ITEMS = 256;
+
+/** Like `map`, for a function that takes a few microseconds. */
+export function* mapped<T, U>(
+  items: readonly T[],
+  convert: (item: T) => U,
+  slice: Slice,
+): Generator<undefined, U[]> {
+  const results: U[] = [];
+  for (const item of items) {
+    results.push(convert(item));
+    if (slice.isOver(4)) yield;
+  }
+  return results;
+}
+
+/** A stable merge sort, in place. */
+export function* sorted<T>(
+  items: T[],
+  compare: (a: T, b: T) => number,
+  slice: Slice,
+): Generator<undefined, T[]> {
+  if (items.length <= RUN_ITEMS) {
+    if (slice.isOver(items.length)) yield;
+    return items.sort(compare);
+  }
+  const left = yield* sorted(items.slice(0, items.length >> 1), compare, slice);
+  const right = yield* sorted(items.slice(items.length >> 1), compare, slice);
+  for (let [at, l, r] = [0, 0, 0]; at < items.length; at++) {
+    const isLeft = r === right.length || (l < left.length && compare(left[l], right[r]) <= 0);
+    items[at] = isLeft ? left[l++] : right[r++];
+    if (slice.isOver()) yield;
+  }
+  return items;
+}
