@@ -1,3 +1,5 @@
+import { nextTurn } from "../runtime/next_turn.ts";
+
 /** How long long output is written before other work gets its turn. */
 const TURN_MS = 1;
 
@@ -14,6 +16,8 @@ export interface Outflow {
 export class OutputTurns {
   #waiting: Outflow[] = [];
   #isScheduled = false;
+  /** The duration of the last turn. */
+  #turnMs = 0;
 
   /**
    * Adds an output, which is written until it is empty or its socket is full. Must be added only
@@ -27,18 +31,19 @@ export class OutputTurns {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(() => this.#turn());
+    nextTurn(() => this.#turn(), this.#turnMs);
   }
 
   #turn(): void {
     this.#isScheduled = false;
-    const endMs = performance.now() + TURN_MS;
+    const startMs = performance.now();
     const waiting = this.#waiting;
     let at = 0;
     do {
       const flow = waiting[at++];
       if (flow.writeSlice()) waiting.push(flow);
-    } while (at < waiting.length && performance.now() < endMs);
+      this.#turnMs = performance.now() - startMs;
+    } while (at < waiting.length && this.#turnMs < TURN_MS);
     this.#waiting = waiting.slice(at);
     if (this.#waiting.length > 0) this.#schedule();
   }

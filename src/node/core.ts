@@ -256,11 +256,11 @@ export class NodeCore {
       link,
       snapshots,
       view,
-      schedule: (turn) =>
+      schedule: (turn, sliceMs) =>
         outside.schedule(() => {
           // A turn that is still due when the node has stopped would find its storage closed.
           if (!this.#isStopped) turn();
-        }),
+        }, sliceMs),
       requestTimeoutMs: config.requestTimeoutMs,
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,

@@ -1,6 +1,7 @@
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { type Entropy, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { giveBackMemory } from "../runtime/give_back.ts";
+import { nextTurn } from "../runtime/next_turn.ts";
 import { type Uptime, uptime } from "../base/uptime.ts";
 import { type Names, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
@@ -15,8 +16,8 @@ export interface Outside {
   readonly net: Net;
   readonly names: Names;
   readonly uptime: () => Uptime | undefined;
-  /** Calls back once all sockets that are ready have been read. */
-  schedule(turn: () => void): void;
+  /** Calls back once all sockets that are ready have been read: see `nextTurn`. */
+  schedule(turn: () => void, sliceMs?: number): void;
   /** Called when the node has been idle for 40 seconds. */
   rest?(): void;
 }
@@ -27,8 +28,6 @@ export const SYSTEM: Outside = {
   net: SYSTEM_NET,
   names: SYSTEM_NAMES,
   uptime,
-  schedule: (turn) => {
-    setImmediate(turn);
-  },
+  schedule: nextTurn,
   rest: giveBackMemory,
 };

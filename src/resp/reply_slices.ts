@@ -45,7 +45,9 @@ export class ReplySlices {
         continue;
       }
       if (row.protocols === undefined) {
-        const { text, next } = encodeFitting(row.items, row.at, row.protocol, bytes - out.length);
+        // The work on an item that does not fit is lost, once for each reply that contains it.
+        const bytesMax = Math.min(bytes - out.length, 2 * WHOLE_BYTES_MAX);
+        const { text, next } = encodeFitting(row.items, row.at, row.protocol, bytesMax);
         out += text;
         if (next > row.at) {
           row.at = next;

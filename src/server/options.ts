@@ -24,8 +24,8 @@ export interface ServerOptions {
   readonly logger: Logger;
   /** Seeds the random numbers of the log entries; unsigned 32 bits. */
   readonly seed: number;
-  /** Calls `turn` once all sockets that are ready now have been read. */
-  schedule(turn: () => void): void;
+  /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
+  schedule(turn: () => void, sliceMs?: number): void;
   readonly link: PeerLink;
   /** Sends and receives snapshots, in a cluster. */
   readonly snapshots?: SnapshotService;

@@ -12,7 +12,7 @@ import type { OutputTurns } from "../output_turns.ts";
 /** Replies with more bytes in total are streamed. */
 const STREAMED_BYTES_MIN = 256 * 1024;
 /** The approximate number of characters that are written at a time. */
-const SLICE_BYTES = 128 * 1024;
+const SLICE_BYTES = 64 * 1024;
 
 /** Whether a reply is so long that it should be streamed. */
 export function isLong(reply: Reply): boolean {

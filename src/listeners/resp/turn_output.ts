@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
 import { NO_SPACE, type Protocol, writeReply } from "../../resp/encoder.ts";
-import type { Reply } from "../../resp/reply.ts";
+import { MeasuredReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
 import {
   LONG_OUTPUT_BYTES,
@@ -37,7 +37,9 @@ export class TurnOutput {
   /** Adds a reply. Returns false, and adds nothing, if it is longer than OUTPUT_CHUNK_BYTES. */
   add(reply: Reply, protocol: Protocol): boolean {
     // A long string is copied only when it is written.
-    const isLong = typeof reply === "string" && reply.length >= LONG_OUTPUT_BYTES;
+    const isLong = typeof reply === "string"
+      ? reply.length >= LONG_OUTPUT_BYTES
+      : reply instanceof MeasuredReply;
     if (isLong) return this.#addLater(reply, protocol);
     const { memory, used } = shared;
     const endMax = Math.min(SHARED_BYTES, used + OUTPUT_CHUNK_BYTES);

@@ -37,8 +37,8 @@ export interface LongReadsOptions {
   readonly catalog: SearchCatalog;
   readonly clock: Clock;
   readonly submit: Submit;
-  /** Calls back in the next turn of the loop. */
-  readonly schedule: (run: () => void) => void;
+  /** Calls back in the next turn of the loop: see `nextTurn`. */
+  readonly schedule: (run: () => void, sliceMs: number) => void;
   readonly requestTimeoutMs: number;
   /** The memory that all long reads together may hold, in bytes. */
   readonly memoryBytes: () => number;
@@ -96,10 +96,10 @@ export class LongReads implements SearchView {
   #add(running: Running): void {
     if (running.task === undefined) this.#queue.unshift(running);
     else this.#queue.push(running);
-    this.#schedule();
+    this.#schedule(running.task === undefined ? 0 : SLICE_MS);
   }
 
-  #schedule(): void {
+  #schedule(sliceMs: number): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#options.schedule(() => {
@@ -109,7 +109,7 @@ export class LongReads implements SearchView {
       } catch (error) {
         this.#options.fatal(error);
       }
-    });
+    }, sliceMs);
   }
 
   #runSlice(): void {
@@ -120,7 +120,7 @@ export class LongReads implements SearchView {
       const nowMs = clock.monotonicMs();
       if (nowMs >= endMs) {
         this.#queue = turn.slice(at).concat(this.#queue);
-        return this.#schedule();
+        return this.#schedule(SLICE_MS);
       }
       this.#sliceEndMs = nowMs + (endMs - nowMs) / (turn.length - at);
       const reply = this.#advance(running, nowMs);
