@@ -186,7 +186,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
     }
     let server = await startServer(config, logger);
     const removeRecord = recordListeners(config, server);
-    limitGarbage(config.cacheBytes);
+    limitGarbage(config.cacheBytes, () => server.slabBytes);
     process.on("SIGHUP", () => {
       logger.info("received SIGHUP");
       server.reloadCertificates();

@@ -10,7 +10,11 @@ const KNOWN_STEMS_MAX = 20_000;
 export const LANGUAGES: readonly string[] = snowball.algorithms();
 
 /** Returns the stem of a word in lower case. */
-export type Stemmer = (word: Bytes) => Bytes;
+export interface Stemmer {
+  (word: Bytes): Bytes;
+  /** Whether a word has this stem. */
+  hasStem(word: Bytes, stem: Bytes): boolean;
+}
 
 const stemmers = new Map<string, Stemmer>();
 
@@ -24,7 +28,7 @@ export function stemmerOf(language: string): Stemmer {
 function newStemmer(language: string): Stemmer {
   const algorithm = snowball.newStemmer(language);
   const known = new Map<Bytes, Bytes>();
-  return (word) => {
+  const stemOf = (word: Bytes): Bytes => {
     if (word.length < STEMMED_LENGTH_MIN || word.length > STEMMED_LENGTH_MAX) return word;
     let stem = known.get(word);
     if (stem !== undefined) return stem;
@@ -36,4 +40,9 @@ function newStemmer(language: string): Stemmer {
     known.set(copy, stem = utf8Encode(algorithm.stem(decoded)));
     return stem;
   };
+  // The English algorithm removes a leading apostrophe, and otherwise keeps the first letter.
+  const keepsStart = language === "english";
+  const hasStem = (word: Bytes, stem: Bytes): boolean =>
+    (!keepsStart || word[0] === stem[0] || word[0] === "'") && stemOf(word) === stem;
+  return Object.assign(stemOf, { hasStem });
 }

@@ -248,6 +248,10 @@ export class Node implements RunningServer {
     await this.#listen();
   }
 
+  get slabBytes(): number {
+    return this.#storage.ops.slabBytes;
+  }
+
   reloadCertificates(): void {
     this.#certificates?.reload();
     const { sourceTls } = this.#config;

@@ -31,12 +31,14 @@ interface Heap {
 /**
  * Keeps the garbage of this process in proportion to the cache, for as long as it runs. Left alone,
  * the engines let the heap grow to a multiple of all live data, the cache's buffers included.
+ * `slabBytes` returns the present size of those buffers, whose growth is no reason to collect.
  */
-export function limitGarbage(cacheBytes: number): void {
+export function limitGarbage(cacheBytes: number, slabBytes: () => number): void {
   // A start needs much code that is not used later.
   unmapCode();
   const heap = RUNTIME_NAME === "bun" ? bunHeap() : v8Heap();
-  collectRegularly(heap, Math.max(GARBAGE_BYTES_MIN, cacheBytes * CACHE_SHARE));
+  const size = (): number => heap.size() - slabBytes();
+  collectRegularly({ ...heap, size }, Math.max(GARBAGE_BYTES_MIN, cacheBytes * CACHE_SHARE));
 }
 
 function bunHeap(): Heap {

@@ -16,12 +16,12 @@ async function work(rounds: number): Promise<void> {
 }
 
 const live = buffers(64);
-limitGarbage(64 * MB);
+limitGarbage(64 * MB, () => live.length * MB);
 await work(10);
 const dropped = buffers(16);
 const first = new WeakRef(dropped[0]);
 await work(10);
 dropped.length = 0;
-live.push(...buffers(8));
+const others = buffers(8);
 await work(40);
-console.log(first.deref() === undefined ? "collected" : "kept", live.length);
+console.log(first.deref() === undefined ? "collected" : "kept", live.length + others.length);

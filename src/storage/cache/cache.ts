@@ -270,6 +270,11 @@ export class Cache {
 
   // --- eviction ------------------------------------------------------------------------------
 
+  /** The size of the buffers of records. The cache frees them itself. */
+  get slabBytes(): number {
+    return this.#slabs.usedBytes;
+  }
+
   /** Whether the hand is to complete a round, even if no command calls `trim`. */
   get isSweeping(): boolean {
     return this.#segmentsToPass > 0;

@@ -104,6 +104,10 @@ export class SqlRedisOperations implements RedisOperations {
     return this.#state.unwritten;
   }
 
+  get slabBytes(): number {
+    return this.#state.cache.slabBytes;
+  }
+
   get flusher(): StateFlusher {
     return this.#state.flusher;
   }

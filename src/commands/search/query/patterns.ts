@@ -10,7 +10,7 @@ export function selects(pattern: TermPattern, term: Bytes, stem?: Stemmer): bool
   }
   if (term === pattern.term) return true;
   if (pattern.kind === "exact" || stem === undefined) return false;
-  return term === pattern.stem || stem(term) === pattern.stem;
+  return term === pattern.stem || stem.hasStem(term, pattern.stem);
 }
 
 /** The terms with a text at their start, at their end, or anywhere: `te*`, `*xt` and `*ex*`. */
