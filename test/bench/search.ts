@@ -62,6 +62,13 @@ const SELECTIVE: Readonly<Record<string, () => Words>> = {
   },
 };
 
+/** Queries that read nearly all documents. */
+const LONG: Readonly<Record<string, string>> = {
+  "sorting all documents": "FT.SEARCH docs -@a:{t1} SORTBY c",
+  "grouping all documents": "FT.AGGREGATE docs * GROUPBY 1 @a REDUCE AVG 1 @c",
+  "returning 10,000 documents": "FT.SEARCH docs -@a:{t1} SORTBY c LIMIT 0 10000",
+};
+
 async function queries(port: number, documents: number, compare: Compare): Promise<void> {
   const tenth = documents / 10;
   await medianMs(port, 1, () => CREATE);
@@ -79,13 +86,15 @@ async function queries(port: number, documents: number, compare: Compare): Promi
     if (kvrocksMs) compare(`${name} query, ms`, manyMs[at], "Kvrocks", kvrocksMs[at]);
   }
 
-  const other = await Connection.open(port);
-  let [isRunning, longestMs] = [true, 0];
-  const words = ["FT.SEARCH", "docs", "-@a:{t1}", "SORTBY", "c", "TIMEOUT", 600_000];
-  const long = medianMs(port, 1, () => words).finally(() => isRunning = false);
-  while (isRunning) longestMs = Math.max(longestMs, (await other.send(request("PING"))).ms);
-  compare("longest PING, ms", longestMs, "the query that runs meanwhile", await long);
-  other.close();
+  for (const [name, line] of Object.entries(LONG)) {
+    const other = await Connection.open(port);
+    let [isRunning, longestMs] = [true, 0];
+    const words = [...line.split(" "), "TIMEOUT", 600_000];
+    const long = medianMs(port, 1, () => words).finally(() => isRunning = false);
+    while (isRunning) longestMs = Math.max(longestMs, (await other.send(request("PING"))).ms);
+    compare("longest PING, ms", longestMs, name, await long);
+    other.close();
+  }
 }
 
 async function selectiveMs(port: number): Promise<number[]> {

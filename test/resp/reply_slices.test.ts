@@ -17,7 +17,7 @@ import {
   TransactionReply,
   VerbatimReply,
 } from "../../src/resp/reply.ts";
-import { encodedBytes, memoryBytes, ReplySlices } from "../../src/resp/reply_slices.ts";
+import { encodedBytes, measured, memoryBytes, ReplySlices } from "../../src/resp/reply_slices.ts";
 
 const LEAVES: readonly Reply[] = [
   "",
@@ -108,4 +108,33 @@ test("memoryBytes counts many short strings as what they take", () => {
   const strings = Array.from({ length: 1000 }, (_, i) => String(i % 10));
   expect(memoryBytes(strings)).toBe(8 + 1000 * 57);
   expect(memoryBytes(new MapReply([["a", [1, null]], ["b", strings]]))).toBe(57_154);
+});
+
+test("encodedBytes stops counting only beyond its limit", () => {
+  const prng = new Prng(2);
+  for (let round = 0; round < 300; round++) {
+    const reply = randomReply(prng, 3);
+    const bytes = encodedBytes(reply, 2);
+    const bytesMax = prng.below(bytes);
+    expect(encodedBytes(reply, 2, bytes)).toBe(bytes);
+    expect(encodedBytes(reply, 2, bytesMax)).toBeGreaterThan(bytesMax);
+  }
+  expect(encodedBytes(Array(1000).fill("word"), 2, 100)).toBeLessThan(120);
+});
+
+test("measured pauses between items, and its reply has the same bytes", () => {
+  const prng = new Prng(3);
+  for (let round = 0; round < 200; round++) {
+    const reply = [1, randomReply(prng, 3)];
+    const protocol = round % 2 === 0 ? 2 : 3;
+    const task = measured(reply, protocol, () => true);
+    let [step, pauses] = [task.next(), 0];
+    for (; !step.done; step = task.next()) pauses++;
+    expect(pauses).toBeGreaterThanOrEqual(3);
+    for (const each of [2, 3] as const) {
+      expect(encodedBytes(step.value, each)).toBe(encodeReply(reply, each).length);
+    }
+    expect(joined(step.value, protocol, 999)).toBe(encodeReply(reply, protocol));
+    expect(memoryBytes(step.value) / memoryBytes(reply)).toBeWithin(0.5, 2);
+  }
 });

@@ -144,6 +144,8 @@ test("a search works over HTTP", async () => {
 test.each([
   ["FT.SEARCH idx @b:{x}", "Unknown field 'b'"],
   ["FT.SEARCH idx @a:x", "is a TAG field"],
+  ["FT.SEARCH idx @t:{x}", "is a TEXT field"],
+  ["FT.SEARCH idx @t:[1", "is a TEXT field"],
   ["FT.SEARCH idx (x", "Syntax error at offset 2"],
   [`FT.SEARCH idx ${"(".repeat(100)}`, "nested more than 64"],
   ["FT.SEARCH idx @a:{$p}", "No such parameter 'p'"],

@@ -160,6 +160,9 @@ class QueryParser {
     }
     if (fields.every(isSearchedText)) {
       reader.expect(":");
+      if (reader.sees(["{", "["])) {
+        throw reader.syntaxError(`${shown(field.name)} is a TEXT field: write @name:word`);
+      }
       const parts = [this.#unary(fields, depth + 1)];
       while (this.#options.isDialectOne && reader.seesWord()) {
         parts.push(this.#unary(fields, depth + 1));
