@@ -21,8 +21,10 @@ import { quantize } from "./quantize.ts";
 
 /** With fewer elements, an exact search is fast enough. */
 const APPROXIMATED_MIN = 1000;
-/** The elements beyond the count that are kept, in case some are removed during the search. */
+/** The elements beyond the count that are kept at first, in case some are removed meanwhile. */
 const SPARE = 8;
+/** The approximate memory of a found element, without its strings. */
+const NEIGHBOR_BYTES = 4 * REPLY_STRING_BYTES;
 
 interface Request {
   readonly direction: Float32Array;
@@ -45,12 +47,14 @@ function* nearest(
   context: TaskContext,
   key: Bytes,
   set: VectorSetOperations,
-  { direction, count, distanceMax, isExact, accepts }: Request,
+  request: Request,
+  spare = SPARE,
 ): Task<Neighbor[]> {
+  const { direction, count, distanceMax, isExact, accepts } = request;
   const probe = new Probe(direction, "COSINE");
   const { owner, version } = set.record!;
   const inOrder = (a: Neighbor, b: Neighbor) => a.distance - b.distance || a.id - b.id;
-  let top = new Top(count + SPARE, 0, inOrder);
+  let top = new Top(count + spare, 0, inOrder);
   const read = (id: number, limit: number): Neighbor | undefined => {
     const distance = set.distance(id, probe);
     if (distance === undefined || distance > limit) return undefined;
@@ -82,14 +86,19 @@ function* nearest(
     distanceMax: limit,
   });
   if (set.record!.version !== version) {
-    const before = top.first()!;
+    const [before, hasOthers] = [top.first()!, top.bound !== undefined];
     top = new Top(count, 0, inOrder);
     yield* takeAll(scanner, before.map(({ id }) => id), true);
+    const lost = before.length - top.first()!.length;
+    if (hasOthers && top.first()!.length < count) {
+      context.hold(4 * lost * NEIGHBOR_BYTES);
+      return yield* nearest(context, key, set, request, 4 * lost);
+    }
   }
   const found = top.first()!.slice(0, count);
   let bytes = 0;
   for (const { name, attribute } of found) bytes += name.length + attribute.length;
-  context.hold(bytes + found.length * 4 * REPLY_STRING_BYTES);
+  context.hold(bytes + found.length * NEIGHBOR_BYTES);
   return found;
 }
 

@@ -105,7 +105,9 @@ test("the work on one key is limited, but not by the number of plain words", asy
   await run("HSET l:1 a", NUMBERS.map((n) => `w${n}`).join(" "));
   const anyOf = (end: string) => NUMBERS.slice(0, 2000).map((n) => `w${n}${end}`).join("|");
   expect(await run("FT.SEARCH long", anyOf(""), "NOCONTENT")).toEqual([1, "l:1"]);
-  expect(await run("FT.SEARCH long", anyOf("*"), "NOCONTENT")).toInclude("comparisons for one key");
+  expect(await run("FT.SEARCH long", anyOf("*"), "NOCONTENT")).toInclude(
+    "comparisons for the key 'l:1'",
+  );
 }, 120_000);
 
 test("keys that look like parts of a stored document are returned unchanged", async () => {
@@ -114,3 +116,24 @@ test("keys that look like parts of a stored document are returned unchanged", as
   for (const key of keys) await run("HSET", key, "a", "x");
   expect((await run("FT.SEARCH keys @a:{x} NOCONTENT")).slice(1).sort()).toEqual(keys.sort());
 });
+
+test("VSIM returns COUNT elements while others are removed", async () => {
+  const add = (
+    n: number,
+  ) => ["VADD", "set", "VALUES", "2", "1", `${n / COUNT}`, `e${n}`, "NOQUANT"];
+  await client.pipeline(NUMBERS.map(add));
+  const writer = await RespClient.open(server.port);
+  let removed = 0;
+  const removing = (async () => {
+    for (; removed < 4000; removed += 50) {
+      await writer.pipeline(
+        NUMBERS.slice(removed, removed + 50).map((n) => ["VREM", "set", `e${n}`]),
+      );
+    }
+  })();
+  while (removed < 4000) {
+    expect(new Set(await run("VSIM set VALUES 2 1 0 COUNT 5000")).size).toBe(5000);
+  }
+  await removing;
+  writer.close();
+}, 120_000);

@@ -141,8 +141,10 @@ class SearchRun<Row> implements Scanner {
     if (isStale && this.#changed.has(id)) return;
     const isRanked = sort !== undefined || nearest !== undefined || this.#scorer !== undefined;
     if (isRanked || !this.#isExact || !context.seesAll) this.#steps += DOCUMENT_STEPS;
-    if (!this.#isExact && !(candidate.exists && candidate.matches(query))) return;
+    if (!this.#isExact && !candidate.exists) return;
+    // This comes first, as an error of the match names the key.
     if (!context.seesAll && !context.isVisible(candidate.key)) return;
+    if (!this.#isExact && !candidate.matches(query)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
     this.#matched.add(id);

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { distanceInside } from "../../geo/distance.ts";
 import { positionOf } from "../../geo/geohash.ts";
-import { SearchError } from "../arguments.ts";
+import { SearchError, shown } from "../arguments.ts";
 import type { Document } from "../index/document.ts";
 import { vectorName, VECTORS } from "../index/layout.ts";
 import type { TextField } from "../index/schema.ts";
@@ -81,8 +81,8 @@ export class Candidate {
   #count(comparisons: number): void {
     if ((this.#comparisons += comparisons) <= COMPARISONS_MAX) return;
     throw new SearchError(
-      `The query needs more than ${COMPARISONS_MAX} comparisons for one key: use fewer or ` +
-        "shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
+      `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${shown(this.key)}: ` +
+        "use fewer or shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",
     );
   }
 
