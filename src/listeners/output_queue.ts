@@ -7,9 +7,6 @@ import { LONG_OUTPUT_BYTES, writeParts } from "./socket_writes.ts";
 import type { Outflow, OutputTurns } from "./output_turns.ts";
 import type { ClientSocket } from "./stream_server.ts";
 
-/** The bytes of a reply that are encoded at a time. With short items, that takes milliseconds. */
-const ENCODED_SLICE_BYTES = 64 * 1024;
-
 /** A long reply that is being written. */
 interface LongReply {
   readonly slices: ReplySlices;
@@ -120,7 +117,7 @@ export class OutputQueue implements Outflow {
       if (part === undefined) return "";
       const slice = typeof part === "string"
         ? part.slice(this.#at, this.#at + OUTPUT_CHUNK_BYTES)
-        : part.slices.next(ENCODED_SLICE_BYTES);
+        : part.slices.next(OUTPUT_CHUNK_BYTES);
       this.#at += slice.length;
       const isOver = typeof part === "string" ? this.#at === part.length : slice === "";
       if (isOver) {

@@ -7,6 +7,9 @@ import { DoubleReply, MeasuredReply, type Reply, Status } from "./reply.ts";
 /** Shorter nested replies are encoded at once. */
 const WHOLE_BYTES_MAX = 16 * 1024;
 
+/** A slice ends after this many bytes of short items, as encoding them takes milliseconds. */
+const ITEM_BYTES_MAX = 48 * 1024;
+
 /** A sequence of replies that is being written. */
 interface Row {
   readonly items: readonly Reply[];
@@ -30,10 +33,10 @@ export class ReplySlices {
     this.#rows.push({ items: [reply], protocol, protocols: undefined, at: 0 });
   }
 
-  /** Returns the next bytes, about `bytes` of them; "" at the end. */
+  /** Returns the next bytes, up to about `bytes` of them; "" at the end. */
   next(bytes: number): Bytes {
     let out = "";
-    while (out.length < bytes) {
+    for (let itemBytes = 0; out.length < bytes && itemBytes < ITEM_BYTES_MAX;) {
       if (this.#text !== "") {
         out += this.#nextOfText(bytes - out.length);
         continue;
@@ -49,6 +52,7 @@ export class ReplySlices {
         const bytesMax = Math.min(bytes - out.length, 2 * WHOLE_BYTES_MAX);
         const { text, next } = encodeFitting(row.items, row.at, row.protocol, bytesMax);
         out += text;
+        itemBytes += text.length;
         if (next > row.at) {
           row.at = next;
           continue;
