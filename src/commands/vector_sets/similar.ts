@@ -181,7 +181,8 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
     const entries = yield* mapped(found, (each): [Reply, Reply] => {
       const details = withScores ? [scoreOf(each)] : [];
       if (withAttributes) details.push(each.attribute || null);
-      flat.push(each.name, ...details);
+      flat.push(each.name);
+      for (const detail of details) flat.push(detail);
       return [each.name, details.length === 1 ? details[0] : details];
     }, context);
     return new ByProtocolReply(flat, new MapReply(entries));
