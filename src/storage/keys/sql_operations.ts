@@ -408,7 +408,9 @@ export class SqlRedisOperations implements RedisOperations {
     try {
       if (!this.flusher.isActive) {
         this.retry.prepare(this.#state.tables);
-        if (this.#dueWaitMs() === 0) this.#state.freeze();
+        // Until they are swept, the keys of an emptied database count for the size of a flush.
+        const sweepsFirst = this.flusher.hasFailed && this.#state.cache.isSweeping;
+        if (this.#dueWaitMs() === 0 && !sweepsFirst) this.#state.freeze();
         else if (this.#state.cache.isSweeping) this.#state.cache.trim(TRIM_STEPS_IDLE);
         else if (this.flusher.hasGarbage) this.flusher.purge(deadlineMs);
         else this.flusher.shrink(deadlineMs);

@@ -440,6 +440,30 @@ test("what is deleted makes a flush shorter that found no space", () => {
   expect([...ops.keys(0)].length).toBe(4);
 });
 
+test("a failed flush asks the reserve for no space for the keys of an emptied database", () => {
+  const { clock, sql, ops, applied } = make(1e8);
+  const asked: number[] = [];
+  const reserve = new DiskReserve(SYSTEM_DISK, directory);
+  reserve.give = (_, bytes = 0) => (asked.push(bytes), false);
+  ops.retry.reserve = reserve;
+  const exec = sql.exec.bind(sql);
+  sql.exec = (text) => {
+    if (text === "COMMIT") throw new SqliteError("disk is full", "SQLITE_FULL");
+    return exec(text);
+  };
+  const flush = () => {
+    applied();
+    ops.flushWaitMs();
+    clock.nowMs += 1e6;
+    while (ops.flushStep(10));
+    return asked.at(-1);
+  };
+  for (let i = 0; i < 20; i++) ops.set(0, `key:${i}`, "x".repeat(20_000), NO_EXPIRY);
+  expect(flush()).toBeGreaterThan(400_000);
+  ops.flush(0);
+  expect(flush()).toBeLessThan(20_000);
+});
+
 test("a checkpoint waits for the space that state.db grows by", () => {
   let freeBytes = 0;
   const disk = { ...SYSTEM_DISK, freeBytes: () => freeBytes };
