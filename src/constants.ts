@@ -7,7 +7,7 @@ import { assert } from "./base/assert.ts";
 export const REDIS_VERSION = "8.8.0";
 /** The version that scripts read before version 6 of the state machine. */
 export const REDIS_VERSION_BEFORE = "7.2.0";
-export const BALSA_VERSION = "0.2.0";
+export const BALSA_VERSION = "0.3.0";
 
 export const DATABASE_COUNT = 16;
 /**
@@ -23,7 +23,7 @@ export const INDEX_DATABASE = STORED_DATABASE_COUNT;
  * changes only with this version. 1 is the first release. A cluster switches to a version once all
  * members support it.
  */
-export const STATE_VERSION_NEWEST = 6;
+export const STATE_VERSION_NEWEST = 7;
 /** Releases that know only earlier versions cannot open the state.db of this one. */
 export const SNAPSHOT_VERSION_MIN = 6;
 
