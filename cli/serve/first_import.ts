@@ -5,14 +5,20 @@ import { IMPORT_FLAGS } from "../data/flags.ts";
 import { parseCommandLine } from "../flags.ts";
 import { Import } from "../import/import.ts";
 import { ofRedisFiles } from "../import/source.ts";
+import { recordImport } from "./redis_files.ts";
 import { syncDirectory } from "./rewrite_file.ts";
 import type { RedisFiles } from "./volume.ts";
 
 /**
  * Creates the node's data directory from Redis's files. It appears complete or not at all, so the
- * start after an interruption imports again. Throws if any data would be left out.
+ * start after an interruption imports again. Throws if any data would be left out. `present`: all
+ * of Redis's files, also one that is not imported.
  */
-export async function importAtFirstStart(config: ServeConfig, files: RedisFiles): Promise<void> {
+export async function importAtFirstStart(
+  config: ServeConfig,
+  files: RedisFiles,
+  present: RedisFiles,
+): Promise<void> {
   const { dataDirectory, sqliteDriver } = config;
   const volume = dirname(dataDirectory);
   if (config.join.length > 0 && config.bootstrapExpect !== 1) {
@@ -43,6 +49,7 @@ export async function importAtFirstStart(config: ServeConfig, files: RedisFiles)
           `or accept the loss, run: balsa import FILE --data ${dataDirectory}`,
       );
     }
+    recordImport(data, present);
     renameSync(data, dataDirectory);
     syncDirectory(volume);
   } finally {

@@ -16,7 +16,8 @@ import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
 import { recordListeners } from "./listeners_file.ts";
 import { redisArguments } from "./redis_arguments.ts";
-import { examineVolume, type RedisFiles } from "./volume.ts";
+import { dumpPlace, reportUnloaded } from "./redis_files.ts";
+import { examineVolume, type Volume } from "./volume.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
 import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
 import { versionText } from "../version.ts";
@@ -91,6 +92,7 @@ async function serveWith(
   const config: ServeConfig = {
     ...serveConfig({ ...settings, host, insecure, password, data: volume.dataDirectory }),
     ...(isSocketOnly && { port: "off" }),
+    dumpPlace: dumpPlace(volume),
     program: selfCommand(),
     parameters,
     withoutEffect,
@@ -99,7 +101,7 @@ async function serveWith(
   };
   return await run(config, {
     command: [isRedisServer ? "redis-server" : "serve", ...args],
-    toImport: volume.toImport,
+    volume,
     passwordVariable: inherited?.variable,
     warnings: [
       ...unknown,
@@ -152,14 +154,15 @@ function wrapped(words: readonly string[]): string[] {
 interface Start {
   /** The arguments that repeat this start on another runtime. */
   readonly command: readonly string[];
-  readonly toImport: RedisFiles | undefined;
+  readonly volume: Volume;
   /** The variable of a Redis image that gave the password. */
   readonly passwordVariable: string | undefined;
   readonly warnings: readonly string[];
 }
 
 async function run(config: ServeConfig, start: Start): Promise<number> {
-  const { command, toImport, passwordVariable, warnings } = start;
+  const { command, volume, passwordVariable, warnings } = start;
+  const { toImport } = volume;
   const [{ createLogger }, { configToJoin, startServer }, { limitGarbage }] = await Promise.all([
     import("../../src/server/log.ts"),
     import("../../src/node/start.ts"),
@@ -178,12 +181,12 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   const signalled = stopRequested();
   try {
     if (toImport !== undefined) {
-      logger.info("importing the data of a redis-server, whose files stay unchanged", {
+      logger.info("importing the data of a redis-server", {
         from: toImport.log ?? toImport.dump,
         to: config.dataDirectory,
       });
-      await (await import("./first_import.ts")).importAtFirstStart(config, toImport);
-    }
+      await (await import("./first_import.ts")).importAtFirstStart(config, toImport, volume.files);
+    } else reportUnloaded(volume, logger);
     let server = await startServer(config, logger);
     const removeRecord = recordListeners(config, server);
     limitGarbage(config.cacheBytes, () => server.slabBytes);

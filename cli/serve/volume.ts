@@ -1,9 +1,9 @@
 import { accessSync, constants, readdirSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import process from "node:process";
 import { UsageError } from "../usage_error.ts";
 
-/** The node's data directory inside a directory that has Redis's files, which stay as they are. */
+/** The node's data directory inside a directory that has Redis's files or others. */
 const INNER = "balsa-data";
 /** The file that marks a data directory. */
 const MARKER = "format";
@@ -17,7 +17,11 @@ export interface RedisFiles {
 
 /** Where a node keeps its data, and what it imports before its first start. */
 export interface Volume {
+  /** The absolute path of --data, which is Redis's `dir`. */
+  readonly path: string;
   readonly dataDirectory: string;
+  /** Those of Redis's files that are present. */
+  readonly files: RedisFiles;
   readonly toImport?: RedisFiles;
 }
 
@@ -32,22 +36,24 @@ export function dataDirectoryIn(path: string): string {
  * the directory may have unrelated files, as that of a redis-server may. Throws UsageError.
  */
 export function examineVolume(
-  path: string,
+  given: string,
   settings: Readonly<Record<string, unknown>>,
   isShared: boolean,
 ): Volume {
-  const dataDirectory = dataDirectoryIn(path);
-  if (isFile(join(dataDirectory, MARKER))) return { dataDirectory };
+  const path = resolve(given);
   const named = (name: string, fallback: string) => String(settings[name] ?? fallback);
   const logName = named("appendfilename", "appendonly.aof");
   const logDirectory = join(path, named("appenddirname", "appendonlydir"));
   const log = [join(logDirectory, `${logName}.manifest`), join(path, logName)].find(isFile);
   const dump = [join(path, named("dbfilename", "dump.rdb"))].find(isFile);
+  const files = { log, dump };
+  const dataDirectory = dataDirectoryIn(path);
+  if (isFile(join(dataDirectory, MARKER))) return { path, dataDirectory, files };
   if (log === undefined && dump === undefined) {
     // An unreadable log must not be mistaken for a missing one.
     if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);
     const hasOthers = namesIn(path).some((name) => name !== "lost+found");
-    return { dataDirectory: isShared && hasOthers ? join(path, INNER) : path };
+    return { path, dataDirectory: isShared && hasOthers ? join(path, INNER) : path, files };
   }
   requireAccess(path, constants.W_OK);
   requireAccess(logDirectory, constants.R_OK | constants.X_OK);
@@ -55,9 +61,9 @@ export function examineVolume(
     ? { log }
     : settings.appendonly === "no" && dump !== undefined
     ? { dump }
-    : { log, dump };
+    : files;
   for (const file of Object.values(toImport)) if (file) requireAccess(file, constants.R_OK);
-  return { dataDirectory: join(path, INNER), toImport };
+  return { path, dataDirectory: join(path, INNER), files, toImport };
 }
 
 /** Throws a UsageError that names the owner of a path that exists and denies this access. */

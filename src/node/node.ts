@@ -120,7 +120,7 @@ export class Node implements RunningServer {
         requirepass: utf8Encode(config.password),
         port: String(config.port === "off" ? 0 : config.port),
         bind: config.host,
-        dir: utf8Encode(config.dataDirectory),
+        dir: utf8Encode(config.dumpPlace?.directory ?? config.dataDirectory),
         loglevel: LOGLEVELS[config.logLevel],
         ...tlsParameters(config.tls),
       },
@@ -140,6 +140,7 @@ export class Node implements RunningServer {
     this.#dumps = new Dumps({
       storage,
       name: utf8Decode(this.#parameters.text("dbfilename")),
+      place: config.dumpPlace,
       clock,
       logger,
     });

@@ -1,5 +1,6 @@
 import type { IneffectiveSetting } from "../commands/config/types.ts";
 import type { Bytes } from "../base/bytes.ts";
+import type { Logger } from "../base/log.ts";
 import type { SelfCommand } from "../runtime/self_command.ts";
 import type { LogWriterMode } from "../storage/log/types.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
@@ -55,10 +56,20 @@ export interface BackupConfig extends BackupLocation {
   readonly logEveryMs: number;
 }
 
+/** The directory of the dump of SAVE, which others may write to as well. */
+export interface DumpPlace {
+  readonly directory: string;
+  /** Called before a complete `file` replaces `path`. Returns the file to rename. */
+  prepare(file: string, path: string, logger: Logger): Promise<string>;
+  written(path: string): void;
+}
+
 /** All settings of a node at its start, from flags, environment and configuration file. */
 export interface ServeConfig {
   /** The data directory; created if missing. */
   readonly dataDirectory: string;
+  /** Absent: dumps go to the data directory. */
+  readonly dumpPlace?: DumpPlace;
   /** The address that the RESP and HTTP listeners bind to. */
   readonly host: string;
   /** Port for RESP, or "off" where there is one with TLS; 0 picks a free one. */

@@ -1,14 +1,16 @@
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DumpsView } from "../../commands/server/dumps_view.ts";
 import { replaceInBackground } from "../../storage/remove_aside.ts";
+import type { DumpPlace } from "../config.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 export interface DumpsOptions {
   readonly storage: Pick<NodeStorage, "directory" | "disk" | "ops" | "rdb">;
-  /** The name of the file in the data directory. */
   readonly name: string;
+  /** Absent: the data directory. */
+  readonly place?: DumpPlace;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,9 +32,9 @@ export class Dumps implements DumpsView {
   #beganMs: number | undefined;
 
   constructor(options: DumpsOptions) {
-    const { storage: { directory, disk, ops }, name, clock } = options;
+    const { storage: { directory, disk, ops }, name, place, clock } = options;
     this.#options = options;
-    this.#path = join(directory.path, name);
+    this.#path = join(place?.directory ?? directory.path, name);
     this.savedAtMs = disk.modifiedMs(this.#path) ?? clock.wallMs();
     this.#savedChanges = ops.changeCount;
   }
@@ -58,13 +60,20 @@ export class Dumps implements DumpsView {
   }
 
   async save(): Promise<string | undefined> {
-    const { storage: { directory, disk, ops, rdb }, clock, logger } = this.#options;
+    const { storage: { directory, disk, ops, rdb }, place, clock, logger } = this.#options;
     const changes = ops.changeCount;
     this.#beganMs = clock.monotonicMs();
     try {
       const file = await rdb.write(true);
-      replaceInBackground(disk, file.path, this.#path, directory.snapshotsPath);
-      disk.syncDirectory(directory.path);
+      try {
+        const from = await place?.prepare(file.path, this.#path, logger) ?? file.path;
+        replaceInBackground(disk, from, this.#path, directory.snapshotsPath);
+      } catch (error) {
+        disk.removeInBackground(file.path);
+        throw error;
+      }
+      disk.syncDirectory(dirname(this.#path));
+      place?.written(this.#path);
       this.savedAtMs = clock.wallMs();
       this.#savedChanges = changes;
       this.saves++;

@@ -197,13 +197,67 @@ describeWith("redis-server")("a volume of Redis", () => {
     const { start, cli } = await container(volume, withPassword);
     const first = await start(line.split(" "));
     expect(cli("getset", "a", "new")).toBe(`${value}\n`);
-    expect(cli("save")).toBe("OK\n");
     await first.kill9();
     const second = await start(line.split(" "));
     expect(cli("get", "a")).toBe("new\n");
     await second.stop();
     expect(contentsOf(volume)).toEqual(before);
+    expect(second.output()).not.toContain("NOT loaded");
   });
+
+  test("gets the dump of SAVE, and keeps the imported one", async () => {
+    const volume = await redisVolume();
+    const [dump, former] = [join(volume, "dump.rdb"), join(volume, "balsa-data/dump.rdb")];
+    const imported = fs.readFileSync(dump, "latin1");
+    const { start, cli } = await container(volume, withPassword);
+    const server = await start(["redis-server"]);
+    fs.writeFileSync(former, "of release 0.2.0");
+    expect(cli("config", "get", "dir")).toBe(`dir\n${volume}\n`);
+    for (const value of ["second", "third"]) {
+      expect(cli("set", "a", value) + cli("save")).toBe("OK\nOK\n");
+      for (const path of [dump, former]) expect(fs.readFileSync(path, "latin1")).toContain(value);
+      expect(fs.readFileSync(`${dump}.replaced`, "latin1")).toBe(imported);
+    }
+    await server.stop();
+    const again = await start(["redis-server"]);
+    await again.stop();
+    expect(again.output()).not.toContain("NOT loaded");
+  });
+
+  test("with a dump that was put back, warns, and its remedy loads the dump", async () => {
+    const { start, cli, exec, data } = await container(undefined, withPassword);
+    const dump = join(data, "dump.rdb");
+    const first = await start(["redis-server"]);
+    expect(cli("set", "a", "saved") + cli("save") + cli("set", "a", "later")).toBe(
+      "OK\n".repeat(3),
+    );
+    await first.stop();
+    // The same content, written later.
+    fs.utimesSync(dump, new Date(), new Date(Date.now() + 5000));
+    const second = await start(["redis-server"]);
+    expect(second.output()).toMatch(/warn.*dump.rdb is NOT loaded.*FLUSHALL.*balsa import /);
+    expect(cli("get", "a") + cli("flushall")).toBe("later\nOK\n");
+    expect(exec(["import", dump]).status).toBe(0);
+    expect(cli("get", "a")).toBe("saved\n");
+    await second.stop();
+  });
+
+  test.each([["no", "dump.rdb"], ["yes", "appendonly.aof.manifest"]])(
+    "warns after a return to Redis with appendonly %s",
+    async (appendonly, name) => {
+      const flags = ["--appendonly", appendonly];
+      const volume = await redisVolume(...flags);
+      const { start, cli } = await container(volume, withPassword);
+      await (await start(["redis-server", ...flags])).stop();
+      const redis = await startRedis([...flags, "--dir", volume]);
+      await (await RespClient.open(redis.port)).pipeline([["SET", "b", "1"], ["SAVE"]]);
+      await redis.stop();
+      const server = await start(["redis-server", ...flags]);
+      expect(server.output()).toContain(`${name} is NOT loaded`);
+      expect(cli("exists", "b")).toBe("0\n");
+      await server.stop();
+    },
+  );
 
   test("with a damaged dump, or for a node with --join, stops the start", async () => {
     const volume = await redisVolume();

@@ -1,0 +1,145 @@
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { copyFile, open } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import * as v from "valibot";
+import type { Logger } from "../../src/base/log.ts";
+import type { DumpPlace } from "../../src/server/config.ts";
+import type { RedisFiles, Volume } from "./volume.ts";
+
+/** In the data directory: the dump that the node last wrote, or the files that it imported. */
+const RECORD = "redis_files.json";
+/** An RDB file begins with its time and ends with its checksum. */
+const END_BYTES = 4096;
+
+const STAMP = v.object({ content: v.string(), modifiedS: v.number() });
+const KNOWN = v.object({
+  log: v.optional(STAMP),
+  dump: v.optional(STAMP),
+  isDumpOwn: v.optional(v.boolean()),
+});
+type Stamp = v.InferOutput<typeof STAMP>;
+type Known = v.InferOutput<typeof KNOWN>;
+
+/** Records in a new data directory that these files were present at its import. */
+export function recordImport(dataDirectory: string, files: RedisFiles): void {
+  writeRecord(dataDirectory, { log: stampOf(files.log), dump: stampOf(files.dump) });
+}
+
+/** Logs each of Redis's files that a redis-server would load at this start, and the node does not. */
+export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger): void {
+  const known = readRecord(dataDirectory);
+  for (const kind of ["log", "dump"] as const) {
+    const path = files[kind];
+    if (path === undefined) continue;
+    const remedy = `To replace the data with it, send FLUSHALL, then run: balsa import ${path}`;
+    const [now, then] = [stampOf(path), known[kind]];
+    if (then === undefined || now?.content !== then.content || now.modifiedS !== then.modifiedS) {
+      logger.warn(
+        `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +
+          `the node keeps its own data. ${remedy}. To end this warning, move it away`,
+      );
+    } else if (kind === "log") {
+      logger.warn(
+        `${path} has the data from before the import, and is never updated: back up the dump ` +
+          "of SAVE instead. To end this warning, move the append-only files away",
+      );
+    } else logger.info(`${path} is not loaded, as the node has its own data. ${remedy}`);
+  }
+}
+
+/** Has SAVE write where a redis-server would, and keep a dump that the node did not write. */
+export function dumpPlace({ path: directory, dataDirectory }: Volume): DumpPlace {
+  return {
+    directory,
+    async prepare(file, path, logger) {
+      const near = await onFileSystemOf(file, directory);
+      const { dump, isDumpOwn } = readRecord(dataDirectory);
+      if (fs.existsSync(path) && !(isDumpOwn && dump?.content === stampOf(path)?.content)) {
+        const kept = `${path}.replaced`;
+        fs.renameSync(path, kept);
+        logger.warn("keeping a dump that this node did not write", { path, as: kept });
+      }
+      return near;
+    },
+    written(path) {
+      const known = readRecord(dataDirectory);
+      writeRecord(dataDirectory, { ...known, dump: stampOf(path), isDumpOwn: true });
+      // Release 0.2.0 wrote the dump here, and a backup job may still copy it.
+      const former = join(dataDirectory, basename(path));
+      if (former === path || !fs.lstatSync(former, { throwIfNoEntry: false })?.isFile()) return;
+      fs.rmSync(former);
+      fs.symlinkSync(join("..", basename(path)), former);
+    },
+  };
+}
+
+/** Moves a file into the directory, if a rename could not. Returns its path. */
+async function onFileSystemOf(file: string, directory: string): Promise<string> {
+  const near = join(directory, "temp-balsa.rdb");
+  try {
+    fs.renameSync(file, near);
+    return near;
+  } catch (error) {
+    if ((error as { code?: string }).code !== "EXDEV") throw error;
+  }
+  try {
+    await copyFile(file, near);
+    const copy = await open(near, "r+");
+    await copy.sync().finally(() => copy.close());
+  } catch (error) {
+    fs.rmSync(near, { force: true });
+    throw error;
+  }
+  fs.rmSync(file);
+  return near;
+}
+
+/** Identifies a file, or the files of a manifest, without reading them. Undefined if unreadable. */
+function stampOf(path: string | undefined): Stamp | undefined {
+  if (path === undefined) return undefined;
+  const hash = createHash("sha256");
+  let modifiedS = 0;
+  try {
+    for (const file of path.endsWith(".manifest") ? filesBeside(path) : [path]) {
+      const { size, mtimeMs } = fs.statSync(file);
+      hash.update(`${size} `).update(endsOf(file, size));
+      modifiedS = Math.max(modifiedS, Math.floor(mtimeMs / 1000));
+    }
+  } catch {
+    return undefined;
+  }
+  return { content: hash.digest("hex"), modifiedS };
+}
+
+function filesBeside(manifest: string): string[] {
+  return fs.readdirSync(dirname(manifest)).sort()
+    .filter((name) => name.startsWith(basename(manifest, "manifest")))
+    .map((name) => join(dirname(manifest), name));
+}
+
+function endsOf(path: string, size: number): Buffer {
+  const ends = Buffer.alloc(2 * END_BYTES);
+  const fd = fs.openSync(path, "r");
+  try {
+    fs.readSync(fd, ends, 0, END_BYTES, 0);
+    fs.readSync(fd, ends, END_BYTES, END_BYTES, Math.max(0, size - END_BYTES));
+    return ends;
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+/** Without a readable record, no file is known. That costs a warning, and loses nothing. */
+function readRecord(dataDirectory: string): Known {
+  try {
+    return v.parse(KNOWN, JSON.parse(fs.readFileSync(join(dataDirectory, RECORD), "utf8")));
+  } catch {
+    return {};
+  }
+}
+
+function writeRecord(dataDirectory: string, known: Known): void {
+  fs.writeFileSync(join(dataDirectory, RECORD), JSON.stringify(known), { mode: 0o600 });
+}
