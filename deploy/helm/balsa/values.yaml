@@ -59,6 +59,17 @@ backup:
 persistence:
   size: 10Gi
   storageClass: ""
+  # What happens to the claims of voters when their number is reduced. With Delete,
+  # kubectl scale --replicas=0 deletes all data.
+  whenScaled: Retain
+
+# Replacing a pod while another voter is down could cost the majority.
+rollout:
+  # Refuses helm upgrade while a voter is down, unless its pod is the first to be replaced.
+  refuseWhenVoterDown: true
+  # Makes any rolling update wait while a voter is not ready. Needs Kubernetes 1.30, and the right
+  # to create a ValidatingAdmissionPolicy, which belongs to no namespace.
+  admissionPolicy: true
 
 resources:
   requests: { cpu: 100m, memory: 256Mi }

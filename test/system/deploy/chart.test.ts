@@ -16,7 +16,7 @@ import {
   scratchDirectory,
   until,
 } from "../harness.ts";
-import { defineMonitoringKind, startApiServer } from "./kubernetes.ts";
+import { defineMonitoringKind, setReady, startApiServer, startControllers } from "./kubernetes.ts";
 
 afterAll(cleanupAll);
 
@@ -110,17 +110,61 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
     const labels = { "pod-security.kubernetes.io/warn": "restricted" };
     await api.request("/api/v1/namespaces", "POST", { metadata: { name: "strict", labels } });
     const rendered = manifestsOf(helm(["template", "c", CHART, ...EVERYTHING]).output);
-    const plain = manifestsOf(readFileSync(join(ROOT, "deploy/kubernetes/balsa.yaml"), "utf8"));
+    const plain = ["balsa", "rollout-policy"].flatMap((name) =>
+      manifestsOf(readFileSync(join(ROOT, `deploy/kubernetes/${name}.yaml`), "utf8"))
+    );
     for (const manifest of [...rendered, ...plain]) {
       const { apiVersion, kind } = manifest;
       const plural = `${kind.toLowerCase().replace(/y$/, "ie")}s`;
-      const path = `/${
-        apiVersion === "v1" ? "api" : "apis"
-      }/${apiVersion}/namespaces/strict/${plural}`;
+      const scope = kind.includes("Admission") ? "" : "/namespaces/strict";
+      const path = `/${apiVersion === "v1" ? "api" : "apis"}/${apiVersion}${scope}/${plural}`;
       const response = await api.request(`${path}?fieldValidation=Strict`, "POST", manifest);
       expect([response.status, response.headers.get("warning"), await response.text()])
         .toEqual([201, null, expect.any(String)]);
     }
+  },
+);
+
+testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
+  "with the controllers, an update waits for a voter that is down, and scaling keeps the claims",
+  async () => {
+    const api = await startApiServer();
+    const set = "/apis/apps/v1/namespaces/default/statefulsets/balsa";
+    const list = async (kind: string): Promise<{ metadata: Record<string, unknown> }[]> =>
+      (await (await api.request(`/api/v1/namespaces/default/${kind}`)).json()).items;
+    const uids = async () => (await list("pods")).map(({ metadata }) => metadata.uid);
+    const status = async () => (await (await api.request(set)).json()).status;
+    const upgrade = (values: string) =>
+      helm(["upgrade", "-i", "balsa", CHART, "--no-hooks", "--set", values], api.kubeconfig);
+    expect(upgrade("image.tag=v1")).toMatchObject({ status: 0 });
+    const controllers = startControllers(api);
+    await until(async () => (await uids()).length === 3, "the pods");
+    for (const pod of ["balsa-1", "balsa-2"]) await setReady(api, pod);
+    await until(async () => (await status()).readyReplicas === 2, "two ready pods");
+    const before = await uids();
+
+    expect(upgrade("image.tag=v2")).toMatchObject({ status: 0 });
+    await controllers.waitFor(/another voter is not ready/);
+    expect(await uids()).toEqual(before);
+    // The remedy that the refusal names. The update then goes on, one pod at a time.
+    await api.request("/api/v1/namespaces/default/pods/balsa-0", "DELETE");
+    for (const at of [0, 2, 1]) {
+      const isNew = (now: unknown[]) => now.length === 3 && now[at] !== before[at];
+      await until(async () => isNew(await uids()), `the replacement of pod ${at}`);
+      if (at !== 1) expect((await uids())[1]).toBe(before[1]);
+      await setReady(api, `balsa-${at}`);
+    }
+
+    expect(upgrade("image.tag=v2,replicas=2")).toMatchObject({ status: 0 });
+    await until(async () => (await uids()).length === 2, "two pods");
+    expect(upgrade("image.tag=v2,replicas=3").output).toContain("delete pvc data-balsa-2");
+    await api.request(`${set}/scale`, "PATCH", { spec: { replicas: 0 } });
+    await until(async () => (await uids()).length === 0, "no pods");
+    expect(helm(["uninstall", "balsa"], api.kubeconfig)).toMatchObject({ status: 0 });
+    // A claim without an owner is never collected.
+    const claims = (await list("persistentvolumeclaims")).map(({ metadata }) => metadata);
+    expect(claims.map((claim) => claim.ownerReferences ?? claim.deletionTimestamp ?? claim.name))
+      .toEqual(["data-balsa-0", "data-balsa-1", "data-balsa-2"]);
   },
 );
 
@@ -173,7 +217,16 @@ testWhere(canMount, "the right to unshare --mount")(
         ...["sh", join(CHART, "files/remove-members.sh"), "-p", `${port}`],
       ]);
     expect(await hook(3, 1)).toMatchObject({ code: 0, output: "" });
+    await nodes[0].kill9();
+    let refusal = { code: 0 as number | null, output: "" };
+    // Without a leader, the hook stops no upgrade.
+    await until(async () => (refusal = await hook(3, 1)).code !== 0, "the refusal");
+    expect(refusal.output).toContain("The voter a-0 is down");
+    nodes[0].start();
+    await nodes[0].ready();
     await nodes[2].kill9();
+    await nodes[0].command("SET", "a", "1");
+    expect(await hook(3, 1)).toMatchObject({ code: 0 });
     expect(await hook(1, 0)).toMatchObject({ code: 0 });
     for (const node of nodes.slice(1)) await node.kill9();
     expect(await members()).toHaveLength(1);

@@ -1,9 +1,9 @@
-// A Kubernetes API server on loopback, without controllers or kubelets.
+// A Kubernetes API server on loopback, without kubelets.
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { serverPath } from "../../machine.ts";
-import { freePort, launch, scratchDirectory, until } from "../harness.ts";
+import { freePort, launch, type Launched, scratchDirectory, until } from "../harness.ts";
 
 const TOKEN = "test-token";
 
@@ -48,7 +48,10 @@ export async function startApiServer(): Promise<ApiServer> {
   const request: ApiServer["request"] = (path, method = "GET", body) =>
     fetch(server + path, {
       method,
-      headers: { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json" },
+      headers: {
+        Authorization: `Bearer ${TOKEN}`,
+        "Content-Type": `application/${method === "PATCH" ? "merge-patch+" : ""}json`,
+      },
       body: body === undefined ? undefined : JSON.stringify(body),
       tls: { rejectUnauthorized: false },
     } as RequestInit);
@@ -65,6 +68,21 @@ export async function startApiServer(): Promise<ApiServer> {
     }),
   );
   return { kubeconfig, request };
+}
+
+/** Starts the controllers of StatefulSets and of garbage, which come with kube-apiserver. */
+export function startControllers({ kubeconfig }: ApiServer): Launched {
+  const program = join(dirname(serverPath("KUBE_APISERVER")), "kube-controller-manager");
+  const flags = ["--controllers=statefulset,garbagecollector", "--leader-elect=false"];
+  return launch([program, `--kubeconfig=${kubeconfig}`, "--secure-port=0", ...flags], "", {});
+}
+
+/** Reports a pod as running and ready, as its kubelet would. */
+export async function setReady(api: ApiServer, pod: string): Promise<void> {
+  const conditions = [{ type: "Ready", status: "True" }];
+  const path = `/api/v1/namespaces/default/pods/${pod}/status`;
+  const response = await api.request(path, "PATCH", { status: { phase: "Running", conditions } });
+  if (!response.ok) throw new Error(await response.text());
 }
 
 /** Defines a kind of the Prometheus Operator, with any fields. */

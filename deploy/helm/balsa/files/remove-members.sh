@@ -1,5 +1,6 @@
 #!/bin/sh
 # Removes the members whose pods an upgrade is about to delete. If that fails, so does the upgrade.
+# It also fails if the replacement of a pod would take a second voter down.
 # Pods are NAME-0.DOMAIN to NAME-(VOTERS - 1).DOMAIN, and NAME-read-0.DOMAIN and so on.
 # Usage: NAME=… DOMAIN=… VOTERS=… READ_REPLICAS=… remove-members.sh [FLAGS OF balsa status]
 set -eu
@@ -21,6 +22,23 @@ if [ -z "$host" ]; then
   done
   exit 0
 fi
+
+# The last pod is replaced first, and the update then waits for it. So that one may be down, as it
+# is after an upgrade that failed.
+down=$(echo "$status" | awk -v name="$NAME" -v voters="$VOTERS" '
+  $1 ~ /^[0-9]+$/ {
+    pod = $2; sub(/\..*/, "", pod)
+    ordinal = pod; sub(/.*-/, "", ordinal)
+    if (pod == name "-" ordinal && ordinal + 0 < voters + 0) print ordinal, pod, $4
+  }' | sort -n | sed '$d' | awk '$3 == "down" { print $2 }')
+for pod in $down; do
+  if [ "${REFUSE_WHEN_VOTER_DOWN:-true}" = true ] && ! balsa status -h "$pod.$DOMAIN" "$@" >/dev/null; then
+    echo "The voter $pod is down, so replacing another pod could cost the majority. Repair it" \
+      "first. If this upgrade is the repair, set rollout.refuseWhenVoterDown=false, and delete" \
+      "the pod $pod to update it first." >&2
+    exit 1
+  fi
+done
 
 # Members that are down go first: without them, each later removal has a majority.
 surplus=$(echo "$status" | awk -v name="$NAME" -v voters="$VOTERS" -v replicas="$READ_REPLICAS" '

@@ -2,6 +2,16 @@
 {{- range until (int .Values.replicas) }}
 {{- $peers = append $peers (printf "%s-%d.%s:16379" (include "balsa.name" $) . (include "balsa.domain" $)) }}
 {{- end }}
+{{- /* A removed member cannot return with its old data. */}}
+{{- $name := include "balsa.name" . }}
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace $name).data }}
+{{- range untilStep (int .voters) (int $.Values.replicas) 1 }}
+{{- $claim := printf "data-%s-%d" $name . }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- fail (printf "%s has the data of a removed member, which cannot join again. Delete it first: kubectl -n %s delete pvc %s" $claim $.Release.Namespace $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
 # Not in the pod template, so that scaling restarts no node.
 apiVersion: v1
 kind: ConfigMap

@@ -37,6 +37,8 @@ spec:
             - { name: DOMAIN, value: {{ include "balsa.domain" . }} }
             - { name: VOTERS, value: {{ .Values.replicas | quote }} }
             - { name: READ_REPLICAS, value: {{ .Values.readReplicas | quote }} }
+            - name: REFUSE_WHEN_VOTER_DOWN
+              value: {{ dig "refuseWhenVoterDown" true (.Values.rollout | default dict) | quote }}
             - name: BALSA_PASSWORD
               valueFrom:
                 secretKeyRef:

@@ -18,8 +18,10 @@ spec:
   replicas: {{ $count }}
   # The voters bootstrap the cluster together, so none may wait until another is ready.
   podManagementPolicy: Parallel
-  # A removed member cannot return with its old data.
-  persistentVolumeClaimRetentionPolicy: { whenScaled: Delete, whenDeleted: Retain }
+  # The voters' volumes may have the last copies of the data. Those of read replicas never do.
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: {{ ternary (.Values.persistence.whenScaled | default "Retain") "Delete" $isVoter }}
+    whenDeleted: Retain
   selector:
     matchLabels: {{- include "balsa.selector" . | nindent 6 }}
       app.kubernetes.io/component: {{ $component }}

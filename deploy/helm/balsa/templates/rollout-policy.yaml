@@ -1,0 +1,45 @@
+{{- $name := include "balsa.name" . }}
+{{- if and (dig "admissionPolicy" true (.Values.rollout | default dict)) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+# The StatefulSet controller replaces pods from the last to the first, even if an earlier one is
+# down. This policy refuses the deletion, and the controller retries it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-rollout.{{ .Release.Namespace }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+spec:
+  paramKind: { apiVersion: apps/v1, kind: StatefulSet }
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: { kubernetes.io/metadata.name: {{ .Release.Namespace | quote }} }
+    objectSelector:
+      matchLabels: {{- include "balsa.selector" . | nindent 8 }}
+        app.kubernetes.io/component: voter
+    resourceRules:
+      - { apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE] }
+  variables:
+    - name: isNeeded
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && !has(params.metadata.deletionTimestamp) &&
+        int(oldObject.metadata.name.find('[0-9]+$')) < params.spec.replicas &&
+        oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
+    - name: isOutdated
+      expression: >-
+        params.status.?observedGeneration.orValue(0) < params.metadata.generation ||
+        oldObject.metadata.labels['controller-revision-hash'] != params.status.updateRevision
+  validations:
+    - expression: >-
+        !variables.isNeeded || !variables.isOutdated ||
+        params.status.?readyReplicas.orValue(0) >= params.spec.replicas
+      message: another voter is not ready, so the update waits. Repair that pod, or delete it to update it first
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-rollout.{{ .Release.Namespace }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-rollout.{{ .Release.Namespace }}
+  paramRef: { name: {{ $name }}, parameterNotFoundAction: Allow }
+  validationActions: [Deny]
+{{- end }}
