@@ -24,7 +24,7 @@ export function noGroup(text: Bytes): ErrorReply {
   return new ErrorReply(oneLine(`NOGROUP ${text}`));
 }
 
-function oneLine(text: Bytes): Bytes {
+export function oneLine(text: Bytes): Bytes {
   return text.replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ");
 }
 

@@ -591,4 +591,5 @@ const NO_COMMAND = new HttpProblem(
 const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
 const NO_CONSOLE = new HttpProblem(404, "ERR this node has no console: see --console");
 const WRONG_SINCE = new HttpProblem(400, "ERR since is not a time in milliseconds");
-const INTERNAL_ERROR = new HttpProblem(500, "ERR internal error");
+/** The commands of the request may have run before the error. */
+const INTERNAL_ERROR = new HttpProblem(500, "UNKNOWN internal error");

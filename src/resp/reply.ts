@@ -227,6 +227,14 @@ export function err(text: Bytes): ErrorReply {
   return new ErrorReply("ERR " + text);
 }
 
+/**
+ * The error for a command that may have had an effect. Every other code promises that it had none
+ * (docs/errors.md).
+ */
+export function unknownOutcome(text: Bytes): ErrorReply {
+  return new ErrorReply("UNKNOWN " + text);
+}
+
 export const WRONG_TYPE = new ErrorReply(
   "WRONGTYPE Operation against a key holding the wrong kind of value",
 );

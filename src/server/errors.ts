@@ -1,5 +1,5 @@
 import { COMMAND_BYTES_MAX } from "../constants.ts";
-import { err, ErrorReply } from "../resp/reply.ts";
+import { err, ErrorReply, unknownOutcome } from "../resp/reply.ts";
 
 /** Replies of the server itself, besides those of the commands. */
 export const NOT_AUTHENTICATED = new ErrorReply("NOAUTH Authentication required.");
@@ -35,7 +35,7 @@ export const STOPPING = new ErrorReply(
 );
 
 // The command may have been carried out, or may still be:
-export const OUTCOME_UNKNOWN = new ErrorReply(
-  "UNKNOWN The outcome is unknown: the command was sent but not confirmed in time, " +
+export const OUTCOME_UNKNOWN = unknownOutcome(
+  "The outcome is unknown: the command was sent but not confirmed in time, " +
     "it may or may not be carried out",
 );

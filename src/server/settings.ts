@@ -5,7 +5,14 @@ import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
 import { tooEarly } from "../commands/since.ts";
-import { err, ErrorReply, OK, type Reply, TransactionReply } from "../resp/reply.ts";
+import {
+  err,
+  ErrorReply,
+  OK,
+  type Reply,
+  TransactionReply,
+  unknownOutcome,
+} from "../resp/reply.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import {
   METADATA_WATCH_SINCE,
@@ -190,7 +197,8 @@ export class Settings {
       return [{ parameter, value: storage.metadata.settings.find(parameter.name) ?? former[i] }];
     }));
     const isOurs = (name: Bytes, i: number) => this.#own.values.get(name) === own[i][1];
-    return this.#keep(formerOwn.filter(([name], i) => isOurs(name, i))) ?? reply;
+    const kept = this.#keep(formerOwn.filter(([name], i) => isOurs(name, i)));
+    return kept === undefined ? reply : unknownOutcome(`Some values remain set: ${kept.text}`);
   }
 
   /** CONFIG REWRITE: writes what CONFIG SET has changed to the configuration file. */

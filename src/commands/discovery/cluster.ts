@@ -1,4 +1,4 @@
-import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 import { err, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -8,6 +8,7 @@ import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import { keySlot, SLOTS } from "../key_slot.ts";
+import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const SELF_MANAGED = err("the cluster manages its slots and members itself: see RAFT.NODE");
@@ -145,7 +146,7 @@ async function failover({ node }: LocalContext): Promise<Reply> {
   const { leader, nodeId } = node.cluster.status();
   if (leader === nodeId) return LEADS_ALREADY;
   const answer = await node.cluster.request({ kind: "transfer", id: nodeId });
-  return answer.ok ? OK : err(utf8Encode(answer.error));
+  return answer.ok ? OK : failureReply(answer);
 }
 
 function parseSlot(text: Bytes): number | undefined {

@@ -1,10 +1,11 @@
-import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { localContainer, type LocalRun } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
+import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
@@ -151,7 +152,7 @@ const checkQuorum = forMaster((_context, endpoints) => {
 const failover = forMaster(async ({ node }, endpoints) => {
   if (votersOf(endpoints).length < 2) return NO_GOOD_REPLICA;
   const answer = await node.cluster.request({ kind: "transfer", id: 0 });
-  return answer.ok ? OK : err(utf8Encode(answer.error));
+  return answer.ok ? OK : failureReply(answer);
 });
 
 function votersOf(endpoints: readonly Endpoint[]): readonly Endpoint[] {

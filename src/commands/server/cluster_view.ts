@@ -136,7 +136,14 @@ export type ClusterRequest =
 
 export type ClusterAnswer =
   | { readonly ok: true; readonly id: number }
-  | { readonly ok: false; readonly error: string };
+  | ClusterFailure;
+
+export interface ClusterFailure {
+  readonly ok: false;
+  readonly error: string;
+  /** The change may have been made, or may still be. */
+  readonly isUnknown?: boolean;
+}
 
 /** The form of a copy: for a node of Balsa, or for Redis. */
 export type CopyFormat = "backup" | "rdb";

@@ -4,7 +4,6 @@ import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
 import {
   err,
-  ErrorReply,
   MapReply,
   OK,
   type Reply,
@@ -12,6 +11,7 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
+import { failureReply } from "./cluster_failure.ts";
 import type {
   BackupStatus,
   ClusterRequest,
@@ -47,7 +47,7 @@ async function clusterJoin({ node }: LocalContext, argv: readonly Bytes[]): Prom
   const wrong = addresses.find((address) => !isAddress(address));
   if (wrong !== undefined) return errQuoting(`invalid node address '${quoted(wrong, 128)}'`);
   const answer = await node.cluster.join(addresses);
-  return answer.ok ? OK : failure(answer.error);
+  return answer.ok ? OK : failureReply(answer);
 }
 
 /** RAFT.CLUSTER STATUS: the state of the cluster as this node knows it, as a map. */
@@ -134,7 +134,7 @@ async function nodeAdd({ node }: LocalContext, argv: readonly Bytes[]): Promise<
     ? { kind: "join", address }
     : { kind: "add", id, address };
   const answer = await node.cluster.request(request);
-  if (!answer.ok) return failure(answer.error);
+  if (!answer.ok) return failureReply(answer);
   return [answer.id, node.cluster.status().clusterId];
 }
 
@@ -168,7 +168,7 @@ function transferLeader(context: LocalContext, argv: readonly Bytes[]): Reply | 
 /** RAFT.SNAPSHOT: takes a snapshot on this node and returns its log index. */
 async function snapshot({ node }: LocalContext): Promise<Reply> {
   const answer = await node.cluster.snapshot();
-  return answer.ok ? answer.index : failure(answer.error);
+  return answer.ok ? answer.index : failureReply(answer);
 }
 
 /**
@@ -181,9 +181,11 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
   const isRdb = (argv.length === 2 || argv.length === 3) && optionName(argv[1]) === "rdb";
   if (argv.length === 1 || isRdb) {
     const target = RDB_TARGETS.find((name) => name === optionName(argv[2] ?? DEFAULT_TARGET));
-    if (target === undefined) return failure(`the target must be one of ${RDB_TARGETS.join(", ")}`);
+    if (target === undefined) {
+      return errQuoting(`the target must be one of ${RDB_TARGETS.join(", ")}`);
+    }
     const copy = await copies.open(isRdb ? "rdb" : "backup", target);
-    if (!copy.ok) return failure(copy.error);
+    if (!copy.ok) return failureReply(copy);
     const { id, bytes, index, counts } = copy;
     if (counts === undefined) return [id, bytes, index];
     const { keys, newer, modules, streams86, streams88, ambiguous } = counts;
@@ -203,11 +205,7 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
 
 async function carryOut({ node }: LocalContext, request: ClusterRequest): Promise<Reply> {
   const answer = await node.cluster.request(request);
-  return answer.ok ? OK : failure(answer.error);
-}
-
-function failure(text: string): ErrorReply {
-  return errQuoting(utf8Encode(text));
+  return answer.ok ? OK : failureReply(answer);
 }
 
 function parseId(text: Bytes, min: number): number | undefined {

@@ -5,7 +5,7 @@ import {
   IDEMPOTENCY_TTL_MAX_MS,
   REMEMBERED_REPLY_BYTES_MAX,
 } from "../../constants.ts";
-import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import { fingerprint } from "../../storage/metadata/idempotency.ts";
 import type { Command, RunnableCommand } from "../command.ts";
@@ -56,14 +56,16 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const print = fingerprint(db, inner);
   const known = idempotency.find(key, logTimeMs);
   if (known !== undefined) {
-    return known.fingerprint === print ? unpackReply(known.reply) : OTHER_COMMAND;
+    if (known.fingerprint !== print) return OTHER_COMMAND;
+    const isLost = known.reply === NOT_KEPT && context.version >= 7;
+    return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
   if (idempotency.isFull) return FULL;
   const command = resolve(inner);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at above");
   const reply = runNoted(context, command, inner);
   const packed = packReply(reply);
-  const kept = packed.length > REMEMBERED_REPLY_BYTES_MAX ? packReply(NOT_KEPT) : packed;
+  const kept = packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
   idempotency.add(key, print, logTimeMs + ttlMs!, kept);
   return reply;
 }
@@ -90,4 +92,6 @@ const OTHER_COMMAND = err("this idempotency key was used with another command");
 const FULL = new ErrorReply(
   "BUSY Too many replies are remembered by idempotency key, the command was not carried out",
 );
-const NOT_KEPT = err("the command was carried out before, its reply was too long to remember");
+const NOT_KEPT_TEXT = "the command was carried out before, its reply was too long to remember";
+/** What is stored in place of such a reply. */
+const NOT_KEPT = packReply(err(NOT_KEPT_TEXT));

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { USERS } from "../../server/clients/versions.ts";
 import { runIfUnchanged } from "../http/transaction.ts";
 import type { ConfigureRequest } from "./api_types.ts";
@@ -32,5 +32,8 @@ export async function configure(
   const replies = await runIfUnchanged(execute, [command], { db, watched });
   if (replies === null || replies instanceof ErrorReply) return replies;
   if (token === undefined || replies[0] instanceof ErrorReply) return replies[0];
-  return (await execute([token])).replies[0];
+  const [made] = (await execute([token])).replies;
+  return made instanceof ErrorReply
+    ? unknownOutcome(`The user was changed, but no token was made: ${made.text}`)
+    : made;
 }

@@ -10,7 +10,7 @@ import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
-import { Cluster, JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
+import { Cluster, JOINED_ID_BASE, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
 import { isUnused } from "../../server/cluster/unused.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
@@ -426,7 +426,12 @@ export class ClusterNode {
       return { ok: false, error: IN_NO_CLUSTER };
     }
     const answer = await this.#cluster.request(request);
-    if (!answer.ok || request.kind !== "join") return answer;
+    if (!answer.ok) {
+      // Earlier releases accept no other members in an answer. A node that joins asks again anyway.
+      const isOpen = answer.isUnknown && request.kind !== "join";
+      return { ok: false, error: isOpen ? UNCONFIRMED : answer.error };
+    }
+    if (request.kind !== "join") return answer;
     const { configuration } = this.#server.driver.raft.status();
     return { ...answer, clusterId: this.#identity().clusterId, configuration };
   }

@@ -4,7 +4,7 @@ import { resolve } from "../../commands/table.ts";
 import { type Popped, Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { Answers } from "../clients/answers.ts";
 import { OUTCOME_UNKNOWN } from "../errors.ts";
@@ -130,7 +130,9 @@ export class Blocking implements LocalBlocking {
     // Before version 5 the log does not know the user, and serves the command in any case.
     const refusal = client.isOver ? undefined : this.#options.revoked(client.pending);
     if (client.isGone || refusal !== undefined) this.#putBack(client, reply);
-    this.#leaveLog(sequence, refusal ?? reply);
+    const isWithheld = refusal !== undefined && !(reply instanceof ErrorReply);
+    const answer = isWithheld ? unknownOutcome(`The reply is withheld: ${refusal.text}`) : refusal;
+    this.#leaveLog(sequence, answer ?? reply);
   }
 
   /** Puts back what was popped for a client that does not get it. */

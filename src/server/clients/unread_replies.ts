@@ -1,5 +1,5 @@
 import { ReplyTooLong } from "../../commands/data_context.ts";
-import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { err, ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
 import { SharedValues } from "./shared_values.ts";
 
 /** If other clients hold less than this share of the space, a reply is too long by itself. */
@@ -21,7 +21,7 @@ export const NO_SPACE_NOW = new ErrorReply(
 );
 
 /** The reply to a write when so much is unread that its own reply would endanger the node. */
-export const REPLY_DROPPED: ErrorReply = err(
+export const REPLY_DROPPED: ErrorReply = unknownOutcome(
   "The command was executed, but there is no memory for its reply (--replies-mb)",
 );
 

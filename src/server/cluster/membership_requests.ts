@@ -178,10 +178,14 @@ export class Cluster implements ClusterView {
     // If the answer to a removal was lost and the node is not a member, the removal took effect.
     let isUnanswered = false;
     let asked = 0;
-    const explained = (given: ClusterAnswer): ClusterAnswer =>
-      !given.ok && isUnanswered && request.kind === "remove" && given.error === noMember(request.id)
-        ? { ok: true, id: request.id }
-        : given;
+    const explained = (given: ClusterAnswer): ClusterAnswer => {
+      if (given.ok) return given;
+      if (isUnanswered && request.kind === "remove" && given.error === noMember(request.id)) {
+        return { ok: true, id: request.id };
+      }
+      // Leaders of earlier releases send the text alone.
+      return isUnanswered || given.error === UNCONFIRMED ? { ...given, isUnknown: true } : given;
+    };
     while (server.monotonicMs() < deadlineMs) {
       const { isLeader, leader } = server.leadership;
       if (isLeader) {
@@ -206,7 +210,7 @@ export class Cluster implements ClusterView {
       }
       await sleep(this.#options.clock, RETRY_MS);
     }
-    return answer;
+    return explained(answer);
   }
 
   get #isRemoved(): boolean {
@@ -393,10 +397,15 @@ export class Cluster implements ClusterView {
     while (server.monotonicMs() < deadlineMs) {
       const { role, leader, transferTarget } = server.driver.raft.status();
       if (leader !== 0 && leader !== identity.nodeId) return { ok: true, id: leader };
-      if (role === "leader" && transferTarget === 0) break;
+      if (role === "leader" && transferTarget === 0) {
+        return {
+          ok: false,
+          error: "the transfer was aborted: the target did not catch up in time",
+        };
+      }
       await sleep(this.#options.clock, 5);
     }
-    return { ok: false, error: "the transfer was aborted: the target did not catch up in time" };
+    return { ok: false, error: UNCONFIRMED };
   }
 }
 
@@ -412,7 +421,8 @@ const REPLICAS_SINCE = 2;
 const TOO_EARLY_FOR_REPLICAS =
   `replicas need version ${REPLICAS_SINCE} of the data: upgrade all nodes of the cluster first`;
 const NOT_CONNECTED = "the leader has not reached it at that address yet";
-const UNCONFIRMED = "not confirmed in time: it may still take effect";
+/** Nodes compare this text with the answers of other releases, so it must not change. */
+export const UNCONFIRMED = "not confirmed in time: it may still take effect";
 const TEXTS: Record<Refusal, string> = {
   not_leader: "not the leader",
   transferring: "leadership is being transferred",

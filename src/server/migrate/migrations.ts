@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { errQuoting, quoted } from "../../commands/help.ts";
+import { errQuoting, oneLine, quoted } from "../../commands/help.ts";
 import type { MigrateRequest } from "../../commands/keys/migrate_request.ts";
-import { ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
+import { ErrorReply, OK, type Reply, Status, unknownOutcome } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { STOPPING } from "../errors.ts";
 import { type InnerCall, InnerSession, type Submit } from "../clients/inner_session.ts";
@@ -88,9 +88,10 @@ class Migration {
   async run(): Promise<Reply> {
     let hasFound = false;
     while (this.#next < this.#request.keys.length) {
-      if (this.#isStopped()) return STOPPING;
-      const dumped = await this.#dumpSome();
-      if (dumped instanceof ErrorReply) return dumped;
+      const dumped = this.#isStopped() ? STOPPING : await this.#dumpSome();
+      if (dumped instanceof ErrorReply) {
+        return hasFound ? unknownOutcome(`Only some keys were sent: ${dumped.text}`) : dumped;
+      }
       if (dumped.length === 0) continue;
       hasFound = true;
       if (!await this.#move(dumped)) break;
@@ -229,5 +230,5 @@ function notDeleted(key: Bytes, reply: Reply): ErrorReply {
   const reason = reply instanceof ErrorReply
     ? `deleting it here failed: ${reply.text}`
     : "it has changed here meanwhile and was not deleted";
-  return errQuoting(`The target instance has key '${name}' as it was sent, ${reason}`);
+  return unknownOutcome(oneLine(`The target instance has key '${name}' as it was sent, ${reason}`));
 }

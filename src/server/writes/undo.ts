@@ -2,7 +2,7 @@ import { AssertionError } from "../../base/assert.ts";
 import type { Logger } from "../../base/log.ts";
 import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import type { Entry } from "../../raft/types.ts";
-import { err, type ErrorReply } from "../../resp/reply.ts";
+import { err, type ErrorReply, unknownOutcome } from "../../resp/reply.ts";
 import { DamagedStateError } from "../../storage/errors.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork } from "../../storage/meters/work_meter.ts";
@@ -14,8 +14,8 @@ export const FAILED: ErrorReply = err(
   "The command failed by a defect of the server: nothing of it was written",
 );
 /** The reply if only the client's node threw, in work that it does for the client alone. */
-export const REPLY_LOST: ErrorReply = err(
-  "The command was carried out, but its reply was lost by a defect of the server",
+export const REPLY_LOST: ErrorReply = unknownOutcome(
+  "The command was executed, but its reply was lost by a defect of the server",
 );
 
 /** The reply to a command that has done too much. */

@@ -200,7 +200,7 @@ const REPLIES: readonly RequestRow[] = [
     text: "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n",
   },
   { target: "/down", status: 503, error: "CLUSTERDOWN no leader" },
-  { target: "/defect", status: 500, error: "ERR internal error" },
+  { target: "/defect", status: 500, error: "UNKNOWN internal error" },
   { target: "/ok", headers: { ...BASE64, ...RESP2 }, status: 400, error: "cannot be used with" },
   { target: "/ok", headers: { "Upstash-Encoding": "gzip" }, status: 400, error: "gzip" },
   { target: "/ok", headers: { "Upstash-Response-Format": "resp3" }, status: 400, error: "resp3" },

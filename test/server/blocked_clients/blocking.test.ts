@@ -4,7 +4,7 @@ import type { DataCommand } from "../../../src/commands/command.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";
 import type { Answers } from "../../../src/server/clients/answers.ts";
 import { Blocking } from "../../../src/server/blocked_clients/blocking.ts";
-import { DoubleReply, NIL_ARRAY, type Reply } from "../../../src/resp/reply.ts";
+import { DoubleReply, ErrorReply, NIL_ARRAY, type Reply } from "../../../src/resp/reply.ts";
 import { OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
@@ -16,6 +16,7 @@ let session: FakeSession;
 let waiters: Waiters;
 let enqueued: (readonly string[])[];
 let blocking: Blocking;
+let revoked: ErrorReply | undefined;
 
 beforeEach(prepare);
 
@@ -23,8 +24,9 @@ function prepare(): void {
   session = new FakeSession();
   waiters = new Waiters(() => {});
   enqueued = [];
+  revoked = undefined;
   blocking = new Blocking({
-    revoked: () => undefined,
+    revoked: () => revoked,
     answers: {
       complete: ({ session }: Pending, reply) => session.deliver(reply),
     } as Partial<Answers> as Answers,
@@ -218,4 +220,13 @@ test("a command that time may serve is looked at by the log, also after it was d
   await soon();
   expect(enqueued).toHaveLength(3);
   expect(session.replies).toEqual(["entries"]);
+});
+
+test("a command that was served after its user lost the permission is not just refused", () => {
+  revoked = new ErrorReply("NOPERM No permissions to access a key");
+  const argv = ["BLMOVE", "k", "other", "LEFT", "LEFT", "0"];
+  wait(1, argv);
+  blocking.waits(1, begin(argv), new Waiting([], 0));
+  blocking.served(1, "element");
+  expect(session.replies).toMatchObject([{ text: expect.stringMatching(/^UNKNOWN .*NOPERM/) }]);
 });

@@ -34,6 +34,7 @@ test("a change whose position in the log was taken by another entry is not confi
   expect(answer).toEqual({
     ok: false,
     error: "not confirmed in time: it may still take effect",
+    isUnknown: true,
   });
 });
 

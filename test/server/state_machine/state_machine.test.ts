@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
+import { REMEMBERED_REPLY_BYTES_MAX } from "../../../src/constants.ts";
 import type { Entry } from "../../../src/raft/types.ts";
 import { ErrorReply, NOT_INTEGER, type Reply } from "../../../src/resp/reply.ts";
 import { encodeConfiguration } from "../../../src/raft/membership.ts";
@@ -261,3 +262,16 @@ test("a read that waits is in the log no more, and one that was given up does no
   expect(session.pendingLog).toBe(0);
   expect(origin.replies).toEqual([null]);
 });
+
+test.each([[6, "ERR"], [7, "UNKNOWN"]])(
+  "at version %d, a repeated command whose reply was too long to keep is answered with %s",
+  (version, code) => {
+    origin.ops.setApplied({ ...origin.ops.applied, version });
+    const pop = ["IDEMPOTENT", "k", "1000", "LPOP", "list"];
+    origin.apply(1, segment(1, [["RPUSH", "list", "v".repeat(REMEMBERED_REPLY_BYTES_MAX)], pop]));
+    origin.waiting.set(3, pendingOf(new FakeSession(), pop));
+    origin.apply(2, segment(3, [pop]));
+    const text = `${code} the command was carried out before, its reply was too long to remember`;
+    expect(origin.replies).toEqual([new ErrorReply(text)]);
+  },
+);

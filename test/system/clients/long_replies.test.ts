@@ -173,3 +173,22 @@ test("an answer over HTTP that nobody takes leaves its space to others", async (
   }
   expect((await answerTo(balsa, mget(LIMIT_MB - 2))).bytes).toBe(bytesOf(LIMIT_MB - 2));
 });
+
+test("a write whose reply finds no memory is UNKNOWN, over RESP and HTTP", async () => {
+  const server = await startBalsa({ args: ["--replies-mb", "8"] });
+  const writer = await RespClient.open(server.port);
+  await writer.command("RPUSH", "large", ...Array<string>(30).fill(VALUE));
+  await writer.command("RPUSH", "jobs", VALUE, VALUE);
+  const slow = await RespClient.open(server.port);
+  slow.pause();
+  await slow.send(encodeCommand(["LPOP", "large", "30"]));
+  await until(async () => await writer.command("LLEN", "large") === 0, "an unread reply");
+  const unknown = expect.stringMatching(/^UNKNOWN The command was executed/);
+  expect(await writer.command("LPOP", "jobs")).toMatchObject({ text: unknown });
+  const response = await fetch(`http://127.0.0.1:${server.httpPort}/lpop/jobs`);
+  expect(await response.json()).toEqual({ error: unknown });
+  expect(await writer.command("LLEN", "jobs")).toBe(0);
+  slow.close();
+  writer.close();
+  await server.stop();
+});

@@ -222,7 +222,7 @@ test("a key that changes before the target has answered stays", async () => {
     const reply = await here.command(
       ...["MIGRATE", HOST, portOf(server), "", "0", "5000", "KEYS", "unchanged", "key"],
     );
-    expect(textOf(reply)).toContain("it has changed here meanwhile and was not deleted");
+    expect(textOf(reply)).toMatch(/^UNKNOWN .*it has changed here meanwhile and was not deleted/);
     expect(await here.command("EXISTS", "unchanged")).toBe(0);
     expect(await here.command("EXISTS", "key")).toBe(/DEL|FLUSH/.test(change[0]) ? 0 : 1);
     server.close();
