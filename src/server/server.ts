@@ -191,6 +191,7 @@ export class Server {
       pause: connections.pause,
       longWrites: this.#longWrites,
       throttle: this.throttle,
+      resume,
       dispatch: (session, command, argv) => this.#dispatch(session, command, argv),
     });
 

@@ -25,6 +25,8 @@ export interface AdmissionOptions {
   readonly pause: ClientPause;
   readonly longWrites: LongWrites;
   readonly throttle: WriteThrottle;
+  /** Has a session send its waiting request again. */
+  readonly resume: (session: Session) => void;
   /**
    * Runs an admitted request. Returns false if the session's earlier commands must finish first.
    */
@@ -61,8 +63,15 @@ export class Admission {
       [command, argv] = allowed;
     }
 
+    const early = versions.refusal(command, argv);
+    if (
+      early !== undefined && versions.holdsBack(command, argv, () => this.#options.resume(session))
+    ) {
+      return false;
+    }
+
     const refusal = notForSubscriber(session, command) ?? // RESP2 subscriber mode
-      versions.refusal(command, argv) ?? // not all nodes know the command
+      early ?? // not all nodes know the command
       replicaLimit.refusal(session, command, argv) ?? // min-replicas-to-write
       source.refusal(session, command, argv) ?? // the cluster is a replica
       diskLimit.refusal(session, command, argv, nowMs) ?? // the disk is full

@@ -10,6 +10,7 @@ import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { NOT_DONE } from "../errors.ts";
 
 /** `RAISE_NAME, version`: from now on, this version of the state machine applies the entries. */
 export const RAISE_NAME = "\0raise";
@@ -68,6 +69,8 @@ export class StateVersions {
   /** The version that this leader has proposed, applied or not. */
   #raisedTo = 0;
   #early: Early[] = [];
+  /** Whether a request has waited in vain since a member last connected. */
+  #hasWaited = false;
 
   constructor(options: StateVersionsOptions) {
     this.#options = options;
@@ -91,6 +94,7 @@ export class StateVersions {
 
   connected(node: NodeId, knows: number): void {
     this.#known.set(node, knows);
+    this.#hasWaited = false;
   }
 
   disconnected(node: NodeId): void {
@@ -123,7 +127,25 @@ export class StateVersions {
     const needed = command.needsVersion(argv);
     // In a cluster of one, the first entry raises the version, before any command.
     if (needed <= this.current || (this.#isAlone && needed <= this.newest)) return undefined;
-    return tooEarly(needed);
+    // Until there is a leader, nothing says that a node is of an earlier release.
+    const hasLeader = this.#options.raft.status().leader !== 0;
+    return hasLeader || needed > this.#knownByConnected() ? tooEarly(needed) : NOT_DONE;
+  }
+
+  /**
+   * Whether a client's request waits for its version, which a cluster that has just started will
+   * soon reach. `resume` is then called once, when the request should be sent again.
+   */
+  holdsBack(command: RunnableCommand, argv: readonly Bytes[], resume: () => void): boolean {
+    if (this.#hasWaited || command.path === "local") return false;
+    const version = command.needsVersion!(argv);
+    if (version > this.#knownByConnected()) return false;
+    const resolve = (refusal: ErrorReply | undefined) => {
+      this.#hasWaited = refusal !== undefined;
+      resume();
+    };
+    this.#early.push({ version, untilMs: undefined, resolve });
+    return true;
   }
 
   /**
@@ -146,17 +168,24 @@ export class StateVersions {
   /** Resumes requests whose version has come, or that have waited for too long. */
   tick(nowMs: number): void {
     if (this.#early.length === 0) return;
-    const known = memberIds(this.#options.raft.status().configuration)
-      .map((id) => this.knownBy(id) ?? Infinity);
-    this.#early = this.#early.filter((early) => {
+    const known = this.#knownByConnected();
+    // A resumed client may add its next request meanwhile.
+    const waiting = this.#early.splice(0).filter((early) => {
       const { version, resolve } = early;
       early.untilMs ??= nowMs + UNKNOWN_VERSION_WAIT_MS;
-      if (version > this.current && version <= minOf(known) && nowMs < early.untilMs) {
+      if (version > this.current && version <= known && nowMs < early.untilMs) {
         return true;
       }
       resolve(version <= this.current ? undefined : tooEarly(version));
       return false;
     });
+    this.#early = waiting.concat(this.#early);
+  }
+
+  /** The newest version that all connected members know. */
+  #knownByConnected(): number {
+    const members = memberIds(this.#options.raft.status().configuration);
+    return minOf(members.map((id) => this.knownBy(id) ?? Infinity), this.newest);
   }
 
   get #isAlone(): boolean {
