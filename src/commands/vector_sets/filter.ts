@@ -5,13 +5,12 @@ import { quoted } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
 import { SearchError } from "../search/arguments.ts";
 import { unescape } from "../search/index/text.ts";
-import { QueryReader } from "../search/query/query_reader.ts";
+import { parseOperators } from "../search/operators.ts";
+import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
 
 /** Returns undefined if the attributes lack a field that the expression names. */
 type Term = (attributes: JsonObject) => Value | undefined;
 type Operation = (a: Value, b: Value) => number | boolean;
-
-const OPERANDS_MAX = 256;
 
 const numeric = (run: (a: number, b: number) => number | boolean): Operation => (a, b) =>
   run(toNumber(a) || 0, toNumber(b) || 0);
@@ -69,32 +68,9 @@ export function parseFilter(text: Bytes): (attribute: Bytes) => boolean {
 }
 
 function parseTerm(reader: QueryReader): Term {
-  let operands = 0;
-
-  function binary(level: number): Term {
-    if (level === LEVELS.length) return operand();
-    let left = binary(level + 1);
-    for (;;) {
-      const found = LEVELS[level].find(([symbol]) => reader.match(symbol) !== undefined);
-      if (found === undefined) return left;
-      // Powers associate to the right.
-      const [a, b] = [left, binary(level === LEVELS.length - 1 ? level : level + 1)];
-      left = (attributes) => {
-        const [x, y] = [a(attributes), b(attributes)];
-        return x === undefined || y === undefined ? undefined : Number(found[1](x, y));
-      };
-    }
-  }
-
-  function operand(): Term {
-    if (++operands > OPERANDS_MAX) throw reader.syntaxError();
-    if (reader.accept("(")) {
-      const inner = binary(0);
-      reader.expect(")");
-      return inner;
-    }
+  function operand(parts: { operand(): Term }): Term {
     if (reader.match(/!|not\b/y) !== undefined) {
-      const inner = operand();
+      const inner = parts.operand();
       return (attributes) => {
         const value = inner(attributes);
         return value === undefined ? undefined : Number(!isTrue(value));
@@ -115,15 +91,21 @@ function parseTerm(reader: QueryReader): Term {
   }
 
   function literal(): Value {
-    const text = reader.match(/"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y);
+    const text = reader.match(QUOTED);
     if (text !== undefined) return unescape(text);
     const word = reader.require(/-?\d+\.?\d*(?:e[+-]?\d+)?|true\b|false\b|null\b/y);
     return word === "null" ? null : word === "true" ? 1 : Number(word) || 0;
   }
 
-  const term = binary(0);
-  if (!reader.isEnd) throw reader.syntaxError();
-  return term;
+  return parseOperators<Term, Operation>(reader, {
+    levels: LEVELS,
+    isLastRightToLeft: true,
+    combine: (operation, left, right) => (attributes) => {
+      const [a, b] = [left(attributes), right(attributes)];
+      return a === undefined || b === undefined ? undefined : Number(operation(a, b));
+    },
+    operand,
+  });
 }
 
 function valueOf(value: JsonValue | undefined): Value | undefined {

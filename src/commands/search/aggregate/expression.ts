@@ -1,14 +1,13 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { unescape } from "../index/text.ts";
-import { QueryReader } from "../query/query_reader.ts";
+import { parseOperators } from "../operators.ts";
+import { QueryReader, QUOTED } from "../query/query_reader.ts";
 import { FUNCTIONS } from "./functions.ts";
 import { compareValues, isTrue, type Row, toNumber, toText, type Value } from "./values.ts";
 
 /** Computes a value from a row. May throw SearchError. */
 export type Expression = (row: Row) => Value;
-
-const OPERANDS_MAX = 256;
 
 type Operation = (a: Value, b: Value) => Value;
 
@@ -22,60 +21,47 @@ function arithmetic(run: (a: number, b: number) => number): Operation {
 
 /** A missing value is only unequal to others. */
 function ordering(holds: (order: number) => boolean): Operation {
-  return (a, b) => Number(a !== null && b !== null && holds(compareValues(a, b)));
+  return (a, b) =>
+    Number(
+      a !== null && b !== null && !Number.isNaN(a) && !Number.isNaN(b) &&
+        holds(compareValues(a, b)),
+    );
 }
 
+const ADD = arithmetic((a, b) => a + b);
+const SUBTRACT = arithmetic((a, b) => a - b);
+
 /** The binary operators, from the weakest to the strongest. */
-const LEVELS: readonly Readonly<Record<string, Operation>>[] = [
-  { "||": (a, b) => Number(isTrue(a) || isTrue(b)) },
-  { "&&": (a, b) => Number(isTrue(a) && isTrue(b)) },
-  {
-    "==": (a, b) => Number(compareValues(a, b) === 0),
-    "!=": (a, b) => Number(compareValues(a, b) !== 0),
-    "<=": ordering((order) => order <= 0),
-    ">=": ordering((order) => order >= 0),
-    "<": ordering((order) => order < 0),
-    ">": ordering((order) => order > 0),
-  },
-  { "+": arithmetic((a, b) => a + b), "-": arithmetic((a, b) => a - b) },
-  {
-    "*": arithmetic((a, b) => a * b),
-    "/": arithmetic((a, b) => b === 0 ? NaN : a / b),
-    "%": arithmetic((a, b) => a % b),
-  },
-  { "^": arithmetic((a, b) => Math.abs(a) === 1 && Math.abs(b) === Infinity ? 1 : a ** b) },
+const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
+  [[/\|\|/y, (a, b) => Number(isTrue(a) || isTrue(b))]],
+  [[/&&/y, (a, b) => Number(isTrue(a) && isTrue(b))]],
+  [
+    [/==/y, (a, b) => Number(compareValues(a, b) === 0)],
+    [/!=/y, (a, b) => Number(compareValues(a, b) !== 0)],
+    [/<=/y, ordering((order) => order <= 0)],
+    [/>=/y, ordering((order) => order >= 0)],
+    [/</y, ordering((order) => order < 0)],
+    [/>/y, ordering((order) => order > 0)],
+  ],
+  [[/\+/y, ADD], [/-/y, SUBTRACT]],
+  [
+    [/\*/y, arithmetic((a, b) => a * b)],
+    [/\//y, arithmetic((a, b) => b === 0 ? NaN : a / b)],
+    [/%/y, arithmetic((a, b) => a % b)],
+  ],
+  [[/\^/y, arithmetic((a, b) => Math.abs(a) === 1 && Math.abs(b) === Infinity ? 1 : a ** b)]],
 ];
 
 /** Parses an expression of APPLY or FILTER. `uses` is called with each property in it. */
 export function parseExpression(text: Bytes, uses: (property: Bytes) => void): Expression {
   const reader = new QueryReader(text);
-  let operands = 0;
 
-  function binary(level: number): Expression {
-    if (level === LEVELS.length) return operand();
-    let left = binary(level + 1);
-    for (;;) {
-      const found = Object.entries(LEVELS[level]).find(([symbol]) => reader.accept(symbol));
-      if (found === undefined) return left;
-      const [[, operation], a, b] = [found, left, binary(level + 1)];
-      left = (row) => operation(a(row), b(row));
-    }
-  }
-
-  function operand(): Expression {
-    if (++operands > OPERANDS_MAX) {
-      throw new SearchError(`An expression has at most ${OPERANDS_MAX} operands`);
-    }
-    if (reader.accept("(")) {
-      const inner = binary(0);
-      reader.expect(")");
-      return inner;
-    }
+  function operand(parts: { operand(): Expression; expression(): Expression }): Expression {
     const sign = reader.match(/[!+-]/y);
     if (sign !== undefined) {
-      const inner = operand();
+      const inner = parts.operand();
       if (sign === "!") return (row) => Number(!isTrue(inner(row)));
-      return (row) => LEVELS[3][sign](0, inner(row));
+      return (row) => (sign === "+" ? ADD : SUBTRACT)(0, inner(row));
     }
     const property = reader.match(/@((?:[\w\x80-\xff]|\\[^])+)/y);
     if (property !== undefined) {
@@ -84,19 +70,19 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
       return (row) => row.get(name) ?? null;
     }
     const number = reader.match(/(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf\b/iy);
-    const quoted = number ?? reader.match(/"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y);
-    if (quoted === undefined) return call(reader.require(/\w+/y).toLowerCase());
+    const quoted = number ?? reader.match(QUOTED);
+    if (quoted === undefined) return call(reader.require(/\w+/y).toLowerCase(), parts.expression);
     const value = number === undefined ? unescape(quoted) : toNumber(number);
     return () => value;
   }
 
-  function call(name: string): Expression {
+  function call(name: string, expression: () => Expression): Expression {
     if (name === "null") return () => null;
     const builtin = FUNCTIONS.get(name);
     if (builtin === undefined) throw new SearchError(`Unknown function name ${shown(name)}`);
     const args: Expression[] = [];
     reader.expect("(");
-    do args.push(binary(0)); while (reader.accept(","));
+    do args.push(expression()); while (reader.accept(","));
     reader.expect(")");
     const [min, max, run] = builtin;
     if (args.length < min || args.length > max) {
@@ -105,7 +91,10 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     return (row) => run(args.map((each) => each(row)));
   }
 
-  const expression = binary(0);
-  if (!reader.isEnd) throw reader.syntaxError();
-  return expression;
+  return parseOperators<Expression, Operation>(reader, {
+    levels: LEVELS,
+    isLastRightToLeft: false,
+    combine: (operation, left, right) => (row) => operation(left(row), right(row)),
+    operand,
+  });
 }

@@ -1,0 +1,48 @@
+import { SearchError } from "./arguments.ts";
+import type { QueryReader } from "./query/query_reader.ts";
+
+const OPERANDS_MAX = 256;
+
+/** A language of expressions. `Term` is a parsed expression. */
+export interface Grammar<Term, Operation> {
+  /** The binary operators with their sticky patterns, from the weakest to the strongest. */
+  readonly levels: readonly (readonly (readonly [RegExp, Operation])[])[];
+  /** Whether the strongest operators associate to the right. */
+  readonly isLastRightToLeft: boolean;
+  combine(operation: Operation, left: Term, right: Term): Term;
+  /** Reads an operand that is not in brackets. `parts` reads what it contains. */
+  operand(parts: { operand(): Term; expression(): Term }): Term;
+}
+
+/** Parses a whole text: an expression of FT.AGGREGATE, or a filter of VSIM. Throws SearchError. */
+export function parseOperators<Term, Operation>(
+  reader: QueryReader,
+  grammar: Grammar<Term, Operation>,
+): Term {
+  const { levels } = grammar;
+  let operands = 0;
+
+  function expression(level = 0): Term {
+    if (level === levels.length) return operand();
+    const isRightToLeft = grammar.isLastRightToLeft && level === levels.length - 1;
+    for (let left = expression(level + 1);;) {
+      const found = levels[level].find(([symbol]) => reader.match(symbol) !== undefined);
+      if (found === undefined) return left;
+      left = grammar.combine(found[1], left, expression(isRightToLeft ? level : level + 1));
+    }
+  }
+
+  function operand(): Term {
+    if (++operands > OPERANDS_MAX) {
+      throw new SearchError(`An expression has at most ${OPERANDS_MAX} operands`);
+    }
+    if (!reader.accept("(")) return grammar.operand({ operand, expression });
+    const inner = expression();
+    reader.expect(")");
+    return inner;
+  }
+
+  const term = expression();
+  if (!reader.isEnd) throw reader.syntaxError();
+  return term;
+}
