@@ -39,8 +39,11 @@ interface CommandBase {
    * writes that change no keys, or whose inner commands are checked one by one.
    */
   readonly refusedOnReplica?: boolean;
-  /** After MULTI, the command runs at once or is rejected. Default: it is queued. */
-  readonly inMulti?: "immediate" | "refused";
+  /**
+   * After MULTI, the command runs at once, is rejected, or is a long read that is queued and does
+   * not pause. Default: it is queued.
+   */
+  readonly inMulti?: "immediate" | "refused" | "one step";
   /** Allowed on a RESP2 connection that has subscriptions. */
   readonly allowedWhileSubscribed?: boolean;
   /** The version of the state machine from which scripts may call the command. */

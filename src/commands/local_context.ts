@@ -84,6 +84,8 @@ export interface NodeView {
   client(id: number): ClientView | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
   info(sections: readonly string[]): Bytes;
+  /** The value of `search-max-search-results`. */
+  searchResultsMax(): number;
   /** The names and values of the configuration parameters that match a glob pattern. */
   configGet(pattern: Bytes): readonly (readonly [Bytes, Bytes])[];
   /**

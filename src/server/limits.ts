@@ -43,6 +43,7 @@ export class Limits {
   largeReplies: SizeLogLimits = this.largeRequests;
   /** Anything that took at least this long is an event of LATENCY; Infinity: nothing. */
   latencyEventMs = Infinity;
+  searchResultsMax = 0;
   password: Bytes = "";
   /** Has no effect; dashboards show it. */
   hz = 0;
@@ -100,6 +101,7 @@ export class Limits {
       entriesMax: config.number("commandlog-large-reply-max-len"),
     };
     this.latencyEventMs = config.number("latency-monitor-threshold") || Infinity;
+    this.searchResultsMax = config.number("search-max-search-results");
     const outputs = parseOutputLimits(config.text("client-output-buffer-limit"));
     this.normalOutput = outputs.get("normal") ?? this.normalOutput;
     this.listenerOutput = outputs.get("pubsub") ?? this.listenerOutput;

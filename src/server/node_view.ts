@@ -133,6 +133,10 @@ export class ServerNodeView implements NodeView {
     return formatInfo(sections, this.#options.infoSources());
   }
 
+  searchResultsMax(): number {
+    return this.#options.limits.searchResultsMax;
+  }
+
   configGet(pattern: Bytes): readonly (readonly [Bytes, Bytes])[] {
     return this.#options.settings.get(pattern);
   }

@@ -257,6 +257,7 @@ export class Server {
     this.longReads = new LongReads({
       ops,
       catalog: metadata.search,
+      resultsMax: () => this.node.searchResultsMax(),
       clock,
       submit: (session, command, argv) => this.#submit(session, command, argv),
       schedule: options.schedule,

@@ -28,12 +28,20 @@ import { TOO_LARGE } from "./errors.ts";
 import { isUndecided } from "./reads/reads.ts";
 import type { Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
-import { QUEUED_BYTES_MAX, type QueuedCommand, selectedBy } from "./clients/transaction.ts";
+import {
+  QUEUED_BYTES_MAX,
+  type QueuedCommand,
+  selectedBy,
+  type Transaction,
+} from "./clients/transaction.ts";
 import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 
 const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of previous errors.");
 const NOT_IN_TRANSACTION = err("Command not allowed inside a transaction");
+const SEARCH_AND_WRITE = err(
+  "A transaction cannot both search and write: send the search outside MULTI",
+);
 /** EXEC, as MONITOR reports it. */
 const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => null };
 
@@ -107,9 +115,33 @@ export class Transactions {
     if (transaction.bytes + bytes + transaction.commands.length * QUEUED_BYTES > memoryBytes) {
       return answers.reject(session, command, tooMuchMemory(memoryBytes));
     }
-    transaction.push({ command: asReader(command, argv), argv, db: session.db }, bytes);
+    const queued = command.path === "local" && command.inMulti === "one step"
+      ? this.#asStep(session, transaction, command)
+      : asReader(command, argv);
+    transaction.writes ||= queued.path === "write";
+    if (transaction.writes && transaction.searchBudget !== undefined) {
+      return answers.reject(session, command, SEARCH_AND_WRITE);
+    }
+    transaction.push({ command: queued, argv, db: session.db }, bytes);
     answers.give(session, QUEUED);
     return true;
+  }
+
+  /** A search as an ordinary read. */
+  #asStep(client: Session, transaction: Transaction, command: LocalCommand): DataCommand {
+    const isFirst = transaction.searchBudget === undefined;
+    const budget = transaction.searchBudget ??= { spent: 0 };
+    const run = (context: DataContext, argv: readonly Bytes[]) => {
+      const node = this.#options.node();
+      // An EXEC that has met an expired key runs again, in the log.
+      if (isFirst) budget.spent = 0;
+      return node.search.inOneStep(
+        context,
+        budget,
+        () => command.run({ client, node }, argv) as Reply,
+      );
+    };
+    return inOneShape<DataCommand>({ ...command, path: "read", run });
   }
 
   /** WATCH key [key …]: a read that notes the versions of the keys. */

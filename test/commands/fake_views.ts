@@ -239,6 +239,10 @@ export class FakeNode implements NodeView {
     this.infoAsked = sections;
     return "";
   }
+  searchResultsMax(): number {
+    return 10_000;
+  }
+
   configGet(pattern: Bytes): readonly (readonly [Bytes, Bytes])[] {
     return this.config.get(pattern);
   }

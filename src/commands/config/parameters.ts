@@ -91,6 +91,7 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: OUTPUT_LIMITS,
     type: outputLimits(OUTPUT_LIMITS),
   },
+  { name: "search-max-search-results", value: "10000", type: integer(0n, 1_000_000n) },
   { name: "latency-monitor-threshold", value: "0", type: integer(0n, LONG_MAX) },
   {
     name: "proto-max-bulk-len",

@@ -7,7 +7,17 @@ import { localCommand, type LocalRun } from "../define_local.ts";
 import { since } from "../since.ts";
 import { ftAggregate, ftCursor } from "./aggregate/commands.ts";
 import { orRefusal } from "./arguments.ts";
-import { ftAliasadd, ftAliasdel, ftAliasupdate, ftAlter, ftCreate, ftDropindex } from "./define.ts";
+import {
+  ftAliasadd,
+  ftAliasdel,
+  ftAliasupdate,
+  ftAlter,
+  ftCreate,
+  ftDrop,
+  ftDropindex,
+} from "./define.ts";
+import { ftHybrid } from "./hybrid.ts";
+import { SEARCH_EXTENDED_SINCE } from "./index/parse_schema.ts";
 import { ftInfo, ftList } from "./info.ts";
 import { ftSearch, ftTagvals } from "./search.ts";
 import { searchAggregate } from "./upstash/aggregate.ts";
@@ -29,10 +39,29 @@ export function indexWrite(
   return since(SEARCH_SINCE, writeCommand(name, arity, answer, all));
 }
 
-/** Defines a command that reads an index. It runs in slices, so no transaction can contain it. */
+/** Defines a command that reads an index. It runs in slices, or in a transaction as one step. */
 export function indexRead(name: string, arity: number, run: LocalRun): LocalCommand {
   const answer: LocalRun = (context, argv) => orRefusal(() => run(context, argv));
-  return localCommand(name, arity, answer, { inMulti: "refused", readOnlyToken: true });
+  return localCommand(name, arity, answer, { inMulti: "one step", readOnlyToken: true });
+}
+
+/** Defines a command with fields. Its parser knows what each version of the state machine has. */
+function schemaWrite(name: string, run: DataRun): DataCommand {
+  const needsVersion = (argv: readonly Bytes[]) => {
+    const words = argv.map((word) => word.slice(0, 16).toUpperCase());
+    const hasNew = words.some((word, at) =>
+      /^(VECTOR SVS-VAMANA|TYPE (B?FLOAT16|FLOAT64|U?INT8)|RERANK (TRUE|FALSE))$/.test(
+        `${word} ${words[at + 1]}`,
+      )
+    );
+    return hasNew ? SEARCH_EXTENDED_SINCE : SEARCH_SINCE;
+  };
+  return { ...indexWrite(name, -2, run, { denyOom: true }), needsVersion };
+}
+
+function olderDrop(name: string, run: DataRun): DataCommand {
+  const needsAllKeys = (argv: readonly Bytes[]) => argv[2]?.toUpperCase() !== "KEEPDOCS";
+  return since(SEARCH_EXTENDED_SINCE, indexWrite(name, -2, run, { needsAllKeys }));
 }
 
 /** The form in which RediSearch replicates a command: it ignores errors with this text. */
@@ -46,10 +75,11 @@ function ignoring(text: Bytes, run: DataRun): DataRun {
 const DROPS = { needsAllKeys: (argv: readonly Bytes[]) => argv.length > 2 };
 
 /** The commands with their summaries. */
-const ENTRIES: readonly (readonly [Command, string])[] = [
-  [indexWrite("ft.create", -2, ftCreate, { denyOom: true }), "Creates an index."],
-  [indexWrite("ft.alter", -2, ftAlter, { denyOom: true }), "Adds fields to an index."],
+const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
+  [schemaWrite("ft.create", ftCreate), "Creates an index."],
+  [schemaWrite("ft.alter", ftAlter), "Adds fields to an index."],
   [indexWrite("ft.dropindex", -2, ftDropindex, DROPS), "Deletes an index, and with DD its keys."],
+  [olderDrop("ft.drop", ftDrop), "Deletes an index, and without KEEPDOCS its keys."],
   [indexWrite("ft.aliasadd", 3, ftAliasadd), "Adds an alias to an index."],
   [indexWrite("ft.aliasupdate", 3, ftAliasupdate), "Adds an alias, or moves it to another index."],
   [indexWrite("ft.aliasdel", 2, ftAliasdel), "Deletes an alias."],
@@ -60,7 +90,12 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
     indexRead("ft.aggregate", -3, ftAggregate),
     "Groups, computes and sorts the matches of a query.",
   ],
-  [indexRead("ft.cursor", -4, ftCursor), "Reads or closes a cursor of FT.AGGREGATE."],
+  [indexRead("ft.hybrid", -7, ftHybrid), "Combines the results of a text and a vector search."],
+  // A transaction that reads may run twice, and would skip rows.
+  [
+    { ...indexRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
+    "Reads or closes a cursor of FT.AGGREGATE.",
+  ],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
   [indexWrite("search.create", -2, manage.create, { denyOom: true }), "Creates an index."],
   [indexWrite("search.drop", 2, manage.drop), "Deletes an index."],
@@ -75,9 +110,10 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
   [indexRead("search.count", 3, searchCount), "Counts the keys that match a JSON filter."],
   [indexRead("search.aggregate", 4, searchAggregate), "Aggregates the matches of a JSON filter."],
   ...[
-    indexWrite("ft._createifnx", -2, ignoring("already exists", ftCreate), { denyOom: true }),
-    indexWrite("ft._alterifnx", -2, ignoring("Duplicate field", ftAlter), { denyOom: true }),
+    schemaWrite("ft._createifnx", ignoring("already exists", ftCreate)),
+    schemaWrite("ft._alterifnx", ignoring("Duplicate field", ftAlter)),
     indexWrite("ft._dropindexifx", -2, ignoring("Unknown index", ftDropindex), DROPS),
+    olderDrop("ft._dropifx", ignoring("Unknown index", ftDrop)),
     indexWrite("ft._aliasaddifnx", 3, ignoring("already exists", ftAliasadd)),
     indexWrite("ft._aliasdelifx", 2, ignoring("does not exist", ftAliasdel)),
   ].map((command) => [command, "An internal command of the replication from Redis."] as const),
@@ -87,14 +123,16 @@ const ENTRIES: readonly (readonly [Command, string])[] = [
 export const searchCommands: readonly Command[] = ENTRIES.map(([command]) => command);
 
 export const searchDescriptions: Descriptions = Object.fromEntries(
-  ENTRIES.map(([{ name, path }, summary]): [string, Description] => [name, {
+  ENTRIES.map(([{ name, path, inMulti }, summary]): [string, Description] => [name, {
     summary,
     since: "1.0.0",
     group: "module",
-    complexity: /search$|query|count|aggregate|tagvals|cursor|drop/.test(name) ? "O(N)" : "O(1)",
+    complexity: /search$|hybrid|query|count|aggregate|tagvals|cursor|drop/.test(name)
+      ? "O(N)"
+      : "O(1)",
     flags: path === "write"
       ? ["module", "noscript"]
-      : ["readonly", "module", "noscript", "no_multi"],
+      : ["readonly", "module", "noscript", ...inMulti === "refused" ? ["no_multi"] : []],
     categories: ["@search", path === "write" ? "@write" : "@read"],
   }]),
 );

@@ -48,7 +48,10 @@ export function createIndex(context: DataContext, definition: Definition): void 
 /** FT.CREATE index [option …] SCHEMA field … */
 export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
   if (catalogOf(context).find(context.db, argv[1])) return INDEX_EXISTS;
-  createIndex(context, parseDefinition(context.db, argv[1], new Arguments(argv, 2)));
+  createIndex(
+    context,
+    parseDefinition(context.db, argv[1], new Arguments(argv, 2), context.version),
+  );
   return OK;
 }
 
@@ -60,7 +63,11 @@ export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!args.accept("SCHEMA") || !args.accept("ADD")) {
     throw new SearchError("FT.ALTER must be followed by SCHEMA ADD");
   }
-  catalogOf(context).alter(index, checked(withFields(index.definition, args)), scans);
+  catalogOf(context).alter(
+    index,
+    checked(withFields(index.definition, args, context.version)),
+    scans,
+  );
   return OK;
 }
 
@@ -70,6 +77,21 @@ export function ftDropindex(context: DataContext, argv: readonly Bytes[]): Reply
   const args = new Arguments(argv, 2);
   const deletesKeys = args.accept("DD");
   if (!args.isEnd) throw args.unknown();
+  return drop(context, index, deletesKeys);
+}
+
+/** FT.DROP index [KEEPDOCS]: the older form, which deletes the keys by default. */
+export function ftDrop(context: DataContext, argv: readonly Bytes[]): Reply {
+  const index = indexOf(context, argv[1]);
+  const args = new Arguments(argv, 2);
+  const keepsKeys = args.accept("KEEPDOCS");
+  // redis-py sends an empty argument in place of KEEPDOCS.
+  if (!keepsKeys) args.accept("");
+  if (!args.isEnd) throw args.unknown();
+  return drop(context, index, !keepsKeys);
+}
+
+function drop(context: DataContext, index: SearchIndex, deletesKeys: boolean): Reply {
   if (deletesKeys && context.isReplica && !context.isFromSource) {
     throw new SearchError(new ErrorReply("READONLY You can't write against a read only replica."));
   }

@@ -14,7 +14,7 @@ type Entries = (readonly [string, Reply])[];
 export function readCatalog(
   { client, node }: LocalContext,
   read: (context: TaskContext) => Reply,
-): Promise<Reply> {
+): Reply | Promise<Reply> {
   // deno-lint-ignore require-yield -- it takes one slice.
   function* run(context: TaskContext): Task<Reply> {
     return read(context);
@@ -23,7 +23,7 @@ export function readCatalog(
 }
 
 /** FT._LIST */
-export function ftList(local: LocalContext): Promise<Reply> {
+export function ftList(local: LocalContext): Reply | Promise<Reply> {
   const { client: { db }, node: { search } } = local;
   return readCatalog(
     local,
@@ -32,7 +32,7 @@ export function ftList(local: LocalContext): Promise<Reply> {
 }
 
 /** FT.INFO index */
-export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function ftInfo(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const { client: { db }, node: { search } } = local;
   return readCatalog(local, (context) => {
     const index = search.catalog.find(db, argv[1]);
@@ -113,7 +113,7 @@ function fieldReply(field: Field): Reply {
   if (field.type === "TEXT") entries.push(["WEIGHT", new DoubleReply(String(field.weight))]);
   if (field.type === "TAG") entries.push(["SEPARATOR", field.separator]);
   if (field.type === "VECTOR") {
-    entries.push(["algorithm", field.algorithm], ["data_type", "FLOAT32"]);
+    entries.push(["algorithm", field.algorithm], ["data_type", field.components ?? "FLOAT32"]);
     entries.push(["dim", field.dimensions], ["distance_metric", field.metric]);
   }
   const flags = field.flags.map((flag) => new Status(flag));

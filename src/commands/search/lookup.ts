@@ -3,8 +3,9 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { SearchError, withoutCode } from "./arguments.ts";
+import type { Field } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
-import type { Task, TaskContext } from "./task.ts";
+import { Outdated, type Task, type TaskContext } from "./task.ts";
 
 /** Libraries compare these texts. */
 export const UNKNOWN_INDEX = new ErrorReply("Unknown index name");
@@ -16,13 +17,19 @@ export function noSuchIndex(name: Bytes): ErrorReply {
 /** A read of an index's contents. */
 export type IndexRead = (context: TaskContext, index: SearchIndex) => Task<Reply>;
 
+export interface ReadOptions {
+  readonly timeoutMs?: number;
+  /** Whether the read calls `untilIndexed` for the fields that it uses. */
+  readonly namesFields?: boolean;
+}
+
 /** Runs a read of an index, once this node has indexed the keys that existed before it. */
 export function readIndex(
   { client, node: { search } }: LocalContext,
   name: Bytes,
   read: IndexRead,
-  timeoutMs?: number,
-): Promise<Reply> {
+  { timeoutMs, namesFields = false }: ReadOptions = {},
+): Reply | Promise<Reply> {
   const { db } = client;
   return search.run(client, {
     timeoutMs,
@@ -37,8 +44,20 @@ export function readIndex(
               "and create it again",
           );
         }
-        if (!index.isScanning) return yield* read(context, index);
+        const isUsable = namesFields && index.progress.completeFields !== undefined;
+        if (isUsable || !index.isScanning) return yield* read(context, index);
       }
     },
   });
+}
+
+/** Waits while the existing keys are indexed for one of the fields, which FT.ALTER has added. */
+export function* untilIndexed(index: SearchIndex, fields: Iterable<Field>): Task<void> {
+  if (!index.isScanning) return;
+  const { completeFields = 0 } = index.progress;
+  if ([...fields].every(({ number }) => number < completeFields)) return;
+  while (index.isScanning) {
+    yield "idle";
+    if (index.isClosed || index.progress.defect !== undefined) throw new Outdated();
+  }
 }

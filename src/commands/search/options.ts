@@ -1,14 +1,18 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { stemmerOf } from "../../base/stemmer.ts";
 import { type Arguments, SearchError, shown } from "./arguments.ts";
+import { oneOf } from "./index/parse_schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { parseLanguage } from "./index/text.ts";
 import type { QueryOptions } from "./query/parse_query.ts";
+import { type ScorerName, SCORERS } from "./query/score.ts";
+import type { TaskContext } from "./task.ts";
 
 /** The options that FT.SEARCH and FT.AGGREGATE have in common. */
 export class CommonOptions {
   /** From 3 on, a JSONPath returns all its matches as a JSON array. */
   dialect = 1;
+  scorer: ScorerName = "BM25STD";
   timeoutMs: number | undefined;
   readonly #params = new Map<Bytes, Bytes>();
   #isVerbatim = false;
@@ -29,7 +33,7 @@ export class CommonOptions {
     else if (args.accept("DIALECT")) this.dialect = args.integer("DIALECT", 1, 4);
     else if (args.accept("TIMEOUT")) this.timeoutMs = args.integer("TIMEOUT") || undefined;
     else if (args.accept("PARAMS")) this.#addParams(args.list("PARAMS"));
-    else if (args.accept("SCORER")) checkScorer(args.keyword("SCORER"));
+    else if (args.accept("SCORER")) this.scorer = oneOf("SCORER", args, SCORERS);
     else return args.accept("WITHCOUNT") || args.accept("WITHOUTCOUNT");
     return true;
   }
@@ -44,7 +48,7 @@ export class CommonOptions {
     }
   }
 
-  forQuery(index: SearchIndex): QueryOptions {
+  forQuery({ resultsMax }: TaskContext, index: SearchIndex): QueryOptions {
     const stem = this.#language === undefined ? index.stem : stemmerOf(this.#language);
     return {
       isDialectOne: this.dialect === 1,
@@ -53,11 +57,7 @@ export class CommonOptions {
       stopWords: this.#keepsStopWords ? new Set() : index.stopWords,
       slop: this.#slop,
       inOrder: this.#inOrder,
+      resultsMax,
     };
   }
-}
-
-function checkScorer(name: string): void {
-  if (name === "BM25" || name === "BM25STD") return;
-  throw new SearchError(`SCORER ${shown(name)} is not supported: use BM25STD`);
 }

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
 import { PathError } from "../json/paths/path.ts";
+import { numberText } from "./aggregate/values.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import type { Source } from "./index/source.ts";
 import { foldCase } from "./index/text.ts";
@@ -50,7 +51,7 @@ export function propertyText(
   if (typeof first === "string") return first;
   if (typeof first === "boolean") return first ? "1" : "0";
   const number = numberOf(first);
-  return number === undefined ? writeJson(first) : String(number);
+  return number === undefined ? writeJson(first) : numberText(number);
 }
 
 /** Longer texts are sorted by their beginnings. */
@@ -64,7 +65,10 @@ export function sortKeyOf(candidate: Candidate, name: Bytes): SortKey {
   const [value] = valuesOf(index, index.source(document.key)!, name).flat();
   if (typeof value === "boolean") return String(value);
   if (typeof value !== "string") return null;
-  const text = value.slice(0, SORTED_BYTES_MAX);
+  // A part of a character would keep the others from being folded.
+  let end = SORTED_BYTES_MAX;
+  while (end > SORTED_BYTES_MAX - 3 && (value.charCodeAt(end) & 0xc0) === 0x80) end--;
+  const text = value.slice(0, end);
   const { flags } = field;
   const keepsCase = !flags.includes("SORTABLE") || flags.includes("UNF") ||
     flags.includes("CASESENSITIVE");

@@ -2,16 +2,18 @@ import type { Bytes } from "../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { DoubleReply, MapReply, type Reply, SetReply, Status } from "../../resp/reply.ts";
 import type { LocalContext } from "../local_context.ts";
+import { numberText } from "./aggregate/values.ts";
 import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
+import { type Excerpt, Excerpts } from "./excerpts.ts";
 import { postingsWithPrefix, termList } from "./index/layout.ts";
 import type { SearchIndex } from "./index/search_index.ts";
-import { readIndex } from "./lookup.ts";
+import { readIndex, untilIndexed } from "./lookup.ts";
 import { CommonOptions } from "./options.ts";
 import { distancesOf, distanceText, propertyText, sortKeyOf, valuesOf } from "./properties.ts";
 import { geoQuery, rangeQuery } from "./query/conditions.ts";
-import { search, type SearchRequest, type SortKey } from "./query/execute.ts";
+import { scorerOf, search, type SearchRequest, type SortKey } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
-import { parseQuery, RESULTS_MAX } from "./query/parse_query.ts";
+import { parseQuery } from "./query/parse_query.ts";
 import { joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
@@ -21,10 +23,7 @@ import { Outdated, type Task, type TaskContext } from "./task.ts";
 const ROW_BYTES = 400;
 
 const UNSUPPORTED = [
-  "HIGHLIGHT",
-  "SUMMARIZE",
   "EXPLAINSCORE",
-  "WITHPAYLOADS",
   "PAYLOAD",
   "EXPANDER",
 ];
@@ -35,7 +34,9 @@ class SearchOptions extends CommonOptions {
   count = 10;
   hasContent = true;
   withScores = false;
+  withPayloads = false;
   withSortKeys = false;
+  readonly excerpts = new Excerpts();
   sortBy: { readonly name: Bytes; readonly isDescending: boolean } | undefined;
   /** The properties of RETURN, each with its name in the reply. */
   returned: (readonly [property: Bytes, as: Bytes])[] | undefined;
@@ -45,7 +46,7 @@ class SearchOptions extends CommonOptions {
 
   constructor(args: Arguments) {
     super();
-    while (!args.isEnd) if (!this.accept(args)) this.#take(args);
+    while (!args.isEnd) if (!this.accept(args) && !this.excerpts.accept(args)) this.#take(args);
   }
 
   #take(args: Arguments): void {
@@ -53,6 +54,7 @@ class SearchOptions extends CommonOptions {
       Array.from({ length: count }, () => args.text(option));
     if (args.accept("NOCONTENT")) this.hasContent = false;
     else if (args.accept("WITHSCORES")) this.withScores = true;
+    else if (args.accept("WITHPAYLOADS")) this.withPayloads = true;
     else if (args.accept("WITHSORTKEYS")) this.withSortKeys = true;
     else if (args.accept("INFIELDS")) this.inFields = args.list("INFIELDS");
     else if (args.accept("LIMIT")) {
@@ -89,16 +91,25 @@ interface Row {
 }
 
 /** FT.SEARCH index query [option …] */
-export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function ftSearch(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const options = new SearchOptions(new Arguments(argv, 3));
   return readIndex(local, argv[1], function* (context, index) {
-    const selection = selectionOf(index, argv[2], options);
-    const found = yield* search(context, index, requestOf(context, index, selection, options));
+    const selection = selectionOf(context, index, argv[2], options);
+    const sorted = options.sortBy && index.findField(options.sortBy.name);
+    if (sorted !== undefined) yield* untilIndexed(index, [sorted]);
+    const request = requestOf(context, index, selection, options);
+    const scorer = yield* scorerOf(context, index, selection, options.scorer);
+    const found = yield* search(context, index, { ...request, scorer });
     return yield* resultsReply(context, local.client, found, (row) => partsOf(row, options));
-  }, options.timeoutMs);
+  }, { timeoutMs: options.timeoutMs, namesFields: true });
 }
 
-function selectionOf(index: SearchIndex, text: Bytes, options: SearchOptions): Selection {
+function selectionOf(
+  context: TaskContext,
+  index: SearchIndex,
+  text: Bytes,
+  options: SearchOptions,
+): Selection {
   const fields = options.inFields?.map((name) => {
     const field = index.field(name);
     if (field.type !== "TEXT") {
@@ -106,7 +117,10 @@ function selectionOf(index: SearchIndex, text: Bytes, options: SearchOptions): S
     }
     return field;
   });
-  const { query, nearest } = parseQuery(index, text, { ...options.forQuery(index), fields });
+  const { query, nearest } = parseQuery(index, text, {
+    ...options.forQuery(context, index),
+    fields,
+  });
   const filters = options.filters.map((filter) => filter(index));
   return { query: joined("and", [query, ...filters]), nearest };
 }
@@ -118,11 +132,13 @@ function requestOf(
   options: SearchOptions,
 ): SearchRequest<Row> {
   const { offset, count, sortBy } = options;
+  const { resultsMax } = context;
   if (
-    offset + count > RESULTS_MAX && index.progress.documents > RESULTS_MAX && !selection.nearest
+    offset + count > resultsMax && index.progress.documents > resultsMax && !selection.nearest
   ) {
     throw new SearchError(
-      `LIMIT exceeds maximum of ${RESULTS_MAX}: narrow the query, or use FT.AGGREGATE WITHCURSOR`,
+      `LIMIT exceeds maximum of ${resultsMax}: use FT.AGGREGATE WITHCURSOR, or raise ` +
+        "'search-max-search-results'",
     );
   }
   const distances = distancesOf(selection);
@@ -138,7 +154,8 @@ function requestOf(
   // As in RediSearch, the distances and the property of SORTBY come first.
   const first = options.returned ??
     [...distances.keys(), ...sortBy ? [sortBy.name] : []].map((name) => [name, name] as const);
-  const properties = { distances, first };
+  const excerpt = options.excerpts.of(index, selection.query, context.hold);
+  const properties = { distances, first, excerpt };
   const load = (candidate: Candidate, score: number): Row => {
     const { key } = candidate;
     const content = options.hasContent ? contentOf(context, candidate, properties, options) : [];
@@ -154,20 +171,21 @@ interface Properties {
   readonly distances: ReadonlyMap<Bytes, VectorTerm>;
   /** Those that each row begins with, and their names in the reply. */
   readonly first: readonly (readonly [property: Bytes, as: Bytes])[];
+  readonly excerpt: Excerpt | undefined;
 }
 
 function contentOf(
   context: TaskContext,
   candidate: Candidate,
-  { distances, first }: Properties,
+  { distances, first, excerpt }: Properties,
   { returned, dialect }: SearchOptions,
 ): Row["content"] {
   const { index } = candidate;
   const source = index.source(candidate.key)!;
   const content: (readonly [Bytes, Bytes])[] = [];
-  const add = (name: Bytes, text: Bytes) => {
+  const add = (property: Bytes, name: Bytes, text: Bytes) => {
     context.hold(name.length + text.length + 2 * REPLY_STRING_BYTES);
-    content.push([name, text]);
+    content.push([name, excerpt?.(candidate, property, text) ?? text]);
   };
   const textOf = (property: Bytes) => {
     const term = distances.get(property);
@@ -180,33 +198,38 @@ function contentOf(
     const text = names.has(name) ? undefined : textOf(property);
     if (text === undefined) continue;
     names.add(name);
-    add(name, text);
+    add(property, name, text);
   }
   if (returned !== undefined) return content;
   for (const [name, value] of source.entries()) {
-    if (!names.has(name)) add(name, propertyText(index, [value], dialect)!);
+    if (!names.has(name)) add(name, name, propertyText(index, [value], dialect)!);
   }
   return content;
 }
 
-const [ID, SCORE, SORT_KEY] = ["id", "score", "sortkey"].map((name) => new Status(name));
+const [ID, SCORE, PAYLOAD, SORT_KEY] = ["id", "score", "payload", "sortkey"].map((name) =>
+  new Status(name)
+);
 
 function partsOf({ key, score, sortKey, content }: Row, options: SearchOptions): ResultParts {
   const parts: [Status, Reply][] = [[ID, key]];
   if (options.withScores) parts.push([SCORE, new DoubleReply(String(score))]);
+  // No index has a PAYLOAD_FIELD.
+  if (options.withPayloads) parts.push([PAYLOAD, null]);
   if (options.withSortKeys) {
-    const prefix = typeof sortKey === "number" ? "#" : "$";
-    parts.push([SORT_KEY, sortKey === null ? null : prefix + sortKey]);
+    const text = typeof sortKey === "number" ? `#${numberText(sortKey)}` : `$${sortKey}`;
+    parts.push([SORT_KEY, sortKey === null ? null : text]);
   }
   if (options.hasContent) parts.push([ATTRIBUTES, new MapReply(content)]);
   return parts;
 }
 
 /** FT.TAGVALS index field */
-export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   return readIndex(local, argv[1], function* (context, index): Task<Reply> {
     const field = index.field(argv[2]);
     if (field.type !== "TAG") throw new SearchError(`${shown(field.name)} is not a TAG field`);
+    yield* untilIndexed(index, [field]);
     const tags: Bytes[] = [];
     for (const term of termsIn(index.tree, postingsWithPrefix(termList(field), ""))) {
       const query: Query = { kind: "tag", field, pattern: { kind: "exact", term } };
@@ -219,5 +242,5 @@ export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Promise<
       if (index.isClosed) throw new Outdated();
     }
     return new SetReply(tags);
-  });
+  }, { namesFields: true });
 }

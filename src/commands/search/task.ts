@@ -12,6 +12,8 @@ export type Task<T> = Generator<"idle" | undefined, T>;
 export interface TaskContext {
   readonly ops: RedisOperations;
   readonly db: number;
+  /** The most results of a search that are sorted at a time. */
+  readonly resultsMax: number;
   /** Whether the slice has ended, so that the task must yield. `steps` take about 1 µs each. */
   isOver(steps?: number): boolean;
   /**

@@ -108,7 +108,7 @@ function readSet(
   key: Bytes,
   missing: Reply,
   read: (context: TaskContext, set: VectorSetOperations) => Task<Reply>,
-): Promise<Reply> {
+): Reply | Promise<Reply> {
   return node.search.run(client, {
     covers: (each) => each === key,
     *run(context) {
@@ -126,7 +126,7 @@ function scoreOf({ distance }: Neighbor): Reply {
 }
 
 /** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */
-function vsim(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
   const origin = args.accept("ELE") ? args.text("ELE") : vectorOf(args);
   let [count, distanceMax, isExact, withScores, withAttributes] = [
@@ -193,7 +193,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
 function vlinks(
   local: LocalContext,
   [, key, name, option, more]: readonly Bytes[],
-): Promise<Reply> {
+): Reply | Promise<Reply> {
   if (more !== undefined || (option ?? "WITHSCORES").toUpperCase() !== "WITHSCORES") {
     throw new SearchError("syntax error");
   }

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { parseInt32 } from "../../commands/parse.ts";
+import type { Budget } from "../../commands/search/view.ts";
 import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
 
 /** A command queued after MULTI. */
@@ -23,6 +24,10 @@ export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
 export class Transaction {
   readonly commands: QueuedCommand[] = [];
   bytes = 0;
+  /** Whether a queued command writes. */
+  writes = false;
+  /** Shared by the queued searches; undefined without one. */
+  searchBudget: Budget | undefined;
   /** A command was refused: EXEC will fail. */
   isBroken = false;
   /** The database that the queued SELECT commands end in; undefined without one. */

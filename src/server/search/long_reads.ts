@@ -13,7 +13,7 @@ import {
   type Task,
   type TaskContext,
 } from "../../commands/search/task.ts";
-import type { SearchView } from "../../commands/search/view.ts";
+import type { Budget, SearchView } from "../../commands/search/view.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";
 import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
@@ -31,6 +31,8 @@ const MEASURED_BYTES_MIN = 256 * 1024;
 const IDLE_MS = 2;
 /** The number of due keys among which a read looks for its own. */
 const DUE_KEYS_MAX = 64;
+/** The limit for the steps of all searches in one transaction. */
+const TRANSACTION_STEPS_MAX = 250_000;
 
 export interface LongReadsOptions {
   readonly ops: RedisOperations;
@@ -40,6 +42,8 @@ export interface LongReadsOptions {
   /** Calls back in the next turn of the loop: see `nextTurn`. */
   readonly schedule: (run: () => void, sliceMs: number) => void;
   readonly requestTimeoutMs: number;
+  /** The value of `search-max-search-results`. */
+  readonly resultsMax: () => number;
   /** The memory that all long reads together may hold, in bytes. */
   readonly memoryBytes: () => number;
   /** Returns the reply for an unexpected error, or throws it if it must stop the node. */
@@ -71,14 +75,53 @@ export class LongReads implements SearchView {
   #heldBytes = 0;
   #sliceEndMs = 0;
   #steps = 0;
+  /** Set while a command runs as a step of a transaction. */
+  #step: { readonly context: DataContext; readonly budget: Budget } | undefined;
 
   constructor(options: LongReadsOptions) {
     this.#options = options;
     this.catalog = options.catalog;
   }
 
-  /** Resolves to the reply of a read. */
-  async run(session: Session, read: LongRead): Promise<Reply> {
+  /** Returns the reply of a read. */
+  run(session: Session, read: LongRead): Reply | Promise<Reply> {
+    if (this.#step === undefined) return this.#runInSlices(session, read);
+    const { context, budget } = this.#step;
+    readPoint(read).run(context, []);
+    const running = { session, heldBytes: 0 };
+    const isOver = (steps = 1) => {
+      if ((budget.spent += steps) <= TRANSACTION_STEPS_MAX) return false;
+      throw new SearchError(TOO_MUCH_WORK);
+    };
+    const task = read.run({ ...this.#contextOf(running, context.nowMs), isOver });
+    try {
+      // It pauses only to wait for background work.
+      const step = task.next();
+      return step.done ? step.value : INCOMPLETE;
+    } catch (error) {
+      if (error instanceof SearchError) return error.reply;
+      throw error;
+    } finally {
+      task.return(null);
+      this.#heldBytes -= running.heldBytes;
+    }
+  }
+
+  inOneStep(context: DataContext, budget: Budget, command: () => Reply): Reply {
+    // In the log, the indexes have yet to follow the earlier commands of the entry, and the keys
+    // that have expired. As at the end of an entry, that counts for no limit.
+    const memory = context.ops.work?.memory;
+    if (memory === undefined) this.catalog.endEntry();
+    else memory.aside(Infinity, () => this.catalog.endEntry());
+    this.#step = { context, budget };
+    try {
+      return command();
+    } finally {
+      this.#step = undefined;
+    }
+  }
+
+  async #runInSlices(session: Session, read: LongRead): Promise<Reply> {
     const { clock, submit, requestTimeoutMs } = this.#options;
     const startMs = clock.monotonicMs();
     const inner = new InnerSession(submit, session.db, startMs);
@@ -164,20 +207,23 @@ export class LongReads implements SearchView {
     running.heldBytes = 0;
   }
 
-  #contextOf(running: Running): TaskContext {
-    const { ops, clock, memoryBytes } = this.#options;
+  /** `nowMs`: the log time of a transaction. */
+  #contextOf(running: Pick<Running, "session" | "heldBytes">, nowMs?: number): TaskContext {
+    const { ops, clock, resultsMax, memoryBytes } = this.#options;
     const bytesMax = memoryBytes();
     const { db, restriction: user } = running.session;
     // The log deletes a limited number of expired keys with each entry.
-    const hasExpired = ops.nextExpiryMs() <= ops.applied.logTimeMs;
+    const hasExpired = ops.nextExpiryMs() <= (nowMs ?? ops.applied.logTimeMs);
     return {
       ops,
       db,
+      resultsMax: resultsMax(),
       seesAll: !hasExpired && (user === undefined || mayReadAllKeys(user, db)),
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
         const { wall, logTimeMs } = ops.applied;
-        return !hasExpired || dueMs(wall, ops.findWithoutUse(db, key)?.expireAtMs ?? 0) > logTimeMs;
+        return !hasExpired ||
+          dueMs(wall, ops.findWithoutUse(db, key)?.expireAtMs ?? 0) > (nowMs ?? logTimeMs);
       },
       isOver: (steps = 1) => {
         if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
@@ -195,6 +241,14 @@ export class LongReads implements SearchView {
 
 const BUSY = new ErrorReply(
   "TRYAGAIN the searches that run together have used up 'command-memory-limit'",
+);
+
+const TOO_MUCH_WORK =
+  `The searches of a transaction may take ${TRANSACTION_STEPS_MAX} steps of work: narrow ` +
+  "the query, or send it outside MULTI";
+const INCOMPLETE = new ErrorReply(
+  "TRYAGAIN the index is not complete yet, and a transaction cannot wait: send the search " +
+    "outside MULTI",
 );
 
 function timedOut(timeoutMs: number): ErrorReply {

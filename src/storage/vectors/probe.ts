@@ -14,6 +14,8 @@ export type LeafVisitor = (page: PackedPage, from: number, to: number) => void;
 
 /** A bound allows for this many standard deviations of the estimated angle. */
 const DEVIATIONS = 2;
+/** A cosine distance up to this may be only an error of rounding. */
+const ROUNDING_MAX = 1e-4;
 
 /** Measures the distances from one vector to stored vectors of the same length. */
 export class Probe {
@@ -101,7 +103,12 @@ export class Probe {
     }
     const product = dot(queryAt + NORM_BYTES, at + NORM_BYTES, length);
     const scale = this.#metric === "IP" ? 1 : this.#norm * view.getFloat32(at, true);
-    return Math.fround(1 - Math.fround(product / (scale || 1)));
+    const distance = Math.fround(1 - Math.fround(product / (scale || 1)));
+    if (this.#metric === "IP") return distance;
+    if (distance > ROUNDING_MAX) return Math.min(2, distance);
+    // With squared norms that are summed as the product is, equal vectors have a distance of 0.
+    const squared = (of: number) => dot(of + NORM_BYTES, of + NORM_BYTES, length);
+    return Math.max(0, Math.fround(1 - product / Math.sqrt(squared(queryAt) * squared(at))) || 0);
   }
 }
 

@@ -149,13 +149,13 @@ test.each([
   ["FT.SEARCH idx (x", "Syntax error at offset 2"],
   [`FT.SEARCH idx ${"(".repeat(100)}`, "nested more than 64"],
   ["FT.SEARCH idx @a:{$p}", "No such parameter 'p'"],
-  ["FT.SEARCH idx x HIGHLIGHT", "HIGHLIGHT is not supported"],
+  ["FT.SEARCH idx x EXPLAINSCORE", "EXPLAINSCORE is not supported"],
   ["FT.AGGREGATE idx * GROUPBY 0 REDUCE MEDIAN 0", "The reducer MEDIAN is not supported"],
   ["FT.AGGREGATE idx * GROUPBY 0 REDUCE SUM 0", "Missing arguments for the reducer SUM"],
   ["FT.SEARCH idx x SORTBY b", "not loaded nor in schema"],
   ["FT.CREATE new TEMPORARY 5 SCHEMA a TAG", "TEMPORARY is not supported"],
   ["FT.CREATE new SCHEMA a TAG a TEXT", "Duplicate field"],
-  ["FT.CREATE new SCHEMA v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC L2", "use FLOAT32"],
+  ["FT.CREATE new SCHEMA v VECTOR FLAT 6 TYPE INT4 DIM 2 DISTANCE_METRIC L2", "use FLOAT32"],
 ])("%s is refused", async (line, text) => {
   await run("FT.CREATE idx SCHEMA a TAG t TEXT");
   expect(await run(line)).toInclude(text);

@@ -2,18 +2,60 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { SearchError, shown } from "../arguments.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { distancesOf, propertyText, valuesOf } from "../properties.ts";
-import { search } from "../query/execute.ts";
+import { scorerOf, search } from "../query/execute.ts";
 import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
-import type { Selection, VectorTerm } from "../query/query.ts";
-import { Scorer } from "../query/score.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
 import type { Pipeline } from "./pipeline.ts";
 import type { Rows, StepContext } from "./steps.ts";
 import { type Row, rowBytes, toNumber, type Value } from "./values.ts";
 
+/** A document, and the properties that its search gives it. */
+export interface Match {
+  readonly id: number;
+  rowOf(candidate: Candidate): Row;
+}
+
+/** Where the rows of an aggregation come from. */
+export interface Matches {
+  /** The properties that are not read from the keys. */
+  readonly names: readonly Bytes[];
+  find(context: TaskContext): Task<Iterable<Match>>;
+}
+
+/** All matches of a query. Throws SearchError. */
+export function matchesOf(
+  context: TaskContext,
+  index: SearchIndex,
+  text: Bytes,
+  pipeline: Pipeline,
+): Matches {
+  const { addsScores } = pipeline;
+  const selection = parseQuery(index, text, pipeline.forQuery(context, index));
+  const distances = distancesOf(selection);
+  return {
+    names: [...distances.keys(), ...addsScores ? ["__score"] : []],
+    *find(context) {
+      const scorer = addsScores
+        ? yield* scorerOf(context, index, selection, pipeline.scorer)
+        : undefined;
+      const request = { ...selection, offset: 0, count: 0, load: () => null };
+      const { ids } = yield* search(context, index, request, true);
+      const rowOf = (candidate: Candidate): Row => {
+        const row: Row = new Map();
+        for (const [name, term] of distances) row.set(name, candidate.distance(term));
+        if (addsScores) row.set("__score", scorer?.score(candidate, selection.query) ?? 0);
+        return row;
+      };
+      return (function* () {
+        for (const id of ids!) yield { id, rowOf };
+      })();
+    },
+  };
+}
+
 /**
- * A running FT.AGGREGATE. Its matches are those of one log index. Their properties are read when
+ * A running aggregation. Its matches are those of one log index. Their properties are read when
  * their rows pass the steps, so they may be newer.
  */
 export class Aggregation implements StepContext {
@@ -23,21 +65,19 @@ export class Aggregation implements StepContext {
   isDone = false;
   readonly pipeline: Pipeline;
   readonly index: SearchIndex;
-  readonly #selection: Selection;
-  readonly #distances: ReadonlyMap<Bytes, VectorTerm>;
+  readonly #matches: Matches;
   #context: TaskContext;
   #rows: Rows | undefined;
 
   /** Throws SearchError. */
-  constructor(context: TaskContext, index: SearchIndex, query: Bytes, pipeline: Pipeline) {
+  constructor(context: TaskContext, index: SearchIndex, matches: Matches, pipeline: Pipeline) {
     this.#context = context;
     this.index = index;
     this.pipeline = pipeline;
-    this.#selection = parseQuery(index, query, pipeline.forQuery(index));
-    this.#distances = distancesOf(this.#selection);
+    this.#matches = matches;
     for (const name of pipeline.loadsAll ? [] : pipeline.implicit) {
-      const isKnown = index.findField(name) !== undefined || this.#distances.has(name) ||
-        name === "__key" || (name === "__score" && pipeline.addsScores);
+      const isKnown = index.findField(name) !== undefined || matches.names.includes(name) ||
+        name === "__key";
       if (!isKnown) throw new SearchError(`Property ${shown(name)} not loaded nor in schema`);
     }
   }
@@ -56,9 +96,9 @@ export class Aggregation implements StepContext {
     this.#context = context;
     if (this.index.isClosed) throw new Outdated();
     if (this.#rows === undefined) {
-      const request = { ...this.#selection, offset: 0, count: 0, load: () => null };
-      const { ids } = yield* search(context, this.index, request, true);
-      this.#rows = this.pipeline.steps.reduce((rows, step) => step(rows, this), this.#load(ids!));
+      const found = yield* this.#matches.find(context);
+      if (this.index.isClosed) throw new Outdated();
+      this.#rows = this.pipeline.steps.reduce((rows, step) => step(rows, this), this.#load(found));
     }
     const rows: Row[] = [];
     while (rows.length < count) {
@@ -78,18 +118,15 @@ export class Aggregation implements StepContext {
     return rows;
   }
 
-  *#load(ids: Iterable<number>): Rows {
-    const { index, pipeline: { addsScores, loadsAll, loaded, dialect } } = this;
-    const scorer = addsScores ? new Scorer(index) : undefined;
-    for (const id of ids) {
+  *#load(matches: Iterable<Match>): Rows {
+    const { index, pipeline: { loadsAll, loaded, dialect } } = this;
+    for (const { id, rowOf } of matches) {
       if (this.isOver(16)) yield;
       const candidate = new Candidate(index, id);
       if (!candidate.exists) continue;
       const { key } = candidate.document;
       if (!this.#context.seesAll && !this.#context.isVisible(key)) continue;
-      const row: Row = new Map();
-      for (const [name, term] of this.#distances) row.set(name, candidate.distance(term));
-      if (scorer !== undefined) row.set("__score", scorer.score(candidate, this.#selection.query));
+      const row = rowOf(candidate);
       const source = loadsAll || loaded.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {
         if (text !== undefined && !row.has(name)) row.set(name, this.#typed(property, text));
@@ -98,6 +135,10 @@ export class Aggregation implements StepContext {
         add(name, name, propertyText(index, [value], dialect));
       }
       for (const [name, property] of loaded) {
+        if (row.has(property) && this.#matches.names.includes(property)) {
+          row.set(name, row.get(property)!);
+          continue;
+        }
         const values = property === "__key" ? undefined : valuesOf(index, source!, property);
         add(name, property, values === undefined ? key : propertyText(index, values, dialect));
       }

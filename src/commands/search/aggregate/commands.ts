@@ -5,22 +5,23 @@ import { Arguments, SearchError, shown } from "../arguments.ts";
 import { readIndex } from "../lookup.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "../results.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
-import { Aggregation } from "./aggregation.ts";
+import { Aggregation, matchesOf } from "./aggregation.ts";
 import { Pipeline } from "./pipeline.ts";
 import { type Row, toReply } from "./values.ts";
 
 /** FT.AGGREGATE index query [option or step …] */
-export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function ftAggregate(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const pipeline = new Pipeline(new Arguments(argv, 3));
   return readIndex(local, argv[1], function* (context, index) {
-    const aggregation = new Aggregation(context, index, argv[2], pipeline);
+    const matches = matchesOf(context, index, argv[2], pipeline);
+    const aggregation = new Aggregation(context, index, matches, pipeline);
     if (pipeline.cursor === undefined) {
       return yield* readRows(local, context, aggregation, Infinity);
     }
     // Ids from the clock are not those of another node, or of an earlier run.
     const id = 1 + local.node.nowUs() % 2 ** 46;
     return yield* readPart(local, context, aggregation, id, pipeline.cursor.count);
-  }, pipeline.timeoutMs);
+  }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
 }
 
 /** FT.CURSOR READ index id [COUNT count], and FT.CURSOR DEL index id */

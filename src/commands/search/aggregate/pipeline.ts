@@ -12,7 +12,7 @@ const SORTED_DEFAULT = 10;
 const CURSOR_ROWS_DEFAULT = 1000;
 const CURSOR_IDLE_MS_MAX = 300_000;
 
-/** The parsed options of FT.AGGREGATE. The constructor throws SearchError. */
+/** The parsed options and steps of FT.AGGREGATE or FT.HYBRID. The constructor throws SearchError. */
 export class Pipeline extends CommonOptions {
   readonly steps: Step[] = [];
   /** What each row begins with: properties of its key, by their names in the row. */
@@ -20,14 +20,20 @@ export class Pipeline extends CommonOptions {
   /** Those among them that only a later step names. The schema or the query must have them. */
   readonly implicit: Bytes[] = [];
   loadsAll = false;
+  hasLoad = false;
+  hasLimit = false;
   addsScores = false;
   cursor: { count: number; idleMs: number } | undefined;
   /** The properties that the steps so far have made. */
   #made = new Set<Bytes>();
   #isGrouped = false;
+  readonly #sortedRows: number;
 
-  constructor(args: Arguments) {
+  /** `sortedRows`: how many rows SORTBY keeps without MAX or LIMIT. */
+  constructor(args: Arguments, { dialect = 1, sortedRows = SORTED_DEFAULT } = {}) {
     super();
+    this.dialect = dialect;
+    this.#sortedRows = sortedRows;
     while (!args.isEnd) {
       if (!this.accept(args)) this.#take(args);
       if (this.steps.length > STEPS_MAX) {
@@ -44,7 +50,7 @@ export class Pipeline extends CommonOptions {
     else if (args.accept("ADDSCORES")) this.addsScores = true;
     else if (args.accept("FILTER")) steps.push(filterStep(expression("FILTER")));
     else if (args.accept("LIMIT")) {
-      steps.push(limitStep(args.integer("LIMIT"), args.integer("LIMIT")));
+      this.#limit(args.integer("LIMIT"), args.integer("LIMIT"));
     } else if (args.accept("GROUPBY")) this.#group(args);
     else if (args.accept("SORTBY")) this.#sort(args);
     else if (args.accept("APPLY")) {
@@ -75,6 +81,7 @@ export class Pipeline extends CommonOptions {
 
   #load(outer: Arguments): void {
     if (this.#isGrouped) throw new SearchError("LOAD must come before GROUPBY");
+    this.hasLoad = true;
     if (outer.accept("*")) return void (this.loadsAll = true);
     for (const args = this.#list(outer, "LOAD"); !args.isEnd;) {
       const property = args.text("LOAD").replace(/^@/, "");
@@ -138,8 +145,13 @@ export class Pipeline extends CommonOptions {
       ? [outer.integer("LIMIT"), outer.integer("LIMIT")]
       : undefined;
     this.steps.push(
-      sortStep(keys, limit === undefined ? max || SORTED_DEFAULT : limit[0] + limit[1]),
+      sortStep(keys, limit === undefined ? max || this.#sortedRows : limit[0] + limit[1]),
     );
-    if (limit !== undefined) this.steps.push(limitStep(limit[0], limit[1]));
+    if (limit !== undefined) this.#limit(limit[0], limit[1]);
+  }
+
+  #limit(offset: number, count: number): void {
+    this.hasLimit = true;
+    this.steps.push(limitStep(offset, count));
   }
 }

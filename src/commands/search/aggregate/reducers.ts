@@ -2,7 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { Prng } from "../../../base/prng.ts";
 import { type Arguments, SearchError, unsupported } from "../arguments.ts";
 import { type Slice, sorted } from "../sliced.ts";
-import { bytesOf, compareValues, type Row, toNumber, toText, type Value } from "./values.ts";
+import { bytesOf, compareValues, identityOf, type Row, toNumber, type Value } from "./values.ts";
 
 /** The state of a reducer for one group. */
 export interface Accumulator {
@@ -87,28 +87,31 @@ function folding(
 
 /** The mean or the sample standard deviation, by Welford's method. */
 function moments(of: Bytes, isMean: boolean): Accumulator {
-  let [count, mean, squares] = [0, 0, 0];
+  let [count, sum, mean, squares] = [0, 0, 0, 0];
   return {
     add: (row) =>
       withNumber(row, of, (number) => {
         const difference = number - mean;
+        sum += number;
         mean += difference / ++count;
         squares += difference * (number - mean);
       }),
-    result: () => isMean ? mean : count > 1 ? Math.sqrt(squares / (count - 1)) : 0,
+    result: () => isMean ? sum / (count || 1) : count > 1 ? Math.sqrt(squares / (count - 1)) : 0,
   };
 }
 
 function distinct(of: Bytes, isList: boolean): Accumulator {
-  const texts = new Set<Bytes>();
+  const items = new Map<Bytes, Value>();
   return {
     add(row) {
       const value = row.get(of) ?? [];
-      const { size } = texts;
-      for (const item of typeof value === "object" ? value : [value]) texts.add(toText(item));
-      return texts.size > size ? 32 + bytesOf(value) : 0;
+      const { size } = items;
+      for (const item of typeof value === "object" ? value : [value]) {
+        items.set(identityOf(item), item);
+      }
+      return items.size > size ? 32 + bytesOf(value) : 0;
     },
-    result: () => isList ? [...texts] : texts.size,
+    result: () => isList ? [...items.values()] : items.size,
   };
 }
 

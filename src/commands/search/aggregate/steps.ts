@@ -5,10 +5,10 @@ import type { Accumulator } from "./reducers.ts";
 import {
   bytesOf,
   compareValues,
+  identityOf,
   isTrue,
   type Row,
   rowBytes,
-  toText,
   type Value,
 } from "./values.ts";
 
@@ -68,7 +68,9 @@ export function groupStep(
         continue;
       }
       for (const values of combinations(properties.map((name) => row.get(name) ?? null))) {
-        const key = JSON.stringify(values.map((value) => value === null ? null : toText(value)));
+        const key = JSON.stringify(
+          values.map((value) => value === null ? null : identityOf(value)),
+        );
         let group = groups.get(key);
         if (group === undefined) {
           context.hold(GROUP_BYTES * (1 + reducers.length) + key.length + bytesOf(values));

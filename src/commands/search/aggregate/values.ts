@@ -20,7 +20,21 @@ export function toText(value: Value): Bytes {
   if (value === null) return "(null)";
   if (typeof value !== "number") return value.map(toText).join(",");
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "nan" : value > 0 ? "inf" : "-inf";
-  return String(Number.isSafeInteger(value) ? value : Number(value.toPrecision(12)));
+  return isWhole(value) ? numberText(value) : String(Number(value.toPrecision(12)));
+}
+
+function isWhole(number: number): boolean {
+  return Number.isInteger(number) && Math.abs(number) <= 2 ** 64;
+}
+
+/** A number without loss. An integer of up to 64 bits has its exact digits, not rounded ones. */
+export function numberText(number: number | bigint): Bytes {
+  return String(typeof number === "number" && isWhole(number) ? BigInt(number) : number);
+}
+
+/** A text that two values share only if they are equal. */
+export function identityOf(value: Value): Bytes {
+  return typeof value === "number" && Number.isFinite(value) ? numberText(value) : toText(value);
 }
 
 export function toReply(value: Value): Reply {
@@ -34,10 +48,11 @@ export function isTrue(value: Value): boolean {
 /** Compares as numbers if one value is a number and the other one has one. Null comes first. */
 export function compareValues(a: Value, b: Value): number {
   if (a === null || b === null) return Number(b === null) - Number(a === null);
-  let [x, y]: (number | Bytes)[] = [toNumber(a), toNumber(b)];
-  const areNumbers = (typeof a === "number" || typeof b === "number") && !Number.isNaN(x + y) ||
-    typeof a === "number" && typeof b === "number";
-  if (!areNumbers) [x, y] = [toText(a), toText(b)];
+  const isNumeric = (value: Value) => typeof value === "number" || !Number.isNaN(toNumber(value));
+  const areNumbers = typeof a === "number" ? isNumeric(b) : typeof b === "number" && isNumeric(a);
+  const [x, y] = areNumbers ? [toNumber(a), toNumber(b)] : [toText(a), toText(b)];
+  // NaN equals only itself, and comes after all numbers.
+  if (Number.isNaN(x) || Number.isNaN(y)) return Number(Number.isNaN(x)) - Number(Number.isNaN(y));
   return x < y ? -1 : Number(x > y);
 }
 

@@ -91,6 +91,7 @@ export class SearchCatalog implements KeyObserver {
   alter(index: SearchIndex, definition: Definition, scans: boolean): void {
     this.takeDanglingAliases(definition.db, ({ alias }) => definition.aliases.includes(alias));
     const progress: Progress = { ...index.progress, ...scans && { cursor: 0, scannedKeys: 0 } };
+    if (scans && !index.isScanning) progress.completeFields = index.definition.fields.length;
     const altered = SearchIndex.define(this.#ops!, index.tree, definition, progress);
     const changed = this.#changed.get(index);
     if (changed !== undefined) this.#changed.set(altered, changed);

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type JsonValue, numberOf } from "../../../storage/json/value.ts";
-import { floatsOf, normOf } from "../../../storage/vectors/encoding.ts";
+import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
+import { normOf } from "../../../storage/vectors/encoding.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX, scoreOf } from "../../geo/geohash.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import type { Definition, Field, TagField, VectorField } from "./schema.ts";
@@ -135,17 +136,18 @@ function geohashOf(field: Field, text: Bytes): number {
 }
 
 function vectorOf(
-  { name, dimensions }: VectorField,
+  { name, dimensions, components = "FLOAT32" }: VectorField,
   value: JsonValue,
   isJson: boolean,
 ): Float32Array {
+  const { bytes, decode, round } = COMPONENT_TYPES[components];
   let vector: Float32Array | undefined;
-  if (!isJson && (value as Bytes).length === 4 * dimensions) vector = floatsOf(value as Bytes);
+  if (!isJson && (value as Bytes).length === bytes * dimensions) vector = decode(value as Bytes);
   if (Array.isArray(value) && value.length === dimensions) {
-    vector = Float32Array.from(value, (item) => Number(numberOf(item) ?? NaN));
+    vector = Float32Array.from(value, (item) => round(Number(numberOf(item) ?? NaN)));
   }
   if (vector !== undefined && Number.isFinite(normOf(vector))) return vector;
   throw new IndexingError(
-    `Invalid vector for ${name}: expected ${dimensions} finite FLOAT32 values`,
+    `Invalid vector for ${name}: expected ${dimensions} finite ${components} values`,
   );
 }

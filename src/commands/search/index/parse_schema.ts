@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { COMPONENT_TYPES, type ComponentName } from "../../../storage/vectors/components.ts";
 import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
 import { isUtf8 } from "../../json/documents.ts";
 import { parsePath } from "../../json/paths/parse.ts";
@@ -6,6 +7,9 @@ import { PathError } from "../../json/paths/path.ts";
 import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { foldCase, parseLanguage } from "./text.ts";
+
+/** The version of the state machine that added FT.DROP, SVS-VAMANA and more vector types. */
+export const SEARCH_EXTENDED_SINCE = 7;
 
 export const FIELDS_MAX = 1024;
 export const PREFIXES_MAX = 1024;
@@ -38,9 +42,23 @@ const VECTOR_TUNING = [
   "EF_RUNTIME",
   "EPSILON",
 ];
+/** Likewise, for SVS-VAMANA. */
+const VAMANA_TUNING = [
+  "CONSTRUCTION_WINDOW_SIZE",
+  "GRAPH_MAX_DEGREE",
+  "SEARCH_WINDOW_SIZE",
+  "TRAINING_THRESHOLD",
+  "REDUCE",
+];
+const COMPRESSIONS = ["LVQ4", "LVQ8", "LVQ4X4", "LVQ4X8", "LEANVEC4X8", "LEANVEC8X8"];
 
 /** Parses the arguments of FT.CREATE after the name of the index. Throws SearchError. */
-export function parseDefinition(db: number, name: Bytes, args: Arguments): Definition {
+export function parseDefinition(
+  db: number,
+  name: Bytes,
+  args: Arguments,
+  version: number,
+): Definition {
   let on: Definition["on"] = "HASH";
   let [prefixes, language, score]: [Bytes[], string, number] = [[], "english", 1];
   let scoreField: Bytes | undefined;
@@ -63,18 +81,18 @@ export function parseDefinition(db: number, name: Bytes, args: Arguments): Defin
   if (prefixes.length === 0) prefixes = [""];
   if (on === "JSON" && scoreField !== undefined) checkPath(scoreField);
   const options = { on, prefixes, language, score, scoreField, stopWords, flags };
-  return withFields({ db, name, aliases: [], ...options, fields: [] }, args);
+  return withFields({ db, name, aliases: [], ...options, fields: [] }, args, version);
 }
 
 /** Returns the definition with the fields that the remaining arguments describe. */
-export function withFields(definition: Definition, args: Arguments): Definition {
+export function withFields(definition: Definition, args: Arguments, version: number): Definition {
   if (args.isEnd) throw new SearchError("Fields arguments are missing");
   const fields = [...definition.fields];
   while (!args.isEnd) {
     if (fields.length === FIELDS_MAX) {
       throw new SearchError(`Schema is limited to ${FIELDS_MAX} fields`);
     }
-    const field = parseField(args, fields.length, definition.on);
+    const field = parseField(args, fields.length, definition.on, version);
     if (fields.some(({ name }) => name === field.name)) {
       throw new SearchError(`Duplicate field in schema - ${field.name}`);
     }
@@ -83,7 +101,7 @@ export function withFields(definition: Definition, args: Arguments): Definition 
   return { ...definition, fields };
 }
 
-function parseField(args: Arguments, number: number, on: Definition["on"]): Field {
+function parseField(args: Arguments, number: number, on: Definition["on"], version: number): Field {
   const identifier = args.text("SCHEMA");
   if (on !== "HASH") checkPath(identifier);
   const name = args.accept("AS") ? args.text("AS") : identifier;
@@ -92,7 +110,9 @@ function parseField(args: Arguments, number: number, on: Definition["on"]): Fiel
   if (type === "GEOSHAPE") throw unsupported(type);
   const allowed = FIELD_FLAGS.get(type);
   if (allowed === undefined) throw new SearchError(`Invalid field type for field ${shown(name)}`);
-  const vector = type === "VECTOR" ? parseVector(args) : undefined;
+  const vector = type === "VECTOR"
+    ? parseVector(args, version >= SEARCH_EXTENDED_SINCE)
+    : undefined;
   let [weight, separator] = [1, on === "HASH" ? "," : ""];
   const flags: string[] = [];
   for (;;) {
@@ -114,16 +134,28 @@ function parseField(args: Arguments, number: number, on: Definition["on"]): Fiel
   return type === "GEO" ? { ...base, type } : { ...base, type: "NUMERIC" };
 }
 
-function parseVector(outer: Arguments): Pick<VectorField, "algorithm" | "dimensions" | "metric"> {
-  const algorithm = oneOf("VECTOR", outer, ["FLAT", "HNSW"]);
+function parseVector(
+  outer: Arguments,
+  hasAllTypes: boolean,
+): Pick<VectorField, "algorithm" | "components" | "dimensions" | "metric"> {
+  const algorithm = oneOf(
+    "VECTOR",
+    outer,
+    hasAllTypes ? ["FLAT", "HNSW", "SVS-VAMANA"] : ["FLAT", "HNSW"],
+  );
+  const types = (hasAllTypes ? Object.keys(COMPONENT_TYPES) : ["FLOAT32"]) as ComponentName[];
+  const isVamana = algorithm === "SVS-VAMANA";
+  const tuning = isVamana ? [...VECTOR_TUNING, ...VAMANA_TUNING] : VECTOR_TUNING;
   const args = new Arguments(outer.list("VECTOR"));
-  let [type, dimensions, metric]: [string?, number?, VectorField["metric"]?] = [];
+  let [type, dimensions, metric]: [ComponentName?, number?, VectorField["metric"]?] = [];
   while (!args.isEnd) {
-    if (args.accept("TYPE")) type = oneOf("TYPE", args, ["FLOAT32"]);
+    if (args.accept("TYPE")) type = oneOf("TYPE", args, types);
     else if (args.accept("DIM")) dimensions = args.integer("DIM", 1, DIMENSIONS_MAX);
     else if (args.accept("DISTANCE_METRIC")) {
       metric = oneOf("DISTANCE_METRIC", args, ["L2", "IP", "COSINE"] as const);
-    } else if (VECTOR_TUNING.includes(args.peek())) args.number(args.keyword(""), 0);
+    } else if (tuning.includes(args.peek())) args.number(args.keyword(""), 0);
+    else if (isVamana && args.accept("COMPRESSION")) oneOf("COMPRESSION", args, COMPRESSIONS);
+    else if (hasAllTypes && args.accept("RERANK")) oneOf("RERANK", args, ["TRUE", "FALSE"]);
     else throw args.unknown();
   }
   if (type === undefined || dimensions === undefined || metric === undefined) {
@@ -131,7 +163,7 @@ function parseVector(outer: Arguments): Pick<VectorField, "algorithm" | "dimensi
       "Missing mandatory parameter: VECTOR needs TYPE, DIM and DISTANCE_METRIC",
     );
   }
-  return { algorithm, dimensions, metric };
+  return { algorithm, dimensions, metric, ...type !== "FLOAT32" && { components: type } };
 }
 
 /** Takes a keyword that is one of the choices. */

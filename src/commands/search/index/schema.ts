@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import type { ComponentName } from "../../../storage/vectors/components.ts";
 import type { Metric } from "../../../storage/vectors/probe.ts";
 
 /** The types of SEARCH.CREATE. Each is stored as a TEXT, TAG or NUMERIC field. */
@@ -32,8 +33,10 @@ export interface TagField extends FieldBase {
 
 export interface VectorField extends FieldBase {
   readonly type: "VECTOR";
-  /** HNSW selects approximate search. */
-  readonly algorithm: "FLAT" | "HNSW";
+  /** All but FLAT select approximate search. */
+  readonly algorithm: "FLAT" | "HNSW" | "SVS-VAMANA";
+  /** Absent for FLOAT32. */
+  readonly components?: ComponentName;
   readonly dimensions: number;
   readonly metric: Metric;
 }

@@ -39,6 +39,8 @@ export interface Progress {
   /** The SCAN cursor of the existing keys that are not indexed yet; null when all are. */
   cursor: number | null;
   scannedKeys: number;
+  /** During the scan after FT.ALTER: the number of fields that the last whole scan has indexed. */
+  completeFields?: number;
   /** The numbers of the fields in which a document has had several values. */
   multiValued: number[];
   failures: number;
@@ -147,6 +149,7 @@ export class SearchIndex {
     for (const key of keys) if (this.covers(key)) this.update(key);
     progress.scannedKeys += keys.length;
     progress.cursor = cursor === 0 ? null : cursor;
+    if (cursor === 0) delete progress.completeFields;
   }
 
   saveProgress(): void {
@@ -237,5 +240,5 @@ export class SearchIndex {
 
 /** Whether a field has codes for approximate search. */
 export function hasCodes({ algorithm, dimensions }: VectorField): boolean {
-  return algorithm === "HNSW" && dimensions >= CODED_DIMENSIONS_MIN;
+  return algorithm !== "FLAT" && dimensions >= CODED_DIMENSIONS_MIN;
 }

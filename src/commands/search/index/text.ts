@@ -9,7 +9,7 @@ export const STOP_WORDS: readonly Bytes[] = (
 ).split(" ");
 
 /** A run of letters, digits, underscores, other than ASCII characters, and escaped characters. */
-const WORD = /(?:[\w\x80-\xff]|\\[^])+/g;
+export const WORD = /(?:[\w\x80-\xff]|\\[^])+/g;
 
 /** Converts UTF-8 to lower case. In other bytes, only ASCII letters change. */
 export function foldCase(text: Bytes): Bytes {

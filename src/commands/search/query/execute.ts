@@ -3,12 +3,13 @@ import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import { CODES, postings, vectorRange, VECTORS } from "../index/layout.ts";
 import { hasCodes, type SearchIndex } from "../index/search_index.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
+import { untilIndexed } from "../lookup.ts";
 import { IdSet } from "./id_set.ts";
 import { Candidate } from "./match.ts";
 import { type IdSource, type Plan, planOf } from "./plan.ts";
-import { partsOf, type Selection, type VectorTerm } from "./query.ts";
+import { fieldsOf, type Selection, type VectorTerm } from "./query.ts";
 import { scanNearest, type Scanner, scanRange, takeAll, termsIn } from "./scan.ts";
-import { Scorer } from "./score.ts";
+import { isScored, Scorer, type ScorerName } from "./score.ts";
 import { Top } from "./top.ts";
 
 /** What a match is sorted by. Null sorts last. */
@@ -18,6 +19,8 @@ export type SortKey = number | Bytes | null;
 export interface SearchRequest<Row> extends Selection {
   readonly offset: number;
   readonly count: number;
+  /** By default, BM25STD. */
+  readonly scorer?: Scorer;
   /** By default, matches are sorted by their distance, or else by their score. */
   readonly sort?: {
     readonly isDescending: boolean;
@@ -64,6 +67,8 @@ export function* search<Row>(
   request: SearchRequest<Row>,
   listsAll = false,
 ): Task<SearchResult<Row>> {
+  yield* untilIndexed(index, fieldsOf(request.query));
+  if (request.nearest !== undefined) yield* untilIndexed(index, [request.nearest.field]);
   for (let spare = SPARE_HITS;; spare *= 8) {
     const run = new SearchRun(context, index, request, spare);
     index.watchers.add(run.changed);
@@ -74,6 +79,22 @@ export function* search<Row>(
       index.watchers.delete(run.changed);
     }
   }
+}
+
+/** The scorer for the matches of a query; undefined if all scores are 0. */
+export function* scorerOf(
+  context: TaskContext,
+  index: SearchIndex,
+  { query }: Selection,
+  name: ScorerName,
+): Task<Scorer | undefined> {
+  if (!isScored(query, name) && !isScored(query)) return undefined;
+  // A scorer notes the totals of the index.
+  yield* untilIndexed(index, fieldsOf(query));
+  if (name !== "BM25STD.NORM") return new Scorer(index, name);
+  const load = (_: Candidate, score: number) => score;
+  const { rows } = yield* search(context, index, { query, offset: 0, count: 1, load });
+  return new Scorer(index, name, rows[0]);
 }
 
 /** One attempt of a search. */
@@ -102,8 +123,7 @@ class SearchRun<Row> implements Scanner {
     this.#context = context;
     this.#index = index;
     this.#request = request;
-    const isScored = [...partsOf(query)].some(({ kind }) => kind === "word" || kind === "constant");
-    this.#scorer = isScored ? new Scorer(index) : undefined;
+    this.#scorer = request.scorer ?? (isScored(query) ? new Scorer(index) : undefined);
     this.#top = nearest === undefined
       ? new Top(count === 0 ? 0 : offset + count, spare, this.#inOrder)
       : new Top<Hit<Row>>(nearest.count, spare, byDistance);

@@ -13,6 +13,8 @@ import type { PhraseQuery, Query, VectorTerm, WordQuery } from "./query.ts";
 const PASSES_MAX = 4;
 /** The limit for the work on one document, which has no pauses. */
 const COMPARISONS_MAX = 2_000_000;
+/** The distance between two texts of one field, as in RediSearch. */
+const TEXT_GAP = 100;
 
 /** A document of an index, which is read only if a question needs it. Valid until a change. */
 export class Candidate {
@@ -116,11 +118,7 @@ export class Candidate {
           )
         );
       case "phrase":
-        return query.parts[0].some(({ fields }) =>
-          fields.some((field) =>
-            this.#texts(field).some((words) => this.#hasPhrase(query, field, words))
-          )
-        );
+        return this.#hasPhrase(query);
       case "keys":
         return query.keys.has(this.key);
       case "near":
@@ -139,26 +137,42 @@ export class Candidate {
     );
   }
 
-  #hasPhrase(
-    { parts, slop, inOrder }: PhraseQuery,
-    field: TextField,
-    words: readonly Bytes[],
-  ): boolean {
-    const fits = (part: readonly WordQuery[], word: Bytes) =>
+  /**
+   * Whether a word passes a test, which gets them in order. Positions continue from one field to
+   * the next. `start` is the position of the first word of the same text.
+   */
+  someWord(test: (field: TextField, word: Bytes, at: number, start: number) => boolean): boolean {
+    let at = 0;
+    for (const field of this.index.definition.fields) {
+      if (field.type !== "TEXT" || field.flags.includes("NOINDEX")) continue;
+      let gap = 0;
+      for (const words of this.#texts(field)) {
+        const start = at += gap;
+        for (const word of words) if (test(field, word, at++, start)) return true;
+        gap = TEXT_GAP;
+      }
+    }
+    return false;
+  }
+
+  #hasPhrase({ parts, slop, inOrder }: PhraseQuery): boolean {
+    const fits = (part: readonly WordQuery[], field: TextField, word: Bytes) =>
       part.some((query) => query.fields.includes(field) && this.isWord(query, field, word));
+    const isInOneText = slop === 0 && inOrder;
+    const searched = new Set(parts.flatMap((part) => part.flatMap(({ fields }) => fields)));
     // For each part: in order, the latest start of the parts up to it; otherwise its last position.
     const latest = parts.map(() => -1);
-    for (let at = 0; at < words.length; at++) {
+    return this.someWord((field, word, at, textStart) => {
+      if (!searched.has(field)) return false;
       let isEnd = false;
       for (let part = parts.length - 1; part >= 0; part--) {
-        if (!fits(parts[part], words[at])) continue;
+        if (!fits(parts[part], field, word)) continue;
         latest[part] = inOrder && part > 0 ? latest[part - 1] : at;
         isEnd ||= !inOrder || part === parts.length - 1;
       }
-      if (!isEnd) continue;
+      if (!isEnd) return false;
       const start = inOrder ? latest[parts.length - 1] : latest.reduce((a, b) => Math.min(a, b));
-      if (start >= 0 && at - start + 1 - parts.length <= slop) return true;
-    }
-    return false;
+      return start >= (isInOneText ? textStart : 0) && at - start + 1 - parts.length <= slop;
+    });
   }
 }

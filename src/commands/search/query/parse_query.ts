@@ -1,6 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type Stemmer } from "../../../base/stemmer.ts";
-import { floatsOf, normOf } from "../../../storage/vectors/encoding.ts";
+import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
+import { normOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import { SearchError, shown, unsupported } from "../arguments.ts";
@@ -9,7 +10,8 @@ import type { Field, TagField, TextField, VectorField } from "../index/schema.ts
 import type { SearchIndex } from "../index/search_index.ts";
 import { firstStopWord, foldCase, unescape, wordsOf } from "../index/text.ts";
 import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
-import { affixPattern, fuzzyPattern, wildcardPattern } from "./patterns.ts";
+import { affixPattern, caseless, fuzzyPattern, spellingsOf, wildcardPattern } from "./patterns.ts";
+import { FIRST_DIALECT, LATER_DIALECTS, type Precedence } from "./precedence.ts";
 import {
   ALL,
   joined,
@@ -20,13 +22,13 @@ import {
   type VectorTerm,
   type WordQuery,
 } from "./query.ts";
-import { QueryReader } from "./query_reader.ts";
+import { QueryReader, QUOTED } from "./query_reader.ts";
 
 /** What the options of a command say about its query. */
 export interface QueryOptions {
   /**
-   * Single quotes are only punctuation, a text field applies to all the words after it, and a
-   * phrase must have no stop word.
+   * Single quotes are only punctuation, operators have another precedence, and a phrase
+   * must have no stop word.
    */
   readonly isDialectOne: boolean;
   readonly params: ReadonlyMap<Bytes, Bytes>;
@@ -37,9 +39,11 @@ export interface QueryOptions {
   readonly fields?: readonly TextField[];
   readonly slop?: number;
   readonly inOrder?: boolean;
+  /** The highest count of KNN. */
+  readonly resultsMax: number;
 }
 
-/** The most results of a query that are sorted at a time. */
+/** The most results of VSIM, and the highest offset of SEARCH.QUERY. */
 export const RESULTS_MAX = 10_000;
 export const QUERY_BYTES_MAX = 256 * 1024;
 export const DEPTH_MAX = 64;
@@ -48,15 +52,25 @@ export const TERMS_MAX = 4096;
 const AFFIX_LENGTH_MIN = 2;
 
 const WORD = /(?:[\w\x80-\xff]|\\[^])+/y;
+/** A word without a wildcard, or a parameter. */
+const PLAIN_WORD = /(?!w'|ismissing\s*\()\$?(?:[\w\x80-\xff]|\\[^])+(?![\w\x80-\xff\\*])/y;
 const NUMBER_WORD = /\d+\.\d+(?![\w\x80-\xff])/y;
 const PARAMETER = /\$(\w+)/y;
-const QUOTED = /"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y;
 const WILDCARD = /w'((?:[^'\\]|\\[^])*)'/y;
 const FIELD_NAME = /(?:[\w\x80-\xff.]|\\[^])+/y;
 /** In a tag, only a few characters must be escaped. Spaces at its end are not a part of it. */
 const TAG_TEXT = /(?:[^\\|{}*"]|\\[^])*(?:[^\\|{}*"\t-\r ]|\\[^])/y;
 const VALUE = /[^\t-\r ,;[\]{}|)]+/y;
 const KEYWORD = /[A-Za-z_]+/y;
+const VECTOR_TUNING = [
+  "EF_RUNTIME",
+  "EPSILON",
+  "BATCH_SIZE",
+  "SEARCH_WINDOW_SIZE",
+  "SEARCH_BUFFER_CAPACITY",
+  "SHARD_K_RATIO",
+];
+const VECTOR_POLICIES = ["HYBRID_POLICY", "USE_SEARCH_HISTORY"];
 
 /** Parses a query of RediSearch. Throws SearchError. */
 export function parseQuery(index: SearchIndex, text: Bytes, options: QueryOptions): Selection {
@@ -73,51 +87,61 @@ class QueryParser {
   readonly #index: SearchIndex;
   readonly #options: QueryOptions;
   readonly #reader: QueryReader;
+  readonly #precedence: Precedence;
   #terms = 0;
 
   constructor(index: SearchIndex, text: Bytes, options: QueryOptions) {
     this.#index = index;
     this.#options = options;
     this.#reader = new QueryReader(text, options.isDialectOne);
+    this.#precedence = options.isDialectOne ? FIRST_DIALECT : LATER_DIALECTS;
   }
 
   parse(): Selection {
     const reader = this.#reader;
     const { fields = this.#index.definition.fields.filter(isSearchedText), slop, inOrder } =
       this.#options;
-    let query = reader.isEnd ? undefined : this.#union(fields, 0);
+    let query = reader.nextToken() === "" ? undefined : this.#expression(fields, 0, 0);
     if (query?.kind === "and" && (slop !== undefined || inOrder)) {
       query = asPhrase(query, slop ?? Infinity, inOrder ?? false);
     }
     const nearest = reader.accept("=>") ? this.#nearest() : undefined;
-    if (!reader.isEnd) throw reader.syntaxError();
+    if (reader.nextToken() !== "") throw reader.syntaxError();
     return { query: query ?? NOTHING, nearest };
   }
 
-  #union(fields: readonly TextField[], depth: number): Query | undefined {
-    const parts: (Query | undefined)[] = [];
-    do parts.push(this.#intersection(fields, depth)); while (this.#reader.accept("|"));
-    return joinedParts("or", parts);
-  }
-
-  #intersection(fields: readonly TextField[], depth: number): Query | undefined {
-    const reader = this.#reader;
-    const parts: (Query | undefined)[] = [];
-    do parts.push(this.#unary(fields, depth)); while (
-      !reader.isEnd && !reader.sees(["|", ")", "=>"])
-    );
-    return joinedParts("and", parts);
+  /** Reads an operand, and the operators after it that bind more tightly than `weakest`. */
+  #expression(fields: readonly TextField[], depth: number, weakest: number): Query | undefined {
+    const precedence = this.#precedence;
+    let parts = [this.#unary(fields, depth)];
+    let kind: "and" | "or" = "and";
+    for (;;) {
+      const token = this.#reader.nextToken();
+      if (token === "" || token === ")" || token === "=") break;
+      const next = token === "|" ? "or" : "and";
+      if ((next === "or" ? precedence.or : precedence.ofOperand(token)) <= weakest) break;
+      if (next !== kind) [parts, kind] = [[joinedParts(kind, parts)], next];
+      if (next === "or") this.#reader.expect("|");
+      parts.push(this.#expression(fields, depth, precedence[next]));
+    }
+    return joinedParts(kind, parts);
   }
 
   #unary(fields: readonly TextField[], depth: number): Query | undefined {
     const reader = this.#reader;
     if (depth > DEPTH_MAX) throw new SearchError(`The query is nested more than ${DEPTH_MAX} deep`);
+    reader.nextToken();
     const kind = reader.accept("-") ? "not" : reader.accept("~") ? "optional" : undefined;
     if (kind !== undefined) {
-      const part = this.#unary(fields, depth + 1);
+      const part = this.#expression(fields, depth + 1, this.#precedence[kind]);
       return part && { kind, part };
     }
-    let query = this.#atom(fields, depth);
+    const joinsWords = this.#precedence.joinsWords && reader.seesMatch(PLAIN_WORD);
+    const parts = [this.#atom(fields, depth)];
+    while (reader.nextToken() !== "" && joinsWords && reader.seesMatch(PLAIN_WORD)) {
+      parts.push(this.#atom(fields, depth));
+    }
+    let query = joinedParts("and", parts);
     for (const [name, value] of this.#attributes()) query &&= withAttribute(query, name, value);
     return query;
   }
@@ -126,11 +150,11 @@ class QueryParser {
     const reader = this.#reader;
     this.#countTerm();
     if (reader.accept("(")) {
-      const query = this.#union(fields, depth + 1);
+      const query = this.#expression(fields, depth + 1, 0);
       reader.expect(")");
       return query;
     }
-    if (reader.accept("@")) return this.#fieldQuery(depth);
+    if (reader.accept("@")) return this.#fieldQuery(fields, depth);
     if (reader.match(/ismissing\s*\(\s*@/iy) !== undefined) {
       const field = this.#index.field(unescape(reader.require(FIELD_NAME)));
       reader.expect(")");
@@ -147,7 +171,8 @@ class QueryParser {
     }
   }
 
-  #fieldQuery(depth: number): Query | undefined {
+  /** Words must be in one of the named fields that is among the `outer` ones too. */
+  #fieldQuery(outer: readonly TextField[], depth: number): Query | undefined {
     const reader = this.#reader;
     const fields: Field[] = [];
     do {
@@ -160,14 +185,11 @@ class QueryParser {
     }
     if (fields.every(isSearchedText)) {
       reader.expect(":");
-      if (reader.sees(["{", "["])) {
+      if (reader.seesMatch(/[{[]/y)) {
         throw reader.syntaxError(`${shown(field.name)} is a TEXT field: write @name:word`);
       }
-      const parts = [this.#unary(fields, depth + 1)];
-      while (this.#options.isDialectOne && reader.seesWord()) {
-        parts.push(this.#unary(fields, depth + 1));
-      }
-      return joinedParts("and", parts);
+      const common = fields.filter((each) => outer.includes(each));
+      return this.#expression(common, depth + 1, this.#precedence.field);
     }
     if (fields.length > 1) throw new SearchError("Only TEXT fields can be searched together");
     const operator = field.type === "NUMERIC" ? reader.match(/[=!<>]=|[<>]/y) : undefined;
@@ -189,7 +211,10 @@ class QueryParser {
     const text = this.#reader.match(/\(\s*[^\t-\r ,;[\]{}|)]+/y) ?? this.#reader.require(VALUE);
     const [, prefix, name] = /^([(\s+-]*)\$(\w+)$/.exec(text) ?? [];
     const value = name === undefined ? text : prefix + this.#parameter(name);
-    return value.replace(/^\(\s+/, "(").replace(/^(\(?)--/, "$1");
+    return value.replace(/^\(\s+/, "(").replace(
+      /^(\(?)([+-])([+-])/,
+      (_, bracket, a, b) => bracket + (a === b ? "" : "-"),
+    );
   }
 
   #parameter(name: Bytes): Bytes {
@@ -203,70 +228,87 @@ class QueryParser {
     const parts: Query[] = [];
     do {
       this.#countTerm();
-      const pattern = this.#tagPattern(field);
-      if (pattern?.kind === "exact" && pattern.term === "") requireFlag(field, "INDEXEMPTY", '""');
-      if (pattern !== undefined) parts.push({ kind: "tag", field, pattern });
+      for (const pattern of this.#tagPatterns(field)) {
+        if (pattern.kind === "exact" && pattern.term === "") requireFlag(field, "INDEXEMPTY", '""');
+        parts.push({ kind: "tag", field, pattern });
+      }
     } while (reader.accept("|"));
     reader.expect("}");
     return joined("or", parts);
   }
 
-  #tagPattern(field: TagField): TermPattern | undefined {
+  #tagPatterns(field: TagField): TermPattern[] {
     const reader = this.#reader;
+    const keepsCase = field.flags.includes("CASESENSITIVE");
+    const expand = (text: Bytes, make: (text: Bytes) => TermPattern) =>
+      keepsCase ? make(text) : caseless(text, make);
     const wildcard = reader.match(WILDCARD);
-    if (wildcard !== undefined) return wildcardPattern(normalTag(field, this.#inner(wildcard)));
+    if (wildcard !== undefined) {
+      return [expand(normalTag(field, this.#named(wildcard) ?? wildcard), wildcardPattern)];
+    }
     const isOpenLeft = reader.accept("*");
     const quoted = reader.match(QUOTED);
-    const text = quoted === undefined
-      ? this.#inner(reader.require(TAG_TEXT), unescape)
-      : unescape(quoted);
-    return affixOf(normalTag(field, text), isOpenLeft, reader.accept("*"));
+    const text = quoted ?? reader.require(TAG_TEXT);
+    const value = quoted === undefined ? this.#named(text) : undefined;
+    const tag = normalTag(field, value === undefined ? unescape(text) : unescapeValue(value));
+    const isOpenRight = reader.accept("*");
+    if (!isOpenLeft && !isOpenRight) {
+      return (keepsCase ? [tag] : spellingsOf(tag)).map((term) => ({ kind: "exact", term }));
+    }
+    if (tag.length < AFFIX_LENGTH_MIN) return [];
+    return [expand(tag, (each) => affixPattern(each, isOpenLeft, isOpenRight))];
   }
 
-  /** A text, or the value of the parameter that it names. */
-  #inner(text: Bytes, convert: (text: Bytes) => Bytes = (same) => same): Bytes {
-    return /^\$\w+$/.test(text) ? this.#parameter(text.slice(1)) : convert(text);
+  /** The value of the parameter that a text names; undefined if it names none. */
+  #named(text: Bytes): Bytes | undefined {
+    return /^\$\w+$/.test(text) ? this.#parameter(text.slice(1)) : undefined;
   }
 
   #words(fields: readonly TextField[]): Query | undefined {
     const reader = this.#reader;
     const { stem, stopWords } = this.#options;
     const wordOf = (pattern: TermPattern): WordQuery => ({ kind: "word", fields, pattern });
+    const exactly = (term: Bytes) => wordOf({ kind: "exact", term });
     const wildcard = reader.match(WILDCARD);
-    if (wildcard !== undefined) return wordOf(wildcardPattern(foldCase(this.#inner(wildcard))));
+    if (wildcard !== undefined) {
+      return wordOf(caseless(foldCase(this.#named(wildcard) ?? wildcard), wildcardPattern));
+    }
     const quoted = reader.match(QUOTED);
     if (quoted === "") {
       for (const field of fields.length === 1 ? fields : []) requireFlag(field, "INDEXEMPTY", '""');
-      return wordOf({ kind: "exact", term: "" });
+      return exactly("");
     }
     if (quoted !== undefined) {
-      const words = wordsOf(quoted, stopWords).map((term) => wordOf({ kind: "exact", term }));
-      words.forEach(() => this.#countTerm());
+      const parts = wordsOf(quoted, stopWords).map((word) => spellingsOf(word).map(exactly));
+      parts.forEach(() => this.#countTerm());
       const stop = this.#options.isDialectOne ? firstStopWord(quoted, stopWords) : undefined;
       if (stop !== undefined) throw reader.unexpected(stop[0], quoted.length + 1 - stop.index);
-      if (words.length <= 1) return words[0];
-      return { kind: "phrase", parts: words.map((word) => [word]), slop: 0, inOrder: true };
+      if (parts.length <= 1) return parts[0] && joined("or", parts[0]);
+      return { kind: "phrase", parts, slop: 0, inOrder: true };
     }
     const marks = reader.match(/%{1,3}/y);
     const isOpenLeft = marks === undefined && reader.accept("*");
     const name = reader.match(PARAMETER);
-    const term = foldCase(
+    const word = foldCase(
       name === undefined
         ? unescape(reader.match(NUMBER_WORD) ?? reader.require(WORD))
-        : this.#parameter(name),
+        : unescapeValue(this.#parameter(name)),
     );
     if (marks !== undefined) {
       reader.expect(marks);
-      return wordOf(fuzzyPattern(term, marks.length));
+      return wordOf(caseless(word, (each) => fuzzyPattern(each, marks.length)));
     }
     const isOpenRight = reader.acceptAdjacent("*");
-    reader.skipPunctuation();
+    // An apostrophe after a word begins no phrase.
+    reader.acceptAdjacent("'");
     if (isOpenLeft || isOpenRight) {
-      const pattern = affixOf(term, isOpenLeft, isOpenRight);
-      return pattern === undefined ? NOTHING : wordOf(pattern);
+      if (word.length < AFFIX_LENGTH_MIN) return NOTHING;
+      return wordOf(caseless(word, (each) => affixPattern(each, isOpenLeft, isOpenRight)));
     }
-    if (stopWords.has(term)) return undefined;
-    return wordOf(stem ? { kind: "stemmed", term, stem: stem(term) } : { kind: "exact", term });
+    const terms = spellingsOf(word);
+    if (terms.some((term) => stopWords.has(term))) return undefined;
+    const stemmed = (term: Bytes) => wordOf({ kind: "stemmed", term, stem: stem!(term) });
+    return joined("or", terms.map(stem ? stemmed : exactly));
   }
 
   /** `=>{$name: value; …}`, with the names in lower case. */
@@ -296,9 +338,7 @@ class QueryParser {
     const reader = this.#reader;
     reader.require(/\[\s*KNN\b/iy);
     const count = numberIn("KNN", this.#value());
-    if (!Number.isInteger(count) || count > RESULTS_MAX) {
-      throw new SearchError(`KNN takes an integer from 0 to ${RESULTS_MAX}`);
-    }
+    checkNearestCount(count, this.#options.resultsMax);
     reader.expect("@");
     const field = this.#index.field(unescape(reader.require(FIELD_NAME)));
     if (field.type !== "VECTOR") {
@@ -317,18 +357,36 @@ class QueryParser {
     return { ...term, count };
   }
 
-  #probe({ dimensions, metric }: VectorField): Probe {
-    const blob = this.#parameter(this.#reader.require(PARAMETER));
-    if (blob.length !== 4 * dimensions) {
-      throw new SearchError(
-        `Error parsing vector similarity query: query vector blob size (${blob.length}) does not ` +
-          `match index's expected size (${4 * dimensions}).`,
-      );
-    }
-    const vector = floatsOf(blob);
-    if (!Number.isFinite(normOf(vector))) throw new SearchError("The query vector must be finite");
-    return new Probe(vector, metric);
+  #probe(field: VectorField): Probe {
+    return probeOf(field, this.#parameter(this.#reader.require(PARAMETER)));
   }
+}
+
+/** Throws SearchError unless a query may ask for this many nearest vectors. */
+export function checkNearestCount(count: number, resultsMax: number): void {
+  if (Number.isInteger(count) && count <= resultsMax) return;
+  throw new SearchError(
+    `KNN takes an integer from 0 to ${resultsMax}: 'search-max-search-results' sets that limit`,
+  );
+}
+
+/** Reads the vector of a query. Throws SearchError. */
+export function probeOf({ dimensions, metric, components }: VectorField, blob: Bytes): Probe {
+  const { bytes, decode } = COMPONENT_TYPES[components ?? "FLOAT32"];
+  if (blob.length !== bytes * dimensions) {
+    throw new SearchError(
+      `Error parsing vector similarity query: query vector blob size (${blob.length}) does not ` +
+        `match index's expected size (${bytes * dimensions}).`,
+    );
+  }
+  const vector = decode(blob);
+  if (!Number.isFinite(normOf(vector))) throw new SearchError("The query vector must be finite");
+  return new Probe(vector, metric);
+}
+
+/** In a parameter, a backslash escapes only punctuation and spaces. */
+function unescapeValue(value: Bytes): Bytes {
+  return value.replace(/\\([\t-\r -/:-@[-`{-~])/g, "$1");
 }
 
 function isSearchedText(field: Field): field is TextField {
@@ -338,11 +396,6 @@ function isSearchedText(field: Field): field is TextField {
 function joinedParts(kind: "and" | "or", parts: readonly (Query | undefined)[]): Query | undefined {
   const present = parts.filter((part) => part !== undefined);
   return present.length === 0 ? undefined : joined(kind, present);
-}
-
-function affixOf(text: Bytes, isOpenLeft: boolean, isOpenRight: boolean): TermPattern | undefined {
-  const isTooShort = (isOpenLeft || isOpenRight) && text.length < AFFIX_LENGTH_MIN;
-  return isTooShort ? undefined : affixPattern(text, isOpenLeft, isOpenRight);
 }
 
 function requireFlag({ name, flags }: Field, flag: string, what: string): void {
@@ -360,12 +413,15 @@ function numberIn(what: string, text: Bytes): number {
 /** Joins the words among the parts of an "and" to a phrase. */
 function asPhrase(query: Query, slop: number, inOrder: boolean): Query {
   if (query.kind !== "and") return query;
+  const operands = (part: Query): Query[] =>
+    part.kind === "and" ? part.parts.flatMap(operands) : [part];
+  const all = operands(query);
   const wordsIn = (part: Query) => part.kind === "or" ? part.parts : [part];
   const isWords = (part: Query) =>
     wordsIn(part).length > 0 && wordsIn(part).every(({ kind }) => kind === "word");
-  const parts = query.parts.filter(isWords).map(wordsIn) as WordQuery[][];
+  const parts = all.filter(isWords).map(wordsIn) as WordQuery[][];
   if (parts.length < 2) return query;
-  const others = query.parts.filter((part) => !isWords(part));
+  const others = all.filter((part) => !isWords(part));
   return joined("and", [{ kind: "phrase", parts, slop, inOrder }, ...others]);
 }
 
@@ -389,9 +445,10 @@ function withAttribute(query: Query, name: string, value: Bytes): Query {
 }
 
 /** Options that tune the graph of RediSearch are checked, and have no effect. */
-function withVectorOption<T extends VectorTerm>(term: T, name: string, value: Bytes): T {
+export function withVectorOption<T extends VectorTerm>(term: T, name: string, value: Bytes): T {
   if (name === "yield_distance_as") return { ...term, as: value };
-  if (["ef_runtime", "epsilon", "batch_size"].includes(name)) numberIn(name.toUpperCase(), value);
-  else if (name !== "hybrid_policy") throw unsupported(`The vector option ${name.toUpperCase()}`);
+  const option = name.toUpperCase();
+  if (VECTOR_TUNING.includes(option)) numberIn(option, value);
+  else if (!VECTOR_POLICIES.includes(option)) throw unsupported(`The vector option ${option}`);
   return term;
 }

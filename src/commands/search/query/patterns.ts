@@ -1,7 +1,9 @@
-import { type Bytes, isAscii, utf8Decode } from "../../../base/bytes.ts";
+import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import type { Stemmer } from "../../../base/stemmer.ts";
 import { globMatches } from "../../glob.ts";
 import type { TermPattern } from "./query.ts";
+
+const TWO_UNITS = /[\u{10000}-\u{10ffff}]/gu;
 
 /** Whether a pattern selects a term. Without `stem`, words are not stemmed. */
 export function selects(pattern: TermPattern, term: Bytes, stem?: Stemmer): boolean {
@@ -26,7 +28,48 @@ export function affixPattern(text: Bytes, isOpenLeft: boolean, isOpenRight: bool
 export function wildcardPattern(text: Bytes): TermPattern {
   const glob = text.replace(/\\[^]|\[/g, (found) => found === "[" ? "\\[" : found);
   const prefix = /^[^*?\\]*/.exec(text)![0];
-  return { kind: "expanded", prefix, test: (term) => globMatches(glob, term) };
+  if (!text.includes("?")) {
+    return { kind: "expanded", prefix, test: (term) => globMatches(glob, term) };
+  }
+  // A question mark stands for a character, so each one must be a single unit of UTF-16. Those of
+  // two units become unpaired surrogates: one for each in the pattern, and one for all others.
+  const named = [...new Set(utf8Decode(glob).match(TWO_UNITS))];
+  const inUnits = (bytes: Bytes) =>
+    utf8Decode(bytes).replace(
+      TWO_UNITS,
+      (found) => String.fromCharCode(0xd801 + named.indexOf(found)),
+    );
+  const decoded = inUnits(glob);
+  const test = (term: Bytes) => globMatches(decoded, isAscii(term) ? term : inUnits(term));
+  return { kind: "expanded", prefix, test };
+}
+
+/*
+ * Sigma is the one letter whose lower case depends on its position: it is ς at the end of a word,
+ * and otherwise σ. An index has either form, and a query matches both.
+ */
+const SIGMA = /\xcf[\x82\x83]/;
+
+function withPlainSigma(text: Bytes): Bytes {
+  return text.replaceAll("\xcf\x82", "\xcf\x83");
+}
+
+/** The terms that differ from one in lower case at most in the form of sigma. */
+export function spellingsOf(term: Bytes): Bytes[] {
+  if (!SIGMA.test(term)) return [term];
+  const plain = withPlainSigma(term);
+  const regular = utf8Encode(utf8Decode(plain).replaceAll("σ", "Σ").toLowerCase());
+  return [...new Set([term, plain, regular])];
+}
+
+/** The pattern that `make` returns for a text in lower case, for either form of sigma. */
+export function caseless(text: Bytes, make: (text: Bytes) => TermPattern): TermPattern {
+  if (!SIGMA.test(text)) return make(text);
+  const pattern = make(withPlainSigma(text));
+  const start = pattern.kind === "expanded" ? pattern.prefix : pattern.term;
+  // Before a Greek letter, sigma has one form.
+  const [prefix] = start.split(/\xcf\x83(?![\xce\xcf])/, 1);
+  return { kind: "expanded", prefix, test: (term) => selects(pattern, withPlainSigma(term)) };
 }
 
 /** Variants of the Levenshtein distance. */

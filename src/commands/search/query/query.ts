@@ -18,7 +18,7 @@ export interface WordQuery {
   readonly pattern: TermPattern;
 }
 
-/** Words in one text, with at most `slop` other words between them. */
+/** Words with at most `slop` others between them. An exact phrase lies within one text. */
 export interface PhraseQuery {
   readonly kind: "phrase";
   /** Each is a word, or an "or" of words. */
@@ -73,4 +73,13 @@ export function* partsOf(query: Query): Generator<Query> {
   if (query.kind === "phrase") yield* query.parts.flat();
   else if ("parts" in query) { for (const part of query.parts) yield* partsOf(part); }
   else if ("part" in query && query.kind !== "not") yield* partsOf(query.part);
+}
+
+/** The fields that a query reads. */
+export function* fieldsOf(query: Query): Generator<Field> {
+  for (const part of partsOf(query)) {
+    if (part.kind === "not") yield* fieldsOf(part.part);
+    else if (part.kind === "word") yield* part.fields;
+    else if ("field" in part) yield part.field;
+  }
 }

@@ -4,8 +4,11 @@ import { SearchError, withoutCode } from "../arguments.ts";
 
 const SPACES = /[\t-\r ]*/y;
 const SPACES_AND_QUOTES = /[\t-\r ']*/y;
-/** Characters that only separate words. */
-const PUNCTUATION = /(?:[.,/!?#&^`+<>]|=(?!>)|'(?=\w))*/y;
+/** Characters that only separate words. A single quote is one unless another one follows. */
+const SEPARATORS =
+  /(?:[^!-~\x80-\xff]|[.,/!?#&^`+<>]|=(?!>)|[@$](?![\w\x80-\xff\\])|'(?![^']*')|\\$)*/y;
+/** The text in double or single quotes. */
+export const QUOTED = /"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'/y;
 
 /** Reads the text of a query. Unless a method says otherwise, it skips spaces first. */
 export class QueryReader {
@@ -24,15 +27,21 @@ export class QueryReader {
     return this.#at === this.#text.length;
   }
 
-  /** Whether one of the symbols comes next. */
-  sees(symbols: readonly Bytes[]): boolean {
+  /** Whether a sticky pattern matches next. */
+  seesMatch(pattern: RegExp): boolean {
     this.#skip(this.#spaces);
-    return symbols.some((symbol) => this.#text.startsWith(symbol, this.#at));
+    pattern.lastIndex = this.#at;
+    return pattern.test(this.#text);
   }
 
-  /** Whether a word comes next. */
-  seesWord(): boolean {
-    return !this.isEnd && /[\w\x80-\xff\\%]/.test(this.#text[this.#at]);
+  /** Skips all that only separates words. Returns the next character; "" at the end. */
+  nextToken(): Bytes {
+    for (let before = -1; before !== this.#at;) {
+      before = this.#at;
+      this.#skip(this.#spaces);
+      this.#skip(SEPARATORS);
+    }
+    return this.#text[this.#at] ?? "";
   }
 
   /** Takes a symbol if it comes next. */
@@ -65,11 +74,6 @@ export class QueryReader {
     const found = this.match(pattern);
     if (found === undefined) throw this.syntaxError();
     return found;
-  }
-
-  /** Skips the punctuation right after a word. */
-  skipPunctuation(): void {
-    this.#skip(PUNCTUATION);
   }
 
   syntaxError(hint?: Bytes): SearchError {

@@ -2,31 +2,83 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { postings, stemList, termList } from "../index/layout.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import type { Candidate } from "./match.ts";
-import type { Query, WordQuery } from "./query.ts";
+import { partsOf, type Query, type WordQuery } from "./query.ts";
+
+/** The scoring functions of RediSearch's manual. */
+export const SCORERS = [
+  "BM25STD",
+  "BM25STD.NORM",
+  "BM25STD.TANH",
+  "BM25",
+  "TFIDF",
+  "TFIDF.DOCNORM",
+  "DISMAX",
+  "DOCSCORE",
+  "HAMMING",
+] as const;
+export type ScorerName = typeof SCORERS[number];
 
 const K1 = 1.2;
 const B = 0.75;
+const TANH_STRETCH = 4;
 const KNOWN_WORDS_MAX = 10_000;
 
-/** Scores documents by Okapi BM25 (Robertson and Zaragoza, 2009), with the weights of fields. */
+/** Whether the matches of a query may have a score other than 0. */
+export function isScored(query: Query, name: ScorerName = "BM25STD"): boolean {
+  if (!name.startsWith("BM25STD")) return name !== "HAMMING";
+  return [...partsOf(query)].some(({ kind }) => kind === "word" || kind === "constant");
+}
+
+/**
+ * Scores documents, by default by Okapi BM25 (Robertson and Zaragoza, 2009). A word counts as often
+ * as the weight of its field says.
+ */
 export class Scorer {
+  /** For BM25STD.NORM: the highest BM25STD score among the matches. */
+  readonly #highest: number;
+  readonly #name: ScorerName;
+  readonly #isStandard: boolean;
   readonly #index: SearchIndex;
   readonly #documents: number;
   readonly #meanLength: number;
   readonly #rarities = new Map<Bytes, number>();
 
-  constructor(index: SearchIndex) {
+  constructor(index: SearchIndex, name: ScorerName = "BM25STD", highest = 0) {
     const { documents, words } = index.progress;
+    this.#name = name;
+    this.#isStandard = name.startsWith("BM25STD");
+    this.#highest = highest;
     this.#index = index;
     this.#documents = documents;
     this.#meanLength = words / documents || 1;
   }
 
-  /** The sum over the words of the parts that the document matches. */
+  /** The score of a match. */
   score(candidate: Candidate, query: Query): number {
-    return this.#sum(candidate, query) * candidate.document.score;
+    const { score, length } = candidate.document;
+    if (this.#name === "DOCSCORE") return score;
+    // It compares payloads, and gives 0 to a document without one.
+    if (this.#name === "HAMMING") return 0;
+    const sum = this.#sum(candidate, query);
+    switch (this.#name) {
+      case "BM25STD":
+        return sum * score;
+      case "BM25STD.NORM":
+        return this.#highest === 0 ? 0 : Math.min(1, sum * score / this.#highest);
+      case "BM25STD.TANH":
+        return Math.tanh(sum * score / TANH_STRETCH);
+      case "DISMAX":
+        return sum;
+      case "BM25":
+        return sum * score / spreadOf(candidate, query);
+      default: {
+        const norm = this.#name === "TFIDF" ? highestFrequency(candidate) : length;
+        return norm === 0 ? 0 : sum * score / norm / spreadOf(candidate, query);
+      }
+    }
   }
 
+  /** The sum over the words of the parts that the document matches. */
   #sum(candidate: Candidate, query: Query): number {
     const over = (parts: readonly Query[]) =>
       parts.reduce((sum, part) => sum + this.#sum(candidate, part), 0);
@@ -35,8 +87,11 @@ export class Scorer {
         return over(query.parts);
       case "phrase":
         return over(query.parts.flat());
-      case "or":
-        return over(query.parts.filter((part) => candidate.matches(part)));
+      case "or": {
+        const parts = query.parts.filter((part) => candidate.matches(part));
+        if (this.#name !== "DISMAX") return over(parts);
+        return parts.reduce((best, part) => Math.max(best, this.#sum(candidate, part)), 0);
+      }
       case "optional":
         return candidate.matches(query.part) ? this.#sum(candidate, query.part) : 0;
       case "weighted":
@@ -45,6 +100,8 @@ export class Scorer {
         return query.weight;
       case "word":
         return this.#ofWord(candidate, query);
+      case "all":
+        return this.#isStandard ? 0 : this.#ofTerm(candidate, 1, 1);
       default:
         return 0;
     }
@@ -61,13 +118,23 @@ export class Scorer {
         }
       }
     }
-    const saturation = K1 * (1 - B + B * candidate.document.length / this.#meanLength);
     let sum = 0;
     for (const [term, frequency] of frequencies) {
       const rarity = this.#rarity(term, query.pattern.kind === "stemmed");
-      sum += rarity * frequency * (K1 + 1) / (frequency + saturation);
+      sum += this.#ofTerm(candidate, frequency, rarity);
     }
     return sum;
+  }
+
+  #ofTerm({ document }: Candidate, frequency: number, rarity: number): number {
+    if (this.#isStandard) {
+      const saturation = K1 * (1 - B + B * document.length / this.#meanLength);
+      return rarity * frequency * (K1 + 1) / (frequency + saturation);
+    }
+    if (this.#name === "DISMAX") return frequency;
+    if (this.#name !== "BM25") return rarity * frequency;
+    // The older formula ignores the length of the document, and has K1 in single precision.
+    return rarity * frequency / (frequency + Math.fround(K1) * (1 + this.#meanLength) / 2);
   }
 
   /** The inverse document frequency. A document counts once for each field that has the term. */
@@ -82,9 +149,47 @@ export class Scorer {
       if (isStem) count += this.#index.count(postings(stemList(field), term));
     }
     count = Math.min(count, this.#documents);
-    rarity = Math.log(1 + (this.#documents - count + 0.5) / (count + 0.5));
+    rarity = this.#isStandard
+      ? Math.log(1 + (this.#documents - count + 0.5) / (count + 0.5))
+      : Math.floor(Math.log2(1 + this.#documents / (count || 1)));
     if (this.#rarities.size === KNOWN_WORDS_MAX) this.#rarities.clear();
     this.#rarities.set(name, rarity);
     return rarity;
   }
+}
+
+/** The weighted frequency of a document's most frequent word. */
+function highestFrequency(candidate: Candidate): number {
+  const frequencies = new Map<Bytes, number>();
+  let highest = 0;
+  candidate.someWord((field, word) => {
+    const frequency = (frequencies.get(word) ?? 0) + field.weight;
+    frequencies.set(word, frequency);
+    highest = Math.max(highest, frequency);
+    return false;
+  });
+  return highest;
+}
+
+/** The root of the summed squares of the least distances between consecutive words of the query. */
+function spreadOf(candidate: Candidate, query: Query): number {
+  let [squares, before]: [number, number[]] = [0, []];
+  for (const part of partsOf(query)) {
+    if (part.kind !== "word") continue;
+    const positions: number[] = [];
+    candidate.someWord((field, word, at) => {
+      if (part.fields.includes(field) && candidate.isWord(part, field, word)) positions.push(at);
+      return false;
+    });
+    if (positions.length === 0) continue;
+    let least = before.length === 0 ? 0 : Infinity;
+    for (let [a, b] = [0, 0]; a < before.length && b < positions.length;) {
+      least = Math.min(least, Math.abs(before[a] - positions[b]));
+      if (before[a] < positions[b]) a++;
+      else b++;
+    }
+    squares += least ** 2;
+    before = positions;
+  }
+  return Math.floor(Math.sqrt(squares)) || 1;
 }

@@ -19,7 +19,10 @@ const AGGREGATIONS_MAX = 64;
  * SEARCH.AGGREGATE index filter aggregations. As for FT.AGGREGATE, the matches are those of one log
  * index, and their values may be newer.
  */
-export function searchAggregate(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function searchAggregate(
+  local: LocalContext,
+  argv: readonly Bytes[],
+): Reply | Promise<Reply> {
   const what = "The argument with the aggregations";
   const given = parseArgument(what, argv[3]);
   return readIndexOr(null, local, argv[1], function* (outer, index) {

@@ -95,7 +95,7 @@ export function deleteAlias(context: DataContext, argv: readonly Bytes[]): Reply
 }
 
 /** SEARCH.LISTALIASES */
-export function listAliases(local: LocalContext): Promise<Reply> {
+export function listAliases(local: LocalContext): Reply | Promise<Reply> {
   const { client: { db }, node: { search: { catalog } } } = local;
   return readCatalog(local, () => [
     ...catalog.of(db).flatMap(({ definition: { name, aliases } }) =>
@@ -106,7 +106,7 @@ export function listAliases(local: LocalContext): Promise<Reply> {
 }
 
 /** SEARCH.LISTINDEXES [MATCH pattern] [LIMIT count] [OFFSET offset] */
-export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const { client: { db }, node: { search: { catalog } } } = local;
   let [pattern, count, offset] = ["*", Infinity, 0];
   for (const args = new Arguments(argv, 1); !args.isEnd;) {
@@ -124,7 +124,7 @@ export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Promis
 }
 
 /** SEARCH.DESCRIBE index */
-export function describe(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function describe(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const { client: { db }, node: { search: { catalog } } } = local;
   return readCatalog(local, () => {
     const index = catalog.find(db, argv[1]);
@@ -149,7 +149,7 @@ function fieldReply(field: Field): Bytes[] {
 }
 
 /** SEARCH.WAITINDEXING index. Only the keys that existed before the index can be outstanding. */
-export function waitIndexing(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function waitIndexing(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   // deno-lint-ignore require-yield -- it takes one slice.
   return readIndexOr(0, local, argv[1], function* () {
     return 1;

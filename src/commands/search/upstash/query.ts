@@ -61,7 +61,7 @@ class QueryOptions {
 }
 
 /** SEARCH.QUERY index filter [option …] */
-export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const options = new QueryOptions(new Arguments(argv, 3));
   return readIndexOr(null, local, argv[1], function* (outer, index) {
     const regexes = new Regexes(outer);
@@ -81,7 +81,7 @@ export function searchQuery(local: LocalContext, argv: readonly Bytes[]): Promis
 }
 
 /** SEARCH.COUNT index filter */
-export function searchCount(local: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+export function searchCount(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   return readIndexOr(-1, local, argv[1], function* (context, index) {
     const regexes = new Regexes(context);
     const { query } = parseFilter(index, regexes, argv[2]);

@@ -4,14 +4,16 @@ import type { LocalContext } from "../../local_context.ts";
 import { type IndexRead, noSuchIndex, readIndex } from "../lookup.ts";
 
 /** Like `readIndex`, but replies with `missing` if the index does not exist. */
-export async function readIndexOr(
+export function readIndexOr(
   missing: Reply,
   local: LocalContext,
   name: Bytes,
   read: IndexRead,
-): Promise<Reply> {
-  const reply = await readIndex(local, name, read);
-  return reply instanceof ErrorReply && reply.text === noSuchIndex(name).text ? missing : reply;
+): Reply | Promise<Reply> {
+  const orMissing = (reply: Reply) =>
+    reply instanceof ErrorReply && reply.text === noSuchIndex(name).text ? missing : reply;
+  const reply = readIndex(local, name, read);
+  return reply instanceof Promise ? reply.then(orMissing) : orMissing(reply);
 }
 
 /** A number in the form that the SDK converts back. Null unless it is finite. */

@@ -5,7 +5,7 @@ import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
 import { wordsOf } from "../index/text.ts";
 import { tokensOf } from "../index/typed_values.ts";
-import { type FuzzyOptions, fuzzyPattern, selects } from "../query/patterns.ts";
+import { caseless, type FuzzyOptions, fuzzyPattern, selects } from "../query/patterns.ts";
 import { joined, NOTHING, type Query, type TermPattern, type WordQuery } from "../query/query.ts";
 import { Members } from "./json_arguments.ts";
 import { literalPrefix, type Regexes } from "./regex.ts";
@@ -128,7 +128,11 @@ export class TextConditions {
   #phrase(words: readonly Bytes[], slop: number, endsWithPrefix = false): Query {
     if (words.length === 0) return NOTHING;
     const parts = words.map((word) => [this.#exact(word)]);
-    if (endsWithPrefix) parts.at(-1)!.push(this.#word({ kind: "expanded", prefix: words.at(-1)! }));
+    if (endsWithPrefix) {
+      parts.at(-1)!.push(
+        this.#word(caseless(words.at(-1)!, (prefix) => ({ kind: "expanded", prefix }))),
+      );
+    }
     return parts.length === 1
       ? joined("or", parts[0])
       : { kind: "phrase", parts, slop, inOrder: true };
@@ -142,7 +146,10 @@ export class TextConditions {
   /** The words that are similar, or whose stems are. */
   #similar(word: Bytes, distance: number, { transposes = true, isPrefix }: FuzzyOptions): Query {
     const { stem } = this.#context.index;
-    const written = fuzzyPattern(word, distance, { transposes, isPrefix });
+    const written = caseless(
+      word,
+      (text) => fuzzyPattern(text, distance, { transposes, isPrefix }),
+    );
     if (!this.#isStemmed || isPrefix) return this.#word(written);
     const stems = fuzzyPattern(stem(word), distance, { transposes });
     const test = (term: Bytes) => selects(written, term) || selects(stems, stem(term));

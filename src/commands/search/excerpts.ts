@@ -1,0 +1,144 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { type Arguments, SearchError } from "./arguments.ts";
+import type { TextField } from "./index/schema.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { foldCase, unescape, WORD } from "./index/text.ts";
+import type { Candidate } from "./query/match.ts";
+import { partsOf, type Query, type WordQuery } from "./query/query.ts";
+
+const TAG_BYTES_MAX = 256;
+
+/** A word of a text, from `start` up to `end`. */
+interface Word {
+  readonly start: number;
+  readonly end: number;
+  readonly isMatch: boolean;
+}
+
+/** The words from `first` up to `end`, and the number of matches among them. */
+interface Fragment {
+  first: number;
+  end: number;
+  matches: number;
+}
+
+/** Returns the text of a property as the reply shows it. */
+export type Excerpt = (candidate: Candidate, property: Bytes, text: Bytes) => Bytes;
+
+/** The options HIGHLIGHT and SUMMARIZE of FT.SEARCH. */
+export class Excerpts {
+  /** The names of the fields: none for all of them, and undefined without the option. */
+  #highlighted: readonly Bytes[] | undefined;
+  #summarized: readonly Bytes[] | undefined;
+  #open = "<b>";
+  #close = "</b>";
+  #fragments = 3;
+  #fragmentWords = 20;
+  #separator = "... ";
+
+  /** Takes the next option if it is one of these. */
+  accept(args: Arguments): boolean {
+    const fields = () => args.accept("FIELDS") ? args.list("FIELDS") : [];
+    if (args.accept("HIGHLIGHT")) {
+      this.#highlighted = fields();
+      if (args.accept("TAGS")) {
+        [this.#open, this.#close] = [short(args, "TAGS"), short(args, "TAGS")];
+      }
+      return true;
+    }
+    if (!args.accept("SUMMARIZE")) return false;
+    for (this.#summarized = fields();;) {
+      if (args.accept("FRAGS")) this.#fragments = args.integer("FRAGS", 1);
+      else if (args.accept("LEN")) this.#fragmentWords = args.integer("LEN", 1);
+      else if (args.accept("SEPARATOR")) this.#separator = short(args, "SEPARATOR");
+      else return true;
+    }
+  }
+
+  /** Undefined without these options. `hold` counts what is added to a text. Throws SearchError. */
+  of(index: SearchIndex, query: Query, hold: (bytes: number) => void): Excerpt | undefined {
+    if (this.#highlighted === undefined && this.#summarized === undefined) return undefined;
+    const flag = index.definition.flags.find((each) => each === "NOHL" || each === "NOOFFSETS");
+    if (flag !== undefined) {
+      throw new SearchError(
+        `HIGHLIGHT and SUMMARIZE need an index that was created without ${flag}`,
+      );
+    }
+    for (const name of [...this.#highlighted ?? [], ...this.#summarized ?? []]) index.field(name);
+    const queries = [...partsOf(query)].filter((part) => part.kind === "word");
+    return (candidate, property, text) => {
+      const field = index.findField(property);
+      const [marks, shortens] = [this.#highlighted, this.#summarized]
+        .map((names) => names !== undefined && (names.length === 0 || names.includes(property)));
+      if (field?.type !== "TEXT" || !(marks || shortens)) return text;
+      const words = wordsIn(candidate, field, queries, text);
+      const part = (first: number, end: number, from: number, to: number) => {
+        let written = "";
+        for (const word of marks ? words.slice(first, end) : []) {
+          if (!word.isMatch) continue;
+          hold(this.#open.length + this.#close.length);
+          written += text.slice(from, word.start) + this.#open + text.slice(word.start, word.end) +
+            this.#close;
+          from = word.end;
+        }
+        return written + text.slice(from, to);
+      };
+      if (!shortens || words.length === 0) return part(0, words.length, 0, text.length);
+      const fragments = this.#fragmentsOf(words);
+      // A text without a match is cut to the length of all fragments.
+      const kept = this.#fragments * this.#fragmentWords;
+      if (fragments.length === 0) return text.slice(0, words[kept]?.start).replace(/ $/, "");
+      hold(fragments.length * this.#separator.length);
+      return fragments.map(({ first, end }) =>
+        part(first, end, words[first].start, words[end - 1].end) + this.#separator
+      ).join("");
+    };
+  }
+
+  /** The fragments with the most matches, in the order of the text. They share no word. */
+  #fragmentsOf(words: readonly Word[]): Fragment[] {
+    const length = this.#fragmentWords;
+    const all: Fragment[] = [];
+    for (const [at, { isMatch }] of words.entries()) {
+      if (!isMatch) continue;
+      const last = all.at(-1);
+      if (last === undefined || at - last.first >= length) {
+        all.push({ first: at, end: at + 1, matches: 1 });
+      } else [last.end, last.matches] = [at + 1, last.matches + 1];
+    }
+    const best = all.sort((a, b) => b.matches - a.matches).slice(0, this.#fragments)
+      .sort((a, b) => a.first - b.first);
+    for (const [at, fragment] of best.entries()) {
+      const context = Math.floor((length - (fragment.end - fragment.first)) / 2);
+      fragment.first = Math.max(fragment.first - context, best[at - 1]?.end ?? 0);
+      fragment.end = Math.min(fragment.end + context, best[at + 1]?.first ?? words.length);
+    }
+    return best;
+  }
+}
+
+function short(args: Arguments, option: string): Bytes {
+  const text = args.text(option);
+  if (text.length <= TAG_BYTES_MAX) return text;
+  throw new SearchError(`${option} takes texts of at most ${TAG_BYTES_MAX} bytes`);
+}
+
+function wordsIn(
+  candidate: Candidate,
+  field: TextField,
+  queries: readonly WordQuery[],
+  text: Bytes,
+): Word[] {
+  const own = queries.filter(({ fields }) => fields.includes(field));
+  const known = new Map<Bytes, boolean>();
+  return Array.from(text.matchAll(WORD), ({ 0: written, index: start }) => {
+    let isMatch = known.get(written);
+    if (isMatch === undefined) {
+      const word = foldCase(unescape(written));
+      isMatch = !candidate.index.stopWords.has(word) &&
+        own.some((query) => candidate.isWord(query, field, word));
+      known.set(written, isMatch);
+    }
+    return { start, end: start + written.length, isMatch };
+  });
+}

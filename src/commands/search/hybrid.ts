@@ -1,0 +1,220 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ByProtocolReply, DoubleReply, MapReply, type Reply } from "../../resp/reply.ts";
+import type { LocalContext } from "../local_context.ts";
+import { Aggregation, type Match, type Matches } from "./aggregate/aggregation.ts";
+import { Pipeline } from "./aggregate/pipeline.ts";
+import { limitStep } from "./aggregate/steps.ts";
+import { type Row, toReply } from "./aggregate/values.ts";
+import { Arguments, SearchError, shown, unsupported } from "./arguments.ts";
+import { oneOf } from "./index/parse_schema.ts";
+import type { SearchIndex } from "./index/search_index.ts";
+import { readIndex } from "./lookup.ts";
+import { scorerOf, search } from "./query/execute.ts";
+import type { Candidate } from "./query/match.ts";
+import { checkNearestCount, parseQuery, probeOf } from "./query/parse_query.ts";
+import { ALL, joined, type Query, type VectorTerm } from "./query/query.ts";
+import { type ScorerName, SCORERS } from "./query/score.ts";
+import { statusMap } from "./results.ts";
+import { mapped, sorted } from "./sliced.ts";
+import type { Task, TaskContext } from "./task.ts";
+
+const ROWS_DEFAULT = 10;
+/** The approximate memory of a ranked match. */
+const MATCH_BYTES = 300;
+
+/** A match of one of the two searches. A higher score is better. */
+type Ranked = readonly [id: number, score: number];
+
+/** The clauses SEARCH, VSIM and COMBINE. The constructor throws SearchError. */
+class Fusion {
+  readonly text: Bytes;
+  scorer: ScorerName = "BM25STD";
+  readonly field: Bytes;
+  readonly vector: Bytes;
+  count = 10;
+  radius: number | undefined;
+  filter: Bytes | undefined;
+  isLinear = false;
+  /** How many matches of each search are combined. */
+  window = 20;
+  constant = 60;
+  /** For LINEAR: the weights of the text and the vector search. */
+  readonly weights = [0.3, 0.7];
+  /** The names for the scores of the text and the vector search. */
+  readonly scoreNames: (Bytes | undefined)[] = [undefined, undefined];
+  combinedName = "__score";
+
+  constructor(args: Arguments) {
+    if (!args.accept("SEARCH")) throw new SearchError("FT.HYBRID needs SEARCH after the index");
+    for (this.text = args.text("SEARCH"); !args.accept("VSIM");) {
+      if (args.accept("SCORER")) this.scorer = oneOf("SCORER", args, SCORERS);
+      else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[0] = args.text("YIELD_SCORE_AS");
+      else throw args.isEnd ? new SearchError("FT.HYBRID needs VSIM after SEARCH") : args.unknown();
+    }
+    this.field = args.text("VSIM").replace(/^@/, "");
+    this.vector = args.text("VSIM");
+    if (args.accept("KNN")) this.#takeMethod(new Arguments(args.list("KNN")), "K");
+    else if (args.accept("RANGE")) this.#takeMethod(new Arguments(args.list("RANGE")), "RADIUS");
+    for (;;) {
+      if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
+      else if (this.filter === undefined && args.accept("FILTER")) this.#takeFilter(args);
+      else break;
+    }
+    if (args.accept("COMBINE")) this.#takeCombination(args);
+  }
+
+  #takeMethod(args: Arguments, required: "K" | "RADIUS"): void {
+    let value: number | undefined;
+    while (!args.isEnd) {
+      if (args.accept(required)) {
+        value = required === "K" ? args.integer("K", 1) : args.number("RADIUS", 0);
+      } else if (args.accept("YIELD_SCORE_AS")) this.scoreNames[1] = args.text("YIELD_SCORE_AS");
+      else if (["EF_RUNTIME", "EPSILON", "SHARD_K_RATIO"].includes(args.peek())) {
+        args.number(args.keyword(""), 0);
+      } else throw args.unknown();
+    }
+    if (value === undefined) throw new SearchError(`Missing required argument ${required}`);
+    if (required === "K") this.count = value;
+    else this.radius = value;
+  }
+
+  /** `FILTER query`, or with a count and options that tune RediSearch. */
+  #takeFilter(outer: Arguments): void {
+    const args = /^\d+$/.test(outer.peek()) ? new Arguments(outer.list("FILTER")) : outer;
+    this.filter = args.text("FILTER");
+    while (args.accept("POLICY") || args.accept("BATCH_SIZE")) args.text("FILTER");
+    if (args !== outer && !args.isEnd) throw args.unknown();
+  }
+
+  #takeCombination(outer: Arguments): void {
+    this.isLinear = oneOf("COMBINE", outer, ["RRF", "LINEAR"]) === "LINEAR";
+    const args = new Arguments(/^\d+$/.test(outer.peek()) ? outer.list("COMBINE") : []);
+    while (!args.isEnd) {
+      if (args.accept("WINDOW")) this.window = args.integer("WINDOW", 1);
+      else if (args.accept("YIELD_SCORE_AS")) this.combinedName = args.text("YIELD_SCORE_AS");
+      else if (!this.isLinear && args.accept("CONSTANT")) {
+        this.constant = args.number("CONSTANT", 0);
+      } else if (this.isLinear && args.accept("ALPHA")) this.weights[0] = args.number("ALPHA");
+      else if (this.isLinear && args.accept("BETA")) this.weights[1] = args.number("BETA");
+      else throw args.unknown();
+    }
+    if (outer.accept("YIELD_SCORE_AS")) this.combinedName = outer.text("YIELD_SCORE_AS");
+  }
+}
+
+/** FT.HYBRID index SEARCH query … VSIM @field $vector … [COMBINE …] [step …] */
+export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  const args = new Arguments(argv, 2);
+  const fusion = new Fusion(args);
+  const pipeline = new Pipeline(args, { dialect: 2, sortedRows: Infinity });
+  if (pipeline.cursor !== undefined) throw unsupported("WITHCURSOR in FT.HYBRID");
+  if (!pipeline.hasLimit) pipeline.steps.push(limitStep(0, ROWS_DEFAULT));
+  if (!pipeline.hasLoad) {
+    for (const name of ["__key", fusion.combinedName]) pipeline.loaded.set(name, name);
+  }
+  const startMs = local.node.monotonicMs();
+  return readIndex(local, argv[1], function* (context, index) {
+    const matches = new FusedMatches(context, index, fusion, pipeline);
+    const aggregation = new Aggregation(context, index, matches, pipeline);
+    const rows = yield* aggregation.read(context, Infinity);
+    const results = yield* mapped(
+      rows,
+      (row) => new MapReply(Array.from(row, ([name, value]) => [name, toReply(value)])),
+      context,
+    );
+    const entries: [string, Reply][] = [
+      ["total_results", aggregation.total ?? matches.total],
+      ["results", results],
+      ["warnings", []],
+      ["execution_time", new DoubleReply(String(local.node.monotonicMs() - startMs))],
+    ];
+    return new ByProtocolReply(entries.flat(1), statusMap(entries));
+  }, { timeoutMs: pipeline.timeoutMs, namesFields: true });
+}
+
+/** The best matches of both searches, in the order of their combined score. */
+class FusedMatches implements Matches {
+  readonly names: readonly Bytes[];
+  total = 0;
+  readonly #index: SearchIndex;
+  readonly #fusion: Fusion;
+  readonly #showsScore: boolean;
+  readonly #text: Query;
+  readonly #filter: Query;
+  readonly #term: VectorTerm;
+
+  constructor(context: TaskContext, index: SearchIndex, fusion: Fusion, pipeline: Pipeline) {
+    const options = pipeline.forQuery(context, index);
+    const parse = (text: Bytes) => {
+      const { query, nearest } = parseQuery(index, text, options);
+      if (nearest === undefined) return query;
+      throw new SearchError("A query of FT.HYBRID cannot have KNN: use VSIM");
+    };
+    const field = index.field(fusion.field);
+    if (field.type !== "VECTOR") {
+      throw new SearchError(`${shown(field.name)} is not a VECTOR field`);
+    }
+    const name = /^\$(\w+)$/.exec(fusion.vector)?.[1];
+    const blob = name === undefined ? fusion.vector : options.params.get(name);
+    if (blob === undefined) throw new SearchError(`No such parameter ${shown(name!)}`);
+    checkNearestCount(
+      Math.max(fusion.count, Math.min(fusion.window, index.progress.documents)),
+      context.resultsMax,
+    );
+    this.#index = index;
+    this.#fusion = fusion;
+    this.#text = parse(fusion.text);
+    this.#filter = fusion.filter === undefined ? ALL : parse(fusion.filter);
+    this.#term = { field, probe: probeOf(field, blob), as: undefined };
+    this.#showsScore = fusion.combinedName !== "__score" ||
+      [...pipeline.loaded.values()].includes("__score");
+    this.names = [...fusion.scoreNames.filter((each) => each !== undefined), fusion.combinedName];
+  }
+
+  *find(context: TaskContext): Task<Iterable<Match>> {
+    const { isLinear, weights, constant, scoreNames, combinedName } = this.#fusion;
+    const lists = [yield* this.#byText(context), yield* this.#byVector(context)];
+    const found = new Map<number, { id: number; score: number; row: Row }>();
+    for (const [at, list] of lists.entries()) {
+      for (const [rank, [id, score]] of list.entries()) {
+        const match = found.get(id) ?? { id, score: 0, row: new Map() };
+        found.set(id, match);
+        match.score += isLinear ? weights[at] * score : 1 / (constant + rank + 1);
+        if (scoreNames[at] !== undefined) match.row.set(scoreNames[at], score);
+        if (this.#showsScore) match.row.set(combinedName, match.score);
+        context.hold(MATCH_BYTES);
+        if (context.isOver(4)) yield;
+      }
+    }
+    this.total = found.size;
+    const best = yield* sorted(
+      [...found.values()],
+      (a, b) => b.score - a.score || a.id - b.id,
+      context,
+    );
+    return best.map(({ id, row }) => ({ id, rowOf: () => row }));
+  }
+
+  *#byText(context: TaskContext): Task<readonly Ranked[]> {
+    const selection = { query: this.#text };
+    const scorer = yield* scorerOf(context, this.#index, selection, this.#fusion.scorer);
+    const load = ({ id }: Candidate, score: number): Ranked => [id, score];
+    const request = { ...selection, offset: 0, count: this.#fusion.window, scorer, load };
+    return (yield* search(context, this.#index, request)).rows;
+  }
+
+  *#byVector(context: TaskContext): Task<readonly Ranked[]> {
+    const { radius, window } = this.#fusion;
+    const term = this.#term;
+    const count = radius === undefined ? Math.min(this.#fusion.count, window) : window;
+    const query = radius === undefined
+      ? this.#filter
+      : joined("and", [{ kind: "near", radius, ...term }, this.#filter]);
+    const load = (candidate: Candidate): Ranked => {
+      const distance = candidate.distance(term);
+      return [candidate.id, term.field.metric === "L2" ? 1 / (1 + distance) : 1 - distance / 2];
+    };
+    const request = { query, nearest: { ...term, count }, offset: 0, count, load };
+    return (yield* search(context, this.#index, request)).rows;
+  }
+}

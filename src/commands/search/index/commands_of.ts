@@ -1,0 +1,47 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Definition, Field } from "./schema.ts";
+
+/** The commands that create an index with its aliases, and have it index the existing keys. */
+export function commandsOf(definition: Definition): Bytes[][] {
+  const { name, on, prefixes, language, score, scoreField, stopWords, fields } = definition;
+  const head = [name, "ON", on, ...counted("PREFIX", prefixes), "LANGUAGE", language];
+  const typed = fields.filter(({ valueType }) => valueType !== undefined);
+  // FT.ALTER may have added fields to an index of SEARCH.CREATE.
+  const plain = fields.slice(typed.length).flatMap(fieldWords);
+  const aliases = definition.aliases.map((alias) => ["FT.ALIASADD", alias, name]);
+  if (typed.length > 0) {
+    const added = plain.length === 0 ? [] : [["FT.ALTER", name, "SCHEMA", "ADD", ...plain]];
+    return [
+      ["SEARCH.CREATE", ...head, "SCHEMA", ...typed.flatMap(typedWords)],
+      ...added,
+      ...aliases,
+    ];
+  }
+  const options = [
+    ...["SCORE", String(score)],
+    ...scoreField === undefined ? [] : ["SCORE_FIELD", scoreField],
+    ...stopWords === undefined ? [] : counted("STOPWORDS", stopWords),
+    ...definition.flags.filter((flag) => flag !== "SKIPINITIALSCAN"),
+  ];
+  return [["FT.CREATE", ...head, ...options, "SCHEMA", ...plain], ...aliases];
+}
+
+function counted(option: string, words: readonly Bytes[]): Bytes[] {
+  return [option, String(words.length), ...words];
+}
+
+function fieldWords(field: Field): Bytes[] {
+  const words = [field.identifier, "AS", field.name, field.type];
+  if (field.type === "TEXT") words.push("WEIGHT", String(field.weight));
+  if (field.type === "TAG" && field.separator !== "") words.push("SEPARATOR", field.separator);
+  if (field.type === "VECTOR") {
+    words.push(field.algorithm, "6", "TYPE", field.components ?? "FLOAT32");
+    words.push("DIM", String(field.dimensions), "DISTANCE_METRIC", field.metric);
+  }
+  return [...words, ...field.flags];
+}
+
+function typedWords({ name, valueType, flags, from }: Field): Bytes[] {
+  const options = flags.filter((flag) => flag !== "CASESENSITIVE");
+  return [name, valueType!, ...options, ...from === undefined ? [] : ["FROM", from]];
+}

@@ -1,0 +1,42 @@
+/**
+ * How tightly the operators of a dialect bind. The operand of an operator extends over each
+ * following token with a higher number. Two queries side by side are joined by "and".
+ */
+export interface Precedence {
+  readonly optional: number;
+  readonly not: number;
+  readonly field: number;
+  readonly and: number;
+  readonly or: number;
+  /** The number of a token that begins a further query, by its first character. */
+  ofOperand(first: string): number;
+  /** Whether consecutive plain words are one operand. */
+  readonly joinsWords: boolean;
+}
+
+const FIRST_OPERANDS: Readonly<Record<string, number>> = { "~": 1, '"': 2, "-": 3, "@": 5 };
+
+/**
+ * Dialect 1: `|` binds tightest, and a field applies to a whole union. A negation reaches up to the
+ * next `-`, `~` or phrase.
+ */
+export const FIRST_DIALECT: Precedence = {
+  optional: 1,
+  not: 3,
+  field: 5,
+  and: 6,
+  or: 7,
+  ofOperand: (first) => FIRST_OPERANDS[first] ?? 4,
+  joinsWords: true,
+};
+
+/** From dialect 2 on: `|` binds weakest, and `-`, `~` and a field apply to one operand. */
+export const LATER_DIALECTS: Precedence = {
+  optional: 3,
+  not: 3,
+  field: 3,
+  and: 2,
+  or: 1,
+  ofOperand: () => 2,
+  joinsWords: false,
+};

@@ -1,0 +1,68 @@
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { floatsOf } from "./encoding.ts";
+
+/** A type of the components that clients send. Each is stored and compared as f32. */
+interface ComponentType {
+  readonly bytes: number;
+  /** The components in little-endian bytes. */
+  decode(bytes: Bytes): Float32Array;
+  /** The nearest value of the type. It is not finite if the type has none. */
+  round(value: number): number;
+}
+
+function decoder(size: number, read: (view: DataView, at: number) => number) {
+  return (bytes: Bytes): Float32Array => {
+    const view = new DataView(new Uint8Array(toBuffer(bytes)).buffer);
+    const vector = new Float32Array(bytes.length / size);
+    for (let at = 0; at < vector.length; at++) vector[at] = read(view, at * size);
+    return vector;
+  };
+}
+
+function integer(min: number, max: number): ComponentType {
+  return {
+    bytes: 1,
+    decode: decoder(1, (view, at) => min < 0 ? view.getInt8(at) : view.getUint8(at)),
+    round: (value) => Number.isInteger(value) && value >= min && value <= max ? value : NaN,
+  };
+}
+
+/** A binary floating-point format of 16 bits, by the rules of IEEE 754. */
+function shortFloat(fractionBits: number): ComponentType {
+  const exponentMax = 2 ** (15 - fractionBits) - 1;
+  const bias = exponentMax >> 1;
+  const one = 1 << fractionBits;
+  return {
+    bytes: 2,
+    decode: decoder(2, (view, at) => {
+      const bits = view.getUint16(at, true);
+      const exponent = bits >> fractionBits & exponentMax;
+      if (exponent === exponentMax) return NaN;
+      const significand = bits % one + (exponent === 0 ? 0 : one);
+      const unit = 2 ** (Math.max(1, exponent) - bias - fractionBits);
+      return (bits < 0x8000 ? significand : -significand) * unit;
+    }),
+    round(value) {
+      const size = Math.abs(value);
+      const unit = 2 ** (Math.max(1 - bias, Math.floor(Math.log2(size))) - fractionBits);
+      const units = Math.round(size / unit);
+      const rounded = (units - size / unit === 0.5 ? units - units % 2 : units) * unit;
+      return rounded < 2 ** (bias + 1) ? Math.sign(value) * rounded : NaN;
+    },
+  };
+}
+
+export const COMPONENT_TYPES = {
+  FLOAT32: { bytes: 4, decode: floatsOf, round: Math.fround },
+  FLOAT64: {
+    bytes: 8,
+    decode: decoder(8, (view, at) => view.getFloat64(at, true)),
+    round: Math.fround,
+  },
+  FLOAT16: shortFloat(10),
+  BFLOAT16: shortFloat(7),
+  INT8: integer(-128, 127),
+  UINT8: integer(0, 255),
+} satisfies Record<string, ComponentType>;
+
+export type ComponentName = keyof typeof COMPONENT_TYPES;
