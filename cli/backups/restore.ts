@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import type { Definition } from "../../src/commands/search/index/schema.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import { rawValue } from "../client/raw_arguments.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
@@ -12,6 +13,7 @@ import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { timeText } from "./format.ts";
+import { restoreIndexes } from "./restore_indexes.ts";
 import { restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 
@@ -58,6 +60,7 @@ function restoreHelp(): string {
     "or empty.",
     "",
     "With --key, only matching keys are restored, into the running cluster at --host and --port.",
+    "--key '*' also creates the search indexes that the cluster lacks.",
     "",
     flagHelp(RESTORE_FLAGS),
   ].join("\n");
@@ -94,26 +97,36 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     const pattern = rawValue("key", settings.key!);
     const { savedKeys } = await import("../../src/node/restores/saved_keys.ts");
     const restorer = new Restorer(client, tally, true);
+    const isAll = /^\*+$/.test(pattern);
+    const definitions: Definition[] = [];
     const look = async ({ storage }: NewDirectory) => {
+      const indexes = storage.metadata.search.all
+        .filter(({ definition }) => (settings.db ?? definition.db) === definition.db);
+      const concerned = new Set(isAll ? indexes : []);
       for (const item of savedKeys(storage, pattern, settings.db)) {
+        for (const index of isAll ? [] : indexes) {
+          if (index.definition.db === item.db && index.covers(item.key)) concerned.add(index);
+        }
         const { expireAtMs = Infinity } = item;
         if (expireAtMs <= Date.now()) tally.expired++;
         else await restorer.put(item);
       }
       await restorer.finish();
+      for (const { definition } of concerned) definitions.push(definition);
     };
     const path = join(directory, "data");
     const target = /^raft_cluster_id:(\w+)/m.exec(String(await client.call("INFO", "raft")))?.[1];
     const choice = { ...settings, target };
     const { timeMs, from } = await restoreSource(source, path, choice, progress, look);
+    const indexes = await restoreIndexes(client, definitions, isAll);
     progress.clear();
     const whose = from === target ? "" : ` from cluster ${from}`;
     const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${whose}`;
-    console.log([`${done} (${progress.seconds} s)`, ...tally.lines()].join("\n"));
+    console.log([`${done} (${progress.seconds} s)`, ...tally.lines(), ...indexes.lines].join("\n"));
     if (tally.keys === 0 && from === target && settings.cluster === undefined) {
       console.error("This is the backup of the target cluster: --cluster ID selects another one.");
     }
-    return tally.keys === 0 || tally.omitted("refused") > 0 ? 1 : 0;
+    return tally.keys === 0 || tally.omitted("refused") > 0 || indexes.isRefused ? 1 : 0;
   } finally {
     progress.clear();
     client.close();

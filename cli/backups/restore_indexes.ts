@@ -1,0 +1,46 @@
+import { utf8Decode } from "../../src/base/bytes.ts";
+import { commandsOf } from "../../src/commands/search/index/commands_of.ts";
+import type { Definition } from "../../src/commands/search/index/schema.ts";
+import { ErrorReply } from "../../src/resp/reply.ts";
+import type { connectTo } from "../client/server_address.ts";
+
+type Client = Awaited<ReturnType<typeof connectTo>>;
+
+/** What became of the search indexes of a backup. */
+export interface IndexReport {
+  readonly lines: string[];
+  isRefused: boolean;
+}
+
+/**
+ * Looks for the indexes of a backup in the cluster. With `creates`, it creates the missing ones;
+ * otherwise it only names them. An index that exists stays as it is.
+ */
+export async function restoreIndexes(
+  client: Client,
+  definitions: readonly Definition[],
+  creates: boolean,
+): Promise<IndexReport> {
+  const report: IndexReport = { lines: [], isRefused: false };
+  for (const definition of definitions) {
+    const what = `search index ${utf8Decode(definition.name)} of database ${definition.db}`;
+    const selected = await client.call("SELECT", String(definition.db));
+    const found = selected instanceof ErrorReply
+      ? selected
+      : await client.call("FT.INFO", definition.name);
+    if (!(found instanceof ErrorReply)) continue;
+    let refusal = found.text.startsWith("Unknown index") ? undefined : found;
+    if (!creates) {
+      if (refusal === undefined) report.lines.push(`${what} is missing: --key '*' restores it too`);
+      continue;
+    }
+    for (const words of refusal === undefined ? commandsOf(definition) : []) {
+      const reply = await client.call(...words);
+      if (reply instanceof ErrorReply) refusal = reply;
+      if (refusal !== undefined) break;
+    }
+    report.isRefused ||= refusal !== undefined;
+    report.lines.push(refusal ? `${what} not fully restored: ${refusal.text}` : `${what} restored`);
+  }
+  return report;
+}
