@@ -1,24 +1,29 @@
 import { cleanupAll } from "../system/harness.ts";
 import { commandsMain } from "./command_list.ts";
 import { differentialMain } from "./differential.ts";
+import { pythonMain } from "./python/python.ts";
 import { suiteMain } from "./suite/suite.ts";
 
-const USAGE = `bun run compat                           the suite, then the differential run
+const USAGE =
+  `bun run compat                           the suite, the differential run and Python's libraries
 bun run compat suite [--files F,…]       Redis's own tests: [--on node,follower] [--fast]
                                          [--suite DIR: its source tree, else Debian's is fetched]
 bun run compat differential [--seed N]   the same random commands to Balsa and to redis-server:
                                          [--commands N] [--groups G,…] [--rounds N] [--port P]
+bun run compat python [--library NAME]   the search tests of redis-py and redisvl: [--tests PATTERN]
 bun run compat commands [--write]        each command of Redis 8.8, and how far it is offered
 `;
 
 async function main([part, ...args]: readonly string[]): Promise<number> {
   switch (part) {
     case undefined:
-      return Math.max(await suiteMain([]), await differentialMain([]));
+      return Math.max(await suiteMain([]), await differentialMain([]), await pythonMain([]));
     case "suite":
       return await suiteMain(args);
     case "differential":
       return await differentialMain(args);
+    case "python":
+      return await pythonMain(args);
     case "commands":
       return await commandsMain(args);
     default:
