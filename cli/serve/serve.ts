@@ -108,8 +108,18 @@ async function serveWith(
       ...line.differences,
       ...differences,
       ...withoutEffect.map(noEffectWarning),
+      ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
     ],
   });
+}
+
+async function awsWarnings(): Promise<readonly string[]> {
+  const { unsupportedAwsSettings } = await import("../../src/node/backups/aws_unsupported.ts");
+  try {
+    return unsupportedAwsSettings(process.env);
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
 }
 
 /** Reads the file of the first argument, which may be standard input, and may be empty. */

@@ -1,10 +1,8 @@
-import { exec } from "node:child_process";
 import * as v from "valibot";
 import type { Clock } from "../../base/clock.ts";
-import { decodeText } from "../../base/decode_text.ts";
 import { readTextFile } from "../../runtime/text_file.ts";
 import { awsProfile, type Environment } from "./aws_profile.ts";
-import { errorReason, xmlText } from "./xml.ts";
+import { errorReason } from "./xml.ts";
 
 /** What signs requests to S3. */
 export interface S3Credentials {
@@ -22,8 +20,14 @@ const REREAD_MS = 60_000;
 const RENEW_BEFORE_MS = 300_000;
 const RENEW_PAUSE_MS_MIN = 1000;
 
+/** Where Amazon ECS serves the credentials of a task's role. */
+const ECS_ORIGIN = "http://169.254.170.2";
+/** The settings by which a profile has credentials. */
+const PROFILE_SOURCE =
+  /^(aws_access_key_id|role_arn|credential_process|sso_(session|start_url)|login_session)$/;
+
 const text = v.pipe(v.string(), v.nonEmpty());
-/** What STS, a container's endpoint and `credential_process` return. */
+/** What a container's endpoint returns. */
 const IssuedSchema = v.object({
   AccessKeyId: text,
   SecretAccessKey: text,
@@ -78,7 +82,8 @@ export class CredentialCache {
 
 /**
  * Gets credentials from the first source that is configured, in the order of AWS's SDKs. It
- * contacts no address that the user has not configured: instance metadata are never queried.
+ * contacts no address that the user has not configured: instance metadata only if a
+ * profile says so.
  * Rejects with a message that holds no secret.
  */
 export async function loadCredentials(
@@ -87,24 +92,23 @@ export async function loadCredentials(
 ): Promise<S3Credentials> {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
   if (id && secret) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
+  const profile = awsProfile(environment);
+  const options = { environment, profile, region, timeoutMs: TIMEOUT_MS };
   const { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: role } = environment;
-  if (tokenFile && role) return await webIdentity(environment, region, tokenFile, role);
-
-  const { name, path, settings } = awsProfile(environment);
-  const [ownId, ownSecret, token, command, ownTokenFile, ownRole] = [
-    "aws_access_key_id",
-    "aws_secret_access_key",
-    "aws_session_token",
-    "credential_process",
-    "web_identity_token_file",
-    "role_arn",
-  ].map((key) => settings.get(key));
-  if (ownTokenFile && ownRole) return await webIdentity(environment, region, ownTokenFile, ownRole);
-  if (ownId && ownSecret) return fixed(ownId, ownSecret, token);
-  if (command) return await fromProcess(command);
-
-  const { AWS_CONTAINER_CREDENTIALS_FULL_URI: url } = environment;
-  if (url) return await fromContainer(environment, url);
+  if (tokenFile && role) {
+    const token = readToken("web identity", tokenFile);
+    return await fromProvider("web identity", (aws) => aws.ofWebIdentity(options, token));
+  }
+  const { name, credentials: { path }, settings } = profile;
+  if ([...settings.keys()].some((key) => PROFILE_SOURCE.test(key))) {
+    return await fromProvider(`the profile "${name}"`, (aws) => aws.ofProfile(options));
+  }
+  const relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
+  const full = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+  if (environment[relative]) {
+    return await fromContainer(environment, relative, ECS_ORIGIN + environment[relative]);
+  }
+  if (environment[full]) return await fromContainer(environment, full, environment[full]);
   throw new Error(
     "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
       "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, AWS_CONTAINER_CREDENTIALS_FULL_URI, or the " +
@@ -116,30 +120,39 @@ function fixed(accessKeyId: string, secretAccessKey: string, token?: string): S3
   return { accessKeyId, secretAccessKey, sessionToken: token || undefined };
 }
 
-/** Exchanges a token for credentials: AssumeRoleWithWebIdentity of STS. */
-async function webIdentity(
-  environment: Environment,
-  region: string,
-  tokenFile: string,
-  role: string,
+type Providers = typeof import("./aws_providers.ts");
+
+/** Asks one of AWS's providers, which have no timeout for a process. */
+async function fromProvider(
+  source: string,
+  ask: (providers: Providers) => ReturnType<Providers["ofProfile"]>,
 ): Promise<S3Credentials> {
-  const source = "web identity";
-  const url = environment.AWS_ENDPOINT_URL_STS || environment.AWS_ENDPOINT_URL ||
-    `https://sts.${region}.amazonaws.com/`;
-  const body = new URLSearchParams({
-    Action: "AssumeRoleWithWebIdentity",
-    Version: "2011-06-15",
-    RoleArn: role,
-    RoleSessionName: environment.AWS_ROLE_SESSION_NAME || "balsa",
-    WebIdentityToken: readToken(source, tokenFile),
+  const providers = await import("./aws_providers.ts");
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const late = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error("timeout")), TIMEOUT_MS);
   });
-  const xml = await request(source, url, { method: "POST", body });
-  const names = ["AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration"];
-  return issued(source, () => Object.fromEntries(names.map((name) => [name, xmlText(xml, name)])));
+  try {
+    const identity = await Promise.race([ask(providers), late]);
+    const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;
+    const expiry = expiration && { expiresMs: expiration.getTime() };
+    return { ...fixed(accessKeyId, secretAccessKey, sessionToken), ...expiry };
+  } catch (error) {
+    const { name, message } = error as Error;
+    // The command line of a process and its output may hold secrets.
+    if (message.startsWith("Command failed")) throw failure(source, "credential_process failed");
+    throw failure(source, /Error$/.test(name) ? message : `${name}: ${message}`);
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
-async function fromContainer(environment: Environment, url: string): Promise<S3Credentials> {
-  const source = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+/** AWS's provider would refuse an endpoint without TLS on another container. */
+async function fromContainer(
+  environment: Environment,
+  source: string,
+  url: string,
+): Promise<S3Credentials> {
   const { AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file } = environment;
   const token = file ? readToken(source, file) : environment.AWS_CONTAINER_AUTHORIZATION_TOKEN;
   if (token !== undefined && !/^[ -~]*$/.test(token)) {
@@ -147,19 +160,6 @@ async function fromContainer(environment: Environment, url: string): Promise<S3C
   }
   const json = await request(source, url, { headers: token ? { authorization: token } : {} });
   return issued(source, () => JSON.parse(json));
-}
-
-async function fromProcess(command: string): Promise<S3Credentials> {
-  const source = "credential_process";
-  const output = await new Promise<Uint8Array>((resolve, reject) => {
-    const options = { timeout: TIMEOUT_MS, encoding: "buffer", windowsHide: true } as const;
-    exec(command, options, (error, stdout) => {
-      if (error === null) return resolve(stdout);
-      // Its command line and its output may hold secrets.
-      reject(failure(source, error.killed ? "timeout" : `it ended with exit code ${error.code}`));
-    }).stdin?.end();
-  });
-  return issued(source, () => JSON.parse(decodeText(output)));
 }
 
 function readToken(source: string, path: string): string {

@@ -1,9 +1,13 @@
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
+import { unsupportedAwsSettings } from "../../../src/node/backups/aws_unsupported.ts";
+import { s3Location } from "../../../src/node/backups/s3_settings.ts";
+import { SCRIPT_TURNS } from "../../machine.ts";
+import { ROOT, runToEnd } from "../../system/harness.ts";
 import { CredentialCache, loadCredentials } from "../../../src/node/backups/s3_credentials.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-aws-"));
@@ -20,7 +24,7 @@ const issuer = Bun.serve({
   hostname: "127.0.0.1",
   port: 0,
   async fetch(request) {
-    if (new URL(request.url).pathname !== "/sts") {
+    if (new URL(request.url).pathname.slice(0, 4) !== "/sts") {
       if (request.headers.get("authorization") !== "right") {
         return new Response("", { status: 401 });
       }
@@ -28,16 +32,20 @@ const issuer = Bun.serve({
       return Response.json({ ...answer, Expiration: EXPIRATION });
     }
     const form = Object.fromEntries(new URLSearchParams(await request.text()));
-    const isRight = form.Action === "AssumeRoleWithWebIdentity" && form.RoleArn === "arn:role" &&
-      form.WebIdentityToken === "right";
+    const signer = /Credential=(\w+)/.exec(request.headers.get("authorization") ?? "")?.[1];
+    const isRight = form.RoleArn === "arn:role" &&
+      (form.Action === "AssumeRole"
+        ? signer === "base" && form.ExternalId === "x"
+        : form.WebIdentityToken.trim() === "right");
     if (!isRight) {
-      return new Response("<Code>InvalidIdentityToken</Code><Message>no</Message>", {
-        status: 400,
-      });
+      const error = "<Error><Code>InvalidIdentityToken</Code><Message>no</Message></Error>";
+      return new Response(`<ErrorResponse>${error}</ErrorResponse>`, { status: 400 });
     }
     return new Response(
-      "<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a+b/c</SecretAccessKey>" +
-        `<SessionToken>t&amp;u</SessionToken><Expiration>${EXPIRATION}</Expiration></Credentials>`,
+      `<${form.Action}Response><${form.Action}Result>` +
+        "<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a+b/c</SecretAccessKey>" +
+        `<SessionToken>t&amp;u</SessionToken><Expiration>${EXPIRATION}</Expiration></Credentials>` +
+        `</${form.Action}Result></${form.Action}Response>`,
     );
   },
 });
@@ -87,7 +95,86 @@ test("a web identity token is exchanged, and read anew each time", async () => {
   expect(await load({ AWS_CONFIG_FILE: config })).toEqual(ISSUED);
   file("token", "wrong");
   await expect(load(environment)).rejects.toThrow(
-    "from web identity: 400 InvalidIdentityToken: no",
+    "from web identity: InvalidIdentityTokenException: no",
+  );
+});
+
+for (const { script, isMissing, title } of SCRIPT_TURNS) {
+  test.skipIf(isMissing)(
+    `a role is assumed with the keys of source_profile: ${title}`,
+    async () => {
+      const role = "role_arn = arn:role\nsource_profile = p\nexternal_id = x\nservices = s\n";
+      const sts = `[services s]\nsts =\n  endpoint_url = ${issuer.url}sts\n`;
+      const environment = JSON.stringify({
+        AWS_PROFILE: "p",
+        AWS_CONFIG_FILE: file("config", `[profile p]\n${role}${sts}`),
+        AWS_SHARED_CREDENTIALS_FILE: file(
+          "keys",
+          "[p]\naws_access_key_id=base\naws_secret_access_key=s",
+        ),
+      });
+      const run = join(ROOT, "test/node/backups/s3_credentials_run.ts");
+      expect(JSON.parse((await runToEnd([...script, run, environment])).output)).toEqual(ISSUED);
+    },
+  );
+}
+
+test("the role of an ECS task is asked for at the address of ECS", async () => {
+  const stub = spyOn(globalThis, "fetch")
+    .mockResolvedValue(Response.json({ AccessKeyId: "id", SecretAccessKey: "s" }));
+  try {
+    expect((await load({ AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "/v2/x" })).accessKeyId).toBe(
+      "id",
+    );
+    expect(stub.mock.calls.map(([url]) => url)).toEqual(["http://169.254.170.2/v2/x"]);
+  } finally {
+    stub.mockRestore();
+  }
+});
+
+test.each<[string, Record<string, string>, string]>([
+  ["endpoint_url = https://m # MinIO", { AWS_ENDPOINT_URL: "" }, "m/b"],
+  ["endpoint_url = https://m", { AWS_ENDPOINT_URL: "https://e" }, "e/b"],
+  [
+    "endpoint_url = https://m\nservices = s\n[services s]\ns3 =\n endpoint_url = https://s",
+    {},
+    "s/b",
+  ],
+  [
+    "services = s\n[services s]\nsqs =\n endpoint_url = https://s",
+    {},
+    "b.s3.us-east-1.amazonaws.com",
+  ],
+  ["s3 =\n  addressing_style = virtual\nendpoint_url = https://m", {}, "b.m"],
+  [
+    "endpoint_url = https://m",
+    { AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: "true" },
+    "b.s3.us-east-1.amazonaws.com",
+  ],
+  ["region = cn-north-1", { AWS_REGION: "" }, "b.s3.cn-north-1.amazonaws.com.cn"],
+  [
+    "use_fips_endpoint = true",
+    { AWS_USE_DUALSTACK_ENDPOINT: "true" },
+    "b.s3-fips.dualstack.us-east-1.amazonaws.com",
+  ],
+])("the profile %j with %j has its bucket at %s", (text, variables, expected) => {
+  const AWS_CONFIG_FILE = file("config", `[default]\n${text}\n`);
+  const environment = { AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE: "/none", ...variables };
+  expect(s3Location({ url: "s3://b" }, environment).bucketUrl).toBe(`https://${expected}/`);
+  expect(unsupportedAwsSettings(environment)).toEqual([]);
+});
+
+test("settings without effect, and a missing profile, are named", () => {
+  const AWS_CONFIG_FILE = file("config", "[default]\ns3 =\n  use_accelerate_endpoint = true\n");
+  const files = { AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE: "/none" };
+  expect(unsupportedAwsSettings({ ...files, AWS_CA_BUNDLE: "ca.pem", AWS_RETRY_MODE: "" })).toEqual(
+    [
+      expect.stringMatching(/AWS_CA_BUNDLE is not supported.*NODE_EXTRA_CA_CERTS/),
+      "the AWS setting s3.use_accelerate_endpoint of profile default is not supported",
+    ],
+  );
+  expect(unsupportedAwsSettings({ ...files, AWS_PROFILE: "p" })[0]).toContain(
+    "profile p is not in",
   );
 });
 
@@ -108,11 +195,11 @@ test("credential_process is run, and its errors show no secret", async () => {
   const answer = { Version: 1, AccessKeyId: "id", SecretAccessKey: "a+b/c", SessionToken: "t&u" };
   const json = JSON.stringify({ ...answer, Expiration: EXPIRATION });
   expect(await run(`console.log(${JSON.stringify(json)})`)).toEqual(ISSUED);
-  const prefix = "Error: no credentials for S3 from credential_process: ";
+  const prefix = 'Error: no credentials for S3 from the profile "p": ';
   expect(await run("console.error('hunter2'); process.exit(3)").catch(String))
-    .toBe(`${prefix}it ended with exit code 3`);
+    .toBe(`${prefix}credential_process failed`);
   expect(await run("console.log('hunter2')").catch(String))
-    .toBe(`${prefix}the answer has no AccessKeyId and SecretAccessKey`);
+    .toBe(`${prefix}Profile p credential_process returned invalid JSON.`);
 });
 
 test("credentials are renewed before they expire, and used while a renewal fails", async () => {
