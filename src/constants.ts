@@ -18,15 +18,6 @@ export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
 /** One more database holds the search indexes. */
 export const INDEX_DATABASE = STORED_DATABASE_COUNT;
 
-/**
- * The newest state machine version that this release supports. The effect of a logged command
- * changes only with this version. 1 is the first release. A cluster switches to a version once all
- * members support it.
- */
-export const STATE_VERSION_NEWEST = 7;
-/** Releases that know only earlier versions cannot open the state.db of this one. */
-export const SNAPSHOT_VERSION_MIN = 6;
-
 // --- requests ----------------------------------------------------------------------------------
 /** A bulk string of this many bytes, or more, is refused (proto-max-bulk-len). */
 export const BULK_BYTES_MAX = 512 * 1024 * 1024;

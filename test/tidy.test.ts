@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { fileURLToPath } from "node:url";
+import { SINCE } from "../src/state_versions.ts";
 import { commandList, keptList, MAKE_AGAIN } from "./compat/command_list.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
@@ -45,16 +46,18 @@ function linesThat(paths: readonly string[], pattern: RegExp, whole = false): st
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
   constants: ["base"],
+  state_versions: [],
   runtime: ["base"],
   resp: ["base", "constants"],
   raft: ["base", "constants"],
-  storage: ["base", "constants", "raft", "runtime"],
+  storage: ["base", "constants", "state_versions", "raft", "runtime"],
   scripting: ["base", "constants"],
-  commands: ["base", "constants", "resp", "storage", "scripting"],
+  commands: ["base", "constants", "state_versions", "resp", "storage", "scripting"],
   transport: ["base", "constants", "raft", "runtime"],
   server: [
     "base",
     "constants",
+    "state_versions",
     "runtime",
     "resp",
     "raft",
@@ -66,6 +69,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   node: [
     "base",
     "constants",
+    "state_versions",
     "runtime",
     "resp",
     "raft",
@@ -79,6 +83,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   simulator: [
     "base",
     "constants",
+    "state_versions",
     "runtime",
     "resp",
     "raft",
@@ -93,6 +98,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "simulator",
     "base",
     "constants",
+    "state_versions",
     "runtime",
     "resp",
     "commands",
@@ -274,6 +280,15 @@ describe("files", () => {
   test("have rest parameters only for lists whose length the program sets", () => {
     const others = SHIPPED.filter((path) => !FEW_ARGUMENTS.some((start) => path.startsWith(start)));
     expect(linesThat(others, /\.\.\.\w+: (readonly )?[\w<>(| )]+\[\]/)).toEqual([]);
+  });
+
+  test("name each version of the state machine, and use each name", () => {
+    const versioned = PROGRAM.filter((path) => /^src\/(commands|server|storage|node)\//.test(path));
+    const compared = /\b(version|stateVersion|knows|versions\.\w+) ([<>]=?|[!=]==) [1-9]\b/;
+    expect(linesThat(versioned, compared)).toEqual([]);
+    expect(linesThat(versioned, /(\bsince|Since|fromVersion)(\(|: )[1-9]/)).toEqual([]);
+    const used = new Set(PROGRAM.flatMap((path) => read(path).match(/(?<=SINCE\.)\w+/g) ?? []));
+    expect(Object.keys(SINCE).filter((name) => !used.has(name))).toEqual([]);
   });
 
   test("leave nothing to do", () => {

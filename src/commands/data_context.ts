@@ -1,7 +1,8 @@
 import type { Bytes } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
-import { REPLY_STRING_BYTES, STATE_VERSION_NEWEST } from "../constants.ts";
+import { REPLY_STRING_BYTES } from "../constants.ts";
 import { type ErrorReply, WRONG_TYPE } from "../resp/reply.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import {
   dueMs,
@@ -239,7 +240,7 @@ export class DataContext {
    * state, as the configuration of a start may differ between nodes. For writes only.
    */
   setting(name: string, standard: number): number {
-    const value = this.version >= 6 ? this.settings?.find(name) : undefined;
+    const value = this.version >= SINCE.settingsInCommands ? this.settings?.find(name) : undefined;
     return value === undefined ? standard : Number(value);
   }
 
@@ -277,7 +278,8 @@ export class DataContext {
    * the key that woke it.
    */
   mayServe(key: Bytes): boolean {
-    return this.wokenBy === undefined || this.wokenBy === key || this.version >= 6;
+    return this.wokenBy === undefined || this.wokenBy === key ||
+      this.version >= SINCE.wakeOnAllKeys;
   }
 
   /** Returns the record of an unexpired key of the connection's database. */

@@ -7,8 +7,6 @@ import type { SettingsTable } from "../storage/metadata/settings.ts";
 export const COMMAND_MEMORY = "command-memory-limit";
 /** The limit in effect, among the replicated settings. The leader sets it, and no client can. */
 export const COMMAND_MEMORY_IN_EFFECT = "\0command-memory-limit";
-/** The version of the state machine from which writes have this limit. */
-export const COMMAND_MEMORY_VERSION = 5;
 
 /** The limit in bytes that the log has set; Infinity until it has one. */
 export function commandMemoryBytes(settings: SettingsTable): number {

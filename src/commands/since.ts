@@ -1,12 +1,13 @@
 import type { Bytes } from "../base/bytes.ts";
 import { type ErrorReply, SYNTAX_ERROR } from "../resp/reply.ts";
+import { STATE_VERSION_FIRST } from "../state_versions.ts";
 import type { Command, DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import { errQuoting } from "./help.ts";
 
 /**
  * Marks a write command, or only its requests for which `isNew` is true, as new in a version of the
- * state machine: `since(2, writeCommand(…))`. Before the log reaches that version, the server
+ * state machine: `since(SINCE.json, writeCommand(…))`. Before the log reaches that version, the server
  * refuses such requests, and in the log they have the effect that they had in earlier releases.
  */
 export function since(
@@ -23,7 +24,9 @@ export function since(
     ...command,
     since: isNew === undefined ? version : command.since,
     needsVersion: (argv) =>
-      isNew === undefined || isNew(argv) ? version : command.needsVersion?.(argv) ?? 1,
+      isNew === undefined || isNew(argv)
+        ? version
+        : command.needsVersion?.(argv) ?? STATE_VERSION_FIRST,
     run: (context, argv) => isTooEarly(context, argv) ? refusal : run(context, argv),
     waiting: waiting && {
       ...waiting,
@@ -35,7 +38,8 @@ export function since(
 
 /** Whether releases that know only this version do not have the command. */
 export function isUnknownAt(version: number, command: Command): boolean {
-  return command.path !== "local" && command.path !== "container" && (command.since ?? 1) > version;
+  return command.path !== "local" && command.path !== "container" &&
+    (command.since ?? STATE_VERSION_FIRST) > version;
 }
 
 /** The error for a request that some nodes of the cluster would not understand. */

@@ -1,6 +1,7 @@
 import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
+import { SINCE } from "../state_versions.ts";
 import type { KeyType } from "../storage/types.ts";
 import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
@@ -79,7 +80,9 @@ export function popFromFirst(
 ): Reply | undefined {
   const { wokenBy, version } = context;
   // Clients that wait for the other keys keep their turn unless this one has an element too.
-  if (wokenBy !== undefined && version >= 6 && context.find(wokenBy)?.type !== type) {
+  if (
+    wokenBy !== undefined && version >= SINCE.wakeOnAllKeys && context.find(wokenBy)?.type !== type
+  ) {
     return undefined;
   }
   for (const key of keys) {
@@ -87,7 +90,7 @@ export function popFromFirst(
     const record = context.find(key);
     if (record === undefined) continue;
     if (record.type !== type) {
-      if (wokenBy === undefined || version >= 6) return WRONG_TYPE;
+      if (wokenBy === undefined || version >= SINCE.wakeOnAllKeys) return WRONG_TYPE;
       continue;
     }
     const taken = take(key);

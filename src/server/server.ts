@@ -17,6 +17,7 @@ import type {
   SnapshotMeta,
 } from "../raft/types.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
+import { SINCE } from "../state_versions.ts";
 import type { Identity } from "../storage/log/types.ts";
 import { readTogether, type RedisOperations } from "../storage/redis_operations.ts";
 import { Answers } from "./clients/answers.ts";
@@ -493,7 +494,8 @@ export class Server {
   /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */
   #withUser(pending: Pending): Pending {
     const { session, command, argv } = pending;
-    const isNamed = this.group.versions.current >= 5 && command.path === "write" &&
+    const isNamed = this.group.versions.current >= SINCE.blockedUserCheck &&
+      command.path === "write" &&
       command.waiting?.mayWait(argv);
     return isNamed ? { ...pending, argv: withUser(session.user, argv) } : pending;
   }

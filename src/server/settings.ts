@@ -13,14 +13,9 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../resp/reply.ts";
+import { SINCE } from "../state_versions.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
-import {
-  METADATA_WATCH_SINCE,
-  SETTINGS,
-  settingVersion,
-  USERS,
-  userVersion,
-} from "./clients/versions.ts";
+import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
 import type { Server } from "./server.ts";
@@ -153,7 +148,7 @@ export class Settings {
       if (this.versionOf(parameter.name) !== version) return null;
       return await this.set(server, [[name, value]]) ?? OK;
     }
-    if (server.group.versions.current < METADATA_WATCH_SINCE) return tooEarly(METADATA_WATCH_SINCE);
+    if (server.group.versions.current < SINCE.metadataWatch) return tooEarly(SINCE.metadataWatch);
     const isPassword = parameter.name === PASSWORD;
     const watched = isPassword
       ? { db: USERS, key: DEFAULT }

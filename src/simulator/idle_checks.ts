@@ -1,3 +1,4 @@
+import { SINCE } from "../state_versions.ts";
 import type { RedisOperations } from "../storage/redis_operations.ts";
 import { dueMs } from "../storage/wall_offsets.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
@@ -28,7 +29,9 @@ const CLOCK_MS = 750;
 
 /** Reports if times of day in the log are far from the leader's wall clock. */
 function clockError({ server, process }: SimNode): string | undefined {
-  if (!server!.leadership.isLeader || server!.ops.applied.version === 1) return undefined;
+  if (!server!.leadership.isLeader || server!.ops.applied.version < SINCE.elapsedLogTime) {
+    return undefined;
+  }
   const aheadMs = process!.clock.wallMs() - server!.wallUs() / 1000;
   return Math.abs(aheadMs) > CLOCK_MS ? `its clock is ${aheadMs} ms ahead of the log's` : undefined;
 }

@@ -1,5 +1,6 @@
 import type { Prng } from "../base/prng.ts";
 import type { ClusterRequest } from "../commands/server/cluster_view.ts";
+import { SINCE } from "../state_versions.ts";
 import { Scenarios } from "./scenarios.ts";
 import { RealMachine } from "./nodes/machine.ts";
 import { SETTLES, type SimNode } from "./nodes/node.ts";
@@ -383,7 +384,7 @@ export class Nemesis {
   #jump(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
     // In version 1, log time follows the wall clocks. No cluster is off for this many years.
-    const isSecond = this.#leader()?.server?.ops.applied.version === 2;
+    const isSecond = this.#leader()?.server?.ops.applied.version === SINCE.elapsedLogTime;
     const years = isSecond ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
     this.#world.note(`${node.name}: the clock jumps`);

@@ -1,6 +1,6 @@
 import { Prng } from "../base/prng.ts";
-import { STATE_VERSION_NEWEST } from "../constants.ts";
 import { nextForgettingMs } from "../server/metadata.ts";
+import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { Acceptance } from "./acceptance.ts";
 import { SimBackups } from "./backups.ts";
 import { type Drain, drainLater, loadDrain } from "./drain.ts";

@@ -1,4 +1,5 @@
 import type { Bytes } from "../base/bytes.ts";
+import { STATE_VERSION_FIRST } from "../state_versions.ts";
 import type { Collections, CollectionType, LongString } from "./collections/types.ts";
 import type { KeyUsage } from "./keys/key_usage.ts";
 import type { WorkMeter } from "./meters/work_meter.ts";
@@ -82,7 +83,7 @@ export const NOTHING_APPLIED: Readonly<AppliedState> = Object.freeze({
   digest: 0,
   origins: [],
   configuration: "",
-  version: 1,
+  version: STATE_VERSION_FIRST,
 });
 
 /** One page of SCAN. */

@@ -1,7 +1,7 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { runBalsa } from "../cli/run_balsa.ts";
 import { ClusterNode, distinctPort, TestCluster } from "../system/cluster/cluster.ts";
 import { DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../system/harness.ts";

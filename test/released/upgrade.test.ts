@@ -1,7 +1,7 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
-import { STATE_VERSION_NEWEST } from "../../src/constants.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { Generator } from "../compat/generator.ts";
 import {
   type ClusterNode,

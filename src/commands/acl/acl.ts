@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, SetReply } from "../../resp/reply.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { loadCatalog } from "./catalog.ts";
 import { aclChangeCommands } from "./change.ts";
 import { denialOf } from "./check.ts";

@@ -2,9 +2,10 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { kindOf } from "./catalog.ts";
-import { DATABASE_RULES_SINCE, hasDatabaseRule } from "./databases.ts";
+import { hasDatabaseRule } from "./databases.ts";
 import {
   categoriesAt,
   defaultUser,
@@ -23,8 +24,6 @@ import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
 
 const DEFAULT = "default";
-/** Releases up to this version of the state machine let rules name all the commands they had. */
-const UNCHECKED_VERSION = 4;
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -63,15 +62,15 @@ function prepared(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
 }
 
 function needsVersion(argv: readonly Bytes[]): number {
-  return argv.slice(3).some(hasDatabaseRule) ? DATABASE_RULES_SINCE : 1;
+  return argv.slice(3).some(hasDatabaseRule) ? SINCE.aclDatabases : STATE_VERSION_FIRST;
 }
 
 function vocabularyAt(table: ReadonlyMap<string, Command>, version: number): Vocabulary {
-  const release = Math.max(version, UNCHECKED_VERSION);
+  const release = Math.max(version, SINCE.versionedAclCommands);
   return {
     kindOf: (name) => kindOf(table, name, release),
     categories: categoriesAt(release),
-    hasDatabases: version >= DATABASE_RULES_SINCE,
+    hasDatabases: version >= SINCE.aclDatabases,
   };
 }
 

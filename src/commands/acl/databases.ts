@@ -8,9 +8,6 @@ import { optionName, parseOffset } from "../parse.ts";
 import type { CatalogCommand } from "./catalog.ts";
 import type { Denial } from "./denial.ts";
 
-/** The version of the state machine that introduced these rules. */
-export const DATABASE_RULES_SINCE = 6;
-
 export const ALL_DATABASES: readonly number[] = Array.from(
   { length: DATABASE_COUNT },
   (_, db) => db,

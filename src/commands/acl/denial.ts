@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { quoted } from "../help.ts";
 
 /**
@@ -13,9 +14,6 @@ export interface Denial {
   readonly at: number;
 }
 
-/** Replies in the log have the texts of Redis 7.0 before this version of the state machine. */
-const TEXTS_VERSION = 6;
-
 function denialText({ reason, object }: Denial, username: Bytes): Bytes {
   if (reason === "command") {
     return `User ${quoted(username)} has no permissions to run the '${object}' command`;
@@ -24,9 +22,15 @@ function denialText({ reason, object }: Denial, username: Bytes): Bytes {
 }
 
 /** The NOPERM error for a denial. A command of the log gives its `version`. */
-export function denialReply(denial: Denial, username: Bytes, version = TEXTS_VERSION): ErrorReply {
+export function denialReply(
+  denial: Denial,
+  username: Bytes,
+  version = STATE_VERSION_NEWEST,
+): ErrorReply {
   const { reason, object } = denial;
-  if (version >= TEXTS_VERSION) return new ErrorReply(`NOPERM ${denialText(denial, username)}`);
+  if (version >= SINCE.redis88Denials) {
+    return new ErrorReply(`NOPERM ${denialText(denial, username)}`);
+  }
   const what = reason === "command"
     ? `run the '${object}' command`
     : `access one of the ${reason}s used as arguments`;
@@ -35,7 +39,7 @@ export function denialReply(denial: Denial, username: Bytes, version = TEXTS_VER
 
 /** The error for a denied call of a script. */
 export function scriptDenialReply(denial: Denial, username: Bytes, version: number): ErrorReply {
-  if (version >= TEXTS_VERSION) {
+  if (version >= SINCE.redis88Denials) {
     return err(`ACL failure in script: ${denialText(denial, username)}`);
   }
   const what = denial.reason === "command"

@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, isAscii } from "../../base/bytes.ts";
 import { OK } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { DataCommand } from "../command.ts";
 import { since } from "../since.ts";
 
@@ -19,7 +20,7 @@ export interface RestToken {
 export const TOKEN_KEY_NAME = "\0token-key";
 
 /** `TOKEN_KEY_NAME, key`: the first key in the log is permanent. */
-export const SET_TOKEN_KEY: DataCommand = since(5, {
+export const SET_TOKEN_KEY: DataCommand = since(SINCE.restTokens, {
   name: "acl|resttoken",
   arity: 2,
   path: "write",

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
 import { MODULE_TYPES } from "../module_types.ts";
-import { SEARCH_SINCE } from "../search/commands.ts";
 import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
@@ -47,7 +47,7 @@ const CORE_CATEGORIES: readonly string[] = [
 /** The command categories of a release with this version of the state machine. */
 export function categoriesAt(version: number): readonly string[] {
   const types = MODULE_TYPES.filter(({ since }) => since <= version);
-  const search = version >= SEARCH_SINCE ? ["search"] : [];
+  const search = version >= SINCE.search ? ["search"] : [];
   return [...CORE_CATEGORIES, ...types.map((type) => type.aclCategory), ...search];
 }
 
@@ -96,7 +96,9 @@ export function mergeSelectors(rules: readonly Bytes[], version: number): Bytes[
   let open = -1;
   let selector = "";
   for (const [at, rule] of rules.entries()) {
-    if ((open < 0 || version < 5) && rule.startsWith("(") && !rule.endsWith(")")) {
+    if (
+      (open < 0 || version < SINCE.flatAclSelectors) && rule.startsWith("(") && !rule.endsWith(")")
+    ) {
       open = at;
       selector = rule;
     } else if (open < 0) {

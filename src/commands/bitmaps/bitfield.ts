@@ -8,6 +8,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { LONG_STRING_BYTES_MIN } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseBitOffset } from "./bitmap.ts";
@@ -54,7 +55,7 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   const value = record?.value ?? "";
   const becomesLong = lengthBytes >= LONG_STRING_BYTES_MIN && lengthBytes > value.length;
   // Before version 6, the whole string is built first, with all its zeros.
-  if (becomesLong && context.version >= 6) {
+  if (becomesLong && context.version >= SINCE.sparseBitfield) {
     writePart(context, argv[1], record, lengthBytes - 1, "\0");
     return bitfield(context, argv);
   }
@@ -64,7 +65,7 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
   const replies = operations.map((operation) => runOperation(bytes, operation));
   const after = fromUint8Array(bytes);
   // Version 1 has written the same value again.
-  if (lengthBytes > 0 && (after !== value || context.version < 2)) {
+  if (lengthBytes > 0 && (after !== value || context.version < SINCE.noopWrites)) {
     context.ops.set(context.db, argv[1], after, record?.expireAtMs ?? NO_EXPIRY, "raw");
     context.notify("string", "setbit", argv[1]);
   }

@@ -9,6 +9,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { PART_BYTES } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { bitAt, countBits, firstBit } from "./bits.ts";
@@ -76,7 +77,7 @@ function getbit(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** BITCOUNT key [start end [BYTE|BIT]] */
 function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
-  const error = context.version < 6 ? undefined : countRangeError(argv);
+  const error = context.version < SINCE.redis88Arguments ? undefined : countRangeError(argv);
   if (error !== undefined) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
@@ -175,7 +176,7 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   if (bit === undefined) return NOT_INTEGER;
   if (bit !== 0 && bit !== 1) return NOT_A_BIT;
   const error = positionRangeError(argv);
-  if (error !== undefined && context.version >= 6) return error;
+  if (error !== undefined && context.version >= SINCE.redis88Arguments) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return bit === 1 ? -1 : 0;
   if (record.type !== "string") return WRONG_TYPE;
@@ -327,12 +328,12 @@ export const bitmapCommands: readonly Command[] = [
   readCommand("bitcount", -2, bitcount, { keys: FIRST_KEY }),
   readCommand("bitpos", -3, bitpos, { keys: FIRST_KEY }),
   since(
-    2,
+    SINCE.redis8Commands,
     writeCommand("bitop", -4, bitop, {
       keys: BITOP_KEYS,
       denyOom: true,
       copiesData: "always",
-      rewrite: fromVersion(5, rewriteBitop),
+      rewrite: fromVersion(SINCE.exactReplication, rewriteBitop),
     }),
     (argv) => NEWER_OPERATIONS.includes(optionName(argv[1])),
   ),

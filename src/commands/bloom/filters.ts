@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { BloomOperations } from "../../storage/bloom/filter.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -9,8 +10,6 @@ import { verbatim } from "../rewrite.ts";
 import { since } from "../since.ts";
 
 export const BLOOM_TYPE = "MBbloom--";
-/** The version of the state machine that introduced Bloom filters. */
-export const BLOOM_SINCE = 6;
 
 export const NOT_FOUND = err("not found");
 
@@ -28,11 +27,11 @@ export function missingFilter(context: DataContext, key: Bytes): BloomOperations
 
 /** Defines a read of the filter at the first key. */
 export function bloomRead(name: string, arity: number, run: DataRun): Command {
-  return since(BLOOM_SINCE, readCommand(name, arity, run, { keys: FIRST_KEY }));
+  return since(SINCE.bloom, readCommand(name, arity, run, { keys: FIRST_KEY }));
 }
 
 /** Defines a write to the filter at the first key. */
 export function bloomWrite(name: string, arity: number, run: DataRun): Command {
   const traits = { keys: FIRST_KEY, denyOom: true, rewrite: verbatim };
-  return since(BLOOM_SINCE, writeCommand(name, arity, run, traits));
+  return since(SINCE.bloom, writeCommand(name, arity, run, traits));
 }

@@ -1,8 +1,9 @@
+import { SINCE } from "../../state_versions.ts";
 import type { ModuleType } from "../module_type.ts";
 import { bloomAddCommands } from "./add.ts";
 import { bloomChunkCommands } from "./chunks.ts";
 import { bloomDescriptions } from "./descriptions.ts";
-import { BLOOM_SINCE, BLOOM_TYPE } from "./filters.ts";
+import { BLOOM_TYPE } from "./filters.ts";
 import { type BloomContents, RDB_VERSION, readRdb, writeRdb } from "./formats.ts";
 import { bloomQueryCommands } from "./query.ts";
 import { memoryBytesOf } from "./sizing.ts";
@@ -11,7 +12,7 @@ import { memoryBytesOf } from "./sizing.ts";
 export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
   name: BLOOM_TYPE,
   label: "Bloom",
-  since: BLOOM_SINCE,
+  since: SINCE.bloom,
   module: { name: "bf", version: 80800 },
   aclCategory: "bloom",
   commands: [...bloomAddCommands, ...bloomQueryCommands, ...bloomChunkCommands],

@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { OK, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { defaultUser } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -14,7 +15,7 @@ export const SETTINGS_NAME = "\0settings";
 export const PASSWORD = "requirepass";
 
 /** `SETTINGS_NAME parameter value …`, with values as CONFIG GET shows them. */
-export const CHANGE_SETTINGS: DataCommand = since(2, {
+export const CHANGE_SETTINGS: DataCommand = since(SINCE.replicatedSettings, {
   name: "config|set",
   arity: -3,
   path: "write",

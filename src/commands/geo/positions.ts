@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DoubleReply, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -77,7 +78,7 @@ export function memberPosition(
 
 /** A position as a reply. */
 export function positionReply({ longitude, latitude }: Position, version: number): Reply {
-  const format = version >= 6 ? formatShortDouble : formatHumanDouble;
+  const format = version >= SINCE.shortDoubles ? formatShortDouble : formatHumanDouble;
   return [longitude, latitude].map((value) => new DoubleReply(format(value)));
 }
 

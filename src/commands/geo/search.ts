@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -172,7 +173,10 @@ function parseShapeOption(
   const left = argv.length - at - 1;
   const { from, isFromMember, size } = request;
   if (request.polygon !== undefined) return 0;
-  if (name === "bypolygon" && version >= 6 && left >= 2 && (from ?? size) === undefined) {
+  if (
+    name === "bypolygon" && version >= SINCE.redis88Options && left >= 2 &&
+    (from ?? size) === undefined
+  ) {
     const polygon = parsePolygon(argv, at + 1);
     if (polygon instanceof ErrorReply) return polygon;
     [request.polygon, request.from, request.size] = [polygon, centerOf(polygon), NO_SIZE];
@@ -330,13 +334,13 @@ export const geoSearchCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
-    rewrite: fromVersion(5, rewriteSearch),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
   }),
   writeCommand("georadius", -6, search(GEORADIUS), {
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(5, rewriteSearch),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
     keysAndFlags: georadiusKeys,
   }),
   readCommand("georadius_ro", -6, search(GEORADIUS_RO), { keys: FIRST_KEY }),
@@ -344,7 +348,7 @@ export const geoSearchCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(5, rewriteSearch),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
     keysAndFlags: georadiusKeys,
   }),
   readCommand("georadiusbymember_ro", -5, search(BY_MEMBER_RO), { keys: FIRST_KEY }),

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { HashField, HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
@@ -113,13 +114,6 @@ function parseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
   return conditions.size > 1 ? SEVERAL_CONDITIONS : { condition: [...conditions][0], fields };
 }
 
-/** The same before version 6 of the state machine: the condition comes first. */
-function parseExpireInOrder(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
-  const condition = CONDITIONS.has(optionName(argv[3])) ? optionName(argv[3]) : undefined;
-  const fields = parseFields(argv, condition === undefined ? 3 : 4, FIELDS_ABOVE_ZERO);
-  return fields instanceof ErrorReply ? fields : { condition, fields };
-}
-
 /** HEXPIRE key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...], and its other units. */
 function hexpire(unit: ExpiryUnit, command: string) {
   return (context: DataContext, argv: readonly Bytes[]): Reply => {
@@ -127,7 +121,9 @@ function hexpire(unit: ExpiryUnit, command: string) {
     if (existing instanceof ErrorReply) return existing;
     const expireAtMs = fieldExpiry(context, argv[2], unit, command);
     if (expireAtMs instanceof ErrorReply) return expireAtMs;
-    const request = context.version >= 6 ? parseExpire(argv) : parseExpireInOrder(argv);
+    const request = context.version >= SINCE.redis88Arguments
+      ? parseExpire(argv)
+      : legacyParseExpire(argv);
     if (request instanceof ErrorReply) return request;
     const { condition, fields } = request;
     if (existing === undefined) return fields.map(() => FIELD_ABSENT);
@@ -226,26 +222,33 @@ const hpexpiretime = fieldTimes((atMs) => atMs);
 export const hashExpireCommands: readonly Command[] = [
   writeCommand("hexpire", -6, hexpire(EX, "hexpire"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
   writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
   writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
   writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
   writeCommand("hpersist", -5, hpersist, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
   readCommand("httl", -5, httl, { keys: FIRST_KEY }),
   readCommand("hpttl", -5, hpttl, { keys: FIRST_KEY }),
   readCommand("hexpiretime", -5, hexpiretime, { keys: FIRST_KEY }),
   readCommand("hpexpiretime", -5, hpexpiretime, { keys: FIRST_KEY }),
 ];
+
+/** The same before version 6 of the state machine: the condition comes first. */
+function legacyParseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
+  const condition = CONDITIONS.has(optionName(argv[3])) ? optionName(argv[3]) : undefined;
+  const fields = parseFields(argv, condition === undefined ? 3 : 4, FIELDS_ABOVE_ZERO);
+  return fields instanceof ErrorReply ? fields : { condition, fields };
+}

@@ -10,6 +10,7 @@ import {
   type Reply,
   wrongArity,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
@@ -19,7 +20,8 @@ import { formatLongDouble } from "../numbers/format_float.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
-import { rewriteIncrement, rewriteIncrementAsHset } from "./rewrites.ts";
+import { legacyRewriteIncrement } from "./legacy.ts";
+import { rewriteIncrement } from "./rewrites.ts";
 
 const HASH_NOT_INTEGER = err("hash value is not an integer");
 const HASH_NOT_FLOAT = err("hash value is not a float");
@@ -216,6 +218,6 @@ export const hashCommands: readonly Command[] = [
   writeCommand("hincrbyfloat", 4, hincrbyfloat, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(5, rewriteIncrement, rewriteIncrementAsHset),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteIncrement, legacyRewriteIncrement),
   }),
 ];

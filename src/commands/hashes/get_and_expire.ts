@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -86,7 +87,7 @@ function parseOptions(
     keyCondition: undefined,
     fields: undefined,
   };
-  const isOld = context.version < 6;
+  const isOld = context.version < SINCE.redis88Arguments;
   const isOldGet = isOld && !pairs;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
@@ -188,12 +189,15 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
 export const hashGetSetCommands: readonly Command[] = [
   writeCommand("hgetdel", -5, hgetdel, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteExpiries),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
   }),
-  writeCommand("hgetex", -5, hgetex, { keys: FIRST_KEY, rewrite: fromVersion(5, rewriteExpiries) }),
+  writeCommand("hgetex", -5, hgetex, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+  }),
   writeCommand("hsetex", -6, hsetex, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(5, rewriteSetFields),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSetFields),
   }),
 ];

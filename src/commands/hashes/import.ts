@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ClientView } from "../client_view.ts";
 import type { Command, DataCommand } from "../command.ts";
@@ -106,7 +107,10 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 const SET: DataCommand = {
-  ...since(2, writeCommand("himport|set", -5, set, { keys: SUBCOMMAND_KEY, denyOom: true })),
+  ...since(
+    SINCE.redis8Commands,
+    writeCommand("himport|set", -5, set, { keys: SUBCOMMAND_KEY, denyOom: true }),
+  ),
   prepare: ([command, step, key, name, ...values], _node, client) => {
     const fields = fieldsOf(client, name);
     if (fields === undefined) return [command, step, key, NO_FIELDS, ""];

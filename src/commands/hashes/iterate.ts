@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX } from "../../base/int64.ts";
 import { err, ErrorReply, PairsReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { HashOperations } from "../../storage/collections/types.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
@@ -61,7 +62,8 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash === undefined) return ["0", []];
   const { version } = context;
   // Before version 6, NOVALUES had to be the last word.
-  const isLast = version < 6 && argv.length > 3 && optionName(argv[argv.length - 1]) === "novalues";
+  const isLast = version < SINCE.redis88Options && argv.length > 3 &&
+    optionName(argv[argv.length - 1]) === "novalues";
   const options = parseScanOptions(isLast ? argv.slice(0, -1) : argv, 3, "hash", version);
   if (options instanceof ErrorReply) return options;
   const noValues = isLast || options.namesOnly;
@@ -91,7 +93,9 @@ function isCompact(
   record: KeyRecord | undefined,
   hash: HashOperations,
 ): boolean {
-  return isLocal || version === 1 ? record?.encoding === "listpack" : hash.size <= WHOLE_MAX;
+  return isLocal || version < SINCE.stableCursors
+    ? record?.encoding === "listpack"
+    : hash.size <= WHOLE_MAX;
 }
 
 /** The commands that iterate over a hash. */

@@ -43,16 +43,6 @@ export function rewriteIncrement(
   return rewriteFields(context, key, [field]);
 }
 
-/** HINCRBYFLOAT before version 5: HSET, unless that would remove the field's expiry. */
-export function rewriteIncrementAsHset(
-  [, key, field]: readonly Bytes[],
-  reply: Reply,
-  { ops, db }: DataContext,
-): Commands | undefined {
-  const expires = ops.collection(db, key, "hash")?.get(field)?.expireAtMs !== NO_EXPIRY;
-  return expires || typeof reply !== "string" ? undefined : [["HSET", key, field, reply]];
-}
-
 /** The commands that give some fields their present values and expiries. */
 function rewriteFields(
   context: DataContext,

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply, Status, WRONG_TYPE } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -184,7 +185,7 @@ export const hyperloglogCommands: readonly Command[] = [
   writeCommand("pfadd", -2, guarded(pfadd), {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(5, verbatim),
+    rewrite: fromVersion(SINCE.exactReplication, verbatim),
     noopReply: pfaddNoop,
   }),
   readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
@@ -194,12 +195,12 @@ export const hyperloglogCommands: readonly Command[] = [
     keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
     denyOom: true,
     copiesData: "always",
-    rewrite: fromVersion(5, verbatim),
+    rewrite: fromVersion(SINCE.exactReplication, verbatim),
   }),
   writeCommand("pfdebug", 3, guarded(pfdebug), {
     denyOom: true,
     keys: SUBCOMMAND_KEY,
-    rewrite: fromVersion(5, verbatim),
+    rewrite: fromVersion(SINCE.exactReplication, verbatim),
   }),
   { name: "pfselftest", arity: 1, path: "local", run: pfselftest },
 ];

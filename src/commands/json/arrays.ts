@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { areEqual, copyValue, heldBytesOf, type JsonValue } from "../../storage/json/value.ts";
@@ -173,33 +174,33 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.json,
     writeCommand("json.arrappend", -3, answering(arrappend), {
       keys: FIRST_KEY,
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.arrinsert", -4, answering(arrinsert), {
       keys: FIRST_KEY,
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.arrpop", -2, answering(arrpop), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.arrtrim", 5, answering(arrtrim), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   readCommand("json.arrindex", -4, answering(arrindex), { keys: FIRST_KEY }),

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
@@ -53,7 +54,7 @@ function sizeOf(value: JsonValue[] | JsonObject): number {
 
 /** JSON.CLEAR key [path]: empties arrays and objects, and sets numbers to 0. */
 function clear(context: DataContext, argv: readonly Bytes[]): Reply {
-  if (argv.length > 3 && context.version >= 6) return wrongArity("json.clear");
+  if (argv.length > 3 && context.version >= SINCE.redis88Json) return wrongArity("json.clear");
   const path = pathOf(argv[2]);
   const json = editDocument(context, argv[1]);
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>
@@ -75,24 +76,24 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
 /** The commands that remove values. */
 export const jsonRemoveCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.json,
     writeCommand("json.del", -2, answering(del), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.forget", -2, answering(del), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.clear", -2, answering(clear), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
 ];

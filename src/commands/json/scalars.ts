@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ByProtocolReply, DoubleReply, err, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   doubleValue,
   heldBytesOf,
@@ -91,7 +92,7 @@ function integerArrays(
   by: JsonValue,
   operation: Operation,
 ): ReadonlySet<JsonValue | undefined> {
-  if (version < 6 || !isInteger(by)) return new Set();
+  if (version < SINCE.redis88Json || !isInteger(by)) return new Set();
   const isLarge = (value: JsonValue) =>
     isInteger(value) &&
     !(isSigned(value) && isSigned(by) && isSigned(operation.ofIntegers(BigInt(value), BigInt(by))));
@@ -129,7 +130,10 @@ function calculation(name: string, operation: Operation): DataCommand {
     if (numbers.length > 0) announce(context, name, argv[1]);
     return numbersReply(results, path.isLegacy);
   });
-  return writeCommand(name, 4, run, { keys: FIRST_KEY, rewrite: fromVersion(5, verbatim) });
+  return writeCommand(name, 4, run, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(SINCE.exactReplication, verbatim),
+  });
 }
 
 /** In RESP2 the numbers are JSON text, for a legacy path only the last one. */
@@ -184,22 +188,22 @@ function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on numbers, strings and booleans. */
 export const jsonScalarCommands: readonly Command[] = [
-  since(2, calculation("json.numincrby", ADD)),
-  since(2, calculation("json.nummultby", MULTIPLY)),
-  since(6, calculation("json.numpowby", POWER)),
+  since(SINCE.json, calculation("json.numincrby", ADD)),
+  since(SINCE.json, calculation("json.nummultby", MULTIPLY)),
+  since(SINCE.redis88Json, calculation("json.numpowby", POWER)),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.strappend", -3, answering(strappend), {
       keys: FIRST_KEY,
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.toggle", 3, answering(toggle), {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
 ];

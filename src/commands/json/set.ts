@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, OK, type Reply, SYNTAX_ERROR, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { copyValue, heldBytesOf, JsonObject, type JsonValue } from "../../storage/json/value.ts";
@@ -142,7 +143,7 @@ function mset(context: DataContext, argv: readonly Bytes[]): Reply {
     if (putOrSkip(context, assignment)) announce(context, "json.mset", assignment.key);
     else isWhole = false;
   }
-  return isWhole || context.version >= 6 ? OK : null;
+  return isWhole || context.version >= SINCE.redis88Json ? OK : null;
 }
 
 /** Like JSON.SET, but a refusal is only a false. */
@@ -191,27 +192,27 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
 /** The JSON commands that set values. */
 export const jsonSetCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.json,
     writeCommand("json.set", -4, answering(set), {
       keys: FIRST_KEY,
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.mset", -4, answering(mset), {
       keys: { first: 1, last: -1, step: 3 },
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
   since(
-    2,
+    SINCE.json,
     writeCommand("json.merge", 4, answering(merge), {
       keys: FIRST_KEY,
       denyOom: true,
-      rewrite: fromVersion(5, verbatim),
+      rewrite: fromVersion(SINCE.exactReplication, verbatim),
     }),
   ),
 ];

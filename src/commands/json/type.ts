@@ -1,4 +1,5 @@
 import { assert } from "../../base/assert.ts";
+import { SINCE } from "../../state_versions.ts";
 import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
@@ -21,7 +22,7 @@ const TEXT_VERSIONS: readonly number[] = [2, 3];
 export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
   name: JSON_TYPE,
   label: "JSON",
-  since: 2,
+  since: SINCE.json,
   module: { name: "ReJSON", version: 20800 },
   aclCategory: "json",
   commands: [

@@ -10,6 +10,7 @@ import {
   Status,
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEY_TYPES } from "../../storage/types.ts";
@@ -143,7 +144,7 @@ function randomkey(context: DataContext, _argv: readonly Bytes[]): Reply {
     if (context.findSilently(key) !== undefined) return key;
   }
   // Nearly all keys have expired: return the first unexpired one.
-  if (context.version >= 2) {
+  if (context.version >= SINCE.randomKeyByPosition) {
     for (let before = Infinity; before !== 0;) {
       const { next, found } = ops.page(db, { before, count: 1000, gapsMax: Infinity });
       const live = found.find((record) => context.isLiving(record));

@@ -10,6 +10,7 @@ import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { expiryTimeMs, PXAT } from "./expiry_time.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { SINCE } from "../../state_versions.ts";
 import { crc64 } from "../rdb/crc64.ts";
 import {
   dumpVersionOf,
@@ -55,13 +56,17 @@ function partsToWrite(
   { type }: KeyRecord,
 ): WrittenValue | undefined {
   if (type === "list") {
-    return { type, values: ops.collection(db, key, type)?.values(0) ?? [], packsAll: version < 5 };
+    return {
+      type,
+      values: ops.collection(db, key, type)?.values(0) ?? [],
+      packsAll: version < SINCE.exactDumps,
+    };
   }
   const stream = type === "stream" ? ops.collection(db, key, type) : undefined;
   if (stream === undefined) return undefined;
   const outline = shiftTimes(stream.outline(), wall.offsetMs);
   const whole = () => ({ ...outline, entries: stream.range(ID_ZERO, ID_MAX) });
-  const target = version >= 5 && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
+  const target = version >= SINCE.exactDumps && isAmbiguous(whole()) ? DEFAULT_TARGET : undefined;
   return { type: "stream", contents: { ...whole(), target } };
 }
 
@@ -164,16 +169,18 @@ function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
 export function hasRightFooter({ version, ops }: DataContext, payload: Bytes): boolean {
   if (payload.length < FOOTER_BYTES) return false;
   const made = dumpVersionOf(payload);
-  const isKnown = version === 1 ? made <= VERSION_EXPIRIES : isKnownVersion(made);
+  const isKnown = version < SINCE.laterDumpFormats
+    ? made <= VERSION_EXPIRIES
+    : isKnownVersion(made);
   if (!isKnown) return false;
   const checksum = payload.slice(-8);
-  if (version >= 6 && checksum === "\0".repeat(8)) return true;
+  if (version >= SINCE.uncheckedDumps && checksum === "\0".repeat(8)) return true;
   return crc64(payload.slice(0, -8), ops.work) === checksum;
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */
 function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
-  if (version === 1) {
+  if (version < SINCE.laterDumpFormats) {
     const isLater = LATER_TYPES.has(payload.charCodeAt(0));
     return isLater
       ? undefined
@@ -199,7 +206,7 @@ function rewriteRestore(
   context: DataContext,
 ): Commands | undefined {
   // The payload may have a format that the replica cannot read.
-  if (context.version >= 5) return undefined;
+  if (context.version >= SINCE.exactReplication) return undefined;
   const [name, key, ttl, payload, ...options] = argv;
   const { expireAtMs = NO_EXPIRY } = context.ops.findWithoutUse(context.db, key) ?? {};
   if (ttl === "0" || options.some((word) => word.toLowerCase() === "absttl")) return [argv];
@@ -212,7 +219,10 @@ export const dumpCommands: readonly Command[] = [
   readCommand("dump", 2, dump, { keys: FIRST_KEY }),
   writeCommand("restore", -4, restore, { keys: FIRST_KEY, denyOom: true, rewrite: rewriteRestore }),
   // Nodes of Redis Cluster send it for MIGRATE.
-  since(2, writeCommand("restore-asking", -4, restore, { keys: FIRST_KEY, denyOom: true })),
+  since(
+    SINCE.redis8Commands,
+    writeCommand("restore-asking", -4, restore, { keys: FIRST_KEY, denyOom: true }),
+  ),
 ];
 
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   DEFAULT_ENCODING_LIMITS,
   encodingLimits,
@@ -25,21 +26,23 @@ const COUNTED_LISTPACK_BYTES_MAX = 8192;
 export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
   const { encoding, type } = record;
   // In version 1 of the data, lists and sets have the names of Redis 7.0.
-  const hasNewNames = context.version >= 2;
+  const hasNewNames = context.version >= SINCE.listpackEncodings;
   if (hasNewNames && type === "list") {
     return isSmallList(context, key, record) ? "listpack" : "quicklist";
   }
   if (hasNewNames && type === "set" && encoding !== "intset") {
     return isSmallSet(context, key, record) ? "listpack" : "hashtable";
   }
-  if (context.version >= 6 && type === "hash" && encoding === "listpack") {
+  if (context.version >= SINCE.redis88Objects && type === "hash" && encoding === "listpack") {
     const expires = context.ops.collection(context.db, key, "hash")?.nextExpiryMs !== NO_EXPIRY;
     return expires ? "listpackex" : encoding;
   }
   if (encoding !== undefined) return encoding;
   const { value } = record;
   if (parseInt64(value) !== undefined) return "int";
-  const bytesMax = context.version >= 6 ? EMBEDDED_WITH_KEY_MAX - key.length : EMBEDDED_BYTES_MAX;
+  const bytesMax = context.version >= SINCE.redis88Objects
+    ? EMBEDDED_WITH_KEY_MAX - key.length
+    : EMBEDDED_BYTES_MAX;
   return value.length <= bytesMax ? "embstr" : "raw";
 }
 

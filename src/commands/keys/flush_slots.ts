@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
@@ -66,5 +67,5 @@ function rangesOf(isMeant: Uint8Array): readonly SlotRange[] {
 
 /** The command SFLUSH. */
 export const flushSlotsCommands: readonly Command[] = [
-  since(2, writeCommand("sflush", -3, sflush)),
+  since(SINCE.redis8Commands, writeCommand("sflush", -3, sflush)),
 ];

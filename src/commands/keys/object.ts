@@ -2,6 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -65,7 +66,7 @@ function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
 function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.findSilently(argv[2]);
   if (record === undefined) return null;
-  if (context.version >= 6) return 1;
+  if (context.version >= SINCE.redis88Objects) return 1;
   // Policies that compare the use of keys need an object for each of them.
   if (context.isLocal && context.ops.usage?.use.isKept) return 1;
   const value = record.type === "string" && record.long === undefined

@@ -10,6 +10,8 @@ import { globMatches, matchesAll } from "../glob.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { SINCE } from "../../state_versions.ts";
+import { legacyElementsAt, legacyScan } from "./legacy.ts";
 
 const COUNT_DEFAULT = 10;
 /**
@@ -48,7 +50,7 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
   if (cursor instanceof ErrorReply) return cursor;
   const options = parseScanOptions(argv, 2, "keys", context.version);
   if (options instanceof ErrorReply) return options;
-  if (context.version === 1) return scanUp(context, cursor, options);
+  if (context.version < SINCE.stableCursors) return legacyScan(context, cursor, options);
   const { ops, db } = context;
   const { pattern, type, withTypes } = options;
   const page = pageAt(context, cursor, options.count, {
@@ -99,33 +101,8 @@ export function elementsAt(
   count: number,
   elements: PagedOperations,
 ): { readonly cursor: Bytes; readonly found: readonly Bytes[] } {
-  if (context.version >= 2) return pageAt(context, cursor, count, elements);
-  if (cursor > Number.MAX_SAFE_INTEGER) return { cursor: "0", found: [] };
-  const page = elements.scan(cursor, count);
-  return { cursor: String(page.cursor), found: page.elements };
-}
-
-/** SCAN of the first release, from the oldest key to the newest. */
-function scanUp(context: DataContext, cursor: number, options: ScanOptions): Reply {
-  const page = cursor > Number.MAX_SAFE_INTEGER
-    ? { cursor: 0, keys: [] }
-    : context.ops.scan(context.db, cursor, options.count);
-  const { pattern, type, withTypes } = options;
-  const checked = type !== undefined || withTypes || context.ops.sizeWithExpiry(context.db) > 0;
-  const found: Bytes[] = [];
-  for (const key of page.keys) {
-    if (pattern !== undefined && !globMatches(pattern, key, context.ops.work)) continue;
-    if (checked) {
-      const record = context.findSilently(key);
-      if (record === undefined || (type !== undefined && record.type !== type)) continue;
-      if (withTypes) {
-        found.push(key, record.type);
-        continue;
-      }
-    }
-    found.push(key);
-  }
-  return [String(page.cursor), found];
+  if (context.version < SINCE.stableCursors) return legacyElementsAt(cursor, count, elements);
+  return pageAt(context, cursor, count, elements);
 }
 
 /** The options of SCAN, HSCAN, SSCAN and ZSCAN. */
@@ -162,7 +139,10 @@ export function parseScanOptions(
       continue;
     }
     const name = optionName(argv[index]);
-    if (version >= 6 && (name === "novalues" || (name === "noscores" && over === "zset"))) {
+    if (
+      version >= SINCE.redis88Options &&
+      (name === "novalues" || (name === "noscores" && over === "zset"))
+    ) {
       if (name === "novalues" && over !== "hash") return NOT_OF_HASH;
       options.namesOnly = true;
       index--;
@@ -194,9 +174,11 @@ export function parseScanOptions(
  */
 export function parseCursor(text: Bytes, version: number): number | ErrorReply {
   const [line] = text.split("\0", 1);
-  if (version < 6 ? /^\s/.test(line) : (parseInt64(line) ?? 0) < 0) return INVALID_CURSOR;
+  if (version < SINCE.redis88Arguments ? /^\s/.test(line) : (parseInt64(line) ?? 0) < 0) {
+    return INVALID_CURSOR;
+  }
   const match = /^[ \t-\r]*([+-]?)(\d+)$/.exec(line);
-  if (match === null) return line === "" && version < 6 ? 0 : INVALID_CURSOR;
+  if (match === null) return line === "" && version < SINCE.redis88Arguments ? 0 : INVALID_CURSOR;
   const value = BigInt(match[2]);
   if (value > UINT64_MAX) return INVALID_CURSOR;
   return Number(match[1] === "-" ? BigInt.asUintN(64, -value) : value);

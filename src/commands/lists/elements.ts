@@ -10,11 +10,11 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { ListEnd, ListOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
 import {
   type DataRun,
   FIRST_KEY,
@@ -231,7 +231,7 @@ function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
   // Redis 7.0 accepts it, so it may come from a source.
-  const isChecked = context.version >= 6 && !context.isFromSource;
+  const isChecked = context.version >= SINCE.redis88Arguments && !context.isFromSource;
   if (isChecked && argv[2] === COUNT_TOO_LOW) return COUNT_OUT_OF_RANGE;
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
@@ -296,5 +296,5 @@ export const listCommands: readonly Command[] = [
  * Whether LTRIM may read the elements that stay, and store them again. Many need too much memory.
  */
 function mayRebuild({ version }: DataContext, kept: number): boolean {
-  return version < COMMAND_MEMORY_VERSION || kept <= TRIM_ANEW_MIN;
+  return version < SINCE.commandMemoryLimit || kept <= TRIM_ANEW_MIN;
 }

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -135,22 +136,22 @@ function rewriteMoveMany(
 /** The commands LMOVEM and BLMOVEM. */
 export const listMoveManyCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.redis8Commands,
     writeCommand("lmovem", -5, lmovem, {
       keys: TWO_KEYS,
       denyOom: true,
-      rewrite: fromVersion(5, rewriteMoveMany),
+      rewrite: fromVersion(SINCE.exactReplication, rewriteMoveMany),
     }),
   ),
   since(
-    2,
+    SINCE.redis8Commands,
     blockingCommand("blmovem", -6, blmovem, {
       keys: TWO_KEYS,
       type: "list",
       nil: NIL_ARRAY,
       timeoutMs: (argv) => timeoutAt(argv, 5),
       denyOom: true,
-      rewrite: fromVersion(5, rewriteMoveMany),
+      rewrite: fromVersion(SINCE.exactReplication, rewriteMoveMany),
     }),
   ),
 ];

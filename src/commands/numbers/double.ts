@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DoubleReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { grisu } from "./grisu.ts";
 
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
@@ -169,7 +170,7 @@ function seventeenDigits(value: number): string {
 
 /** Formats a double for a reply. Before version 6 of the state machine it had 17 digits. */
 export function replyText(value: number, version: number): Bytes {
-  return version >= 6 ? formatShortDouble(value) : formatDouble(value);
+  return version >= SINCE.shortDoubles ? formatShortDouble(value) : formatDouble(value);
 }
 
 /** Returns a double as a reply. */

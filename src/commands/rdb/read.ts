@@ -1,7 +1,7 @@
 import { NameMap } from "../../base/name_map.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseDouble } from "../numbers/double.ts";
@@ -37,7 +37,7 @@ export function readValue(
 ): DumpedValue | undefined {
   try {
     const reader = new Reader(dump, 0, work);
-    reader.readsShortForm = stateVersion >= 5;
+    reader.readsShortForm = stateVersion >= SINCE.exactDumps;
     const type = reader.byte();
     const value = maker === "valkey" && type >= VALKEY_HASH
       ? readOfValkey(reader, type)

@@ -9,6 +9,7 @@ import {
 } from "../../constants.ts";
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
+import { SINCE } from "../../state_versions.ts";
 import { catalogNow } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
@@ -18,7 +19,6 @@ import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait, parseWaitAof } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
-import { COMMAND_MEMORY_VERSION } from "../memory_limit.ts";
 import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
 import { runNoted } from "../effects_view.ts";
 import { errQuoting, quoted } from "../help.ts";
@@ -106,8 +106,10 @@ export class ScriptCalls implements ScriptHost {
     this.#isReadOnly = isReadOnly;
     this.#memory = context.ops.work?.memory ?? new MemoryMeter();
     this.version = context.version;
-    this.countsAll = context.version >= 2;
-    this.unitsMax = context.version >= 2 ? SCRIPT_UNITS_MAX : SCRIPT_UNITS_MAX_BEFORE;
+    this.countsAll = context.version >= SINCE.workLimits;
+    this.unitsMax = context.version >= SINCE.workLimits
+      ? SCRIPT_UNITS_MAX
+      : SCRIPT_UNITS_MAX_BEFORE;
   }
 
   call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {
@@ -123,7 +125,7 @@ export class ScriptCalls implements ScriptHost {
 
   mayGrow(heapBytes: number): boolean {
     this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
-    const isLimited = this.version >= COMMAND_MEMORY_VERSION;
+    const isLimited = this.version >= SINCE.commandMemoryLimit;
     return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
   }
 
@@ -136,14 +138,17 @@ export class ScriptCalls implements ScriptHost {
   /** As in Redis 7.2, or 7.0 for version 1 of the data: the text may be stored. */
   numberText(value: number): Bytes {
     if (Number.isNaN(value)) return "-nan";
-    return this.version >= 2 ? formatShortDouble(value === 0 ? 0 : value) : formatDouble(value);
+    return this.version >= SINCE.shortScriptNumbers
+      ? formatShortDouble(value === 0 ? 0 : value)
+      : formatDouble(value);
   }
 
   /** redis.acl_check_cmd */
   mayCall(argv: readonly Bytes[]): boolean | "wrong arity" | undefined {
     const command = this.#find(argv);
     if (command === undefined) return undefined;
-    const fits = this.version < 6 || this.#commands.arityFits(command.arity, argv.length);
+    const fits = this.version < SINCE.redis88Scripts ||
+      this.#commands.arityFits(command.arity, argv.length);
     if (!fits) return "wrong arity";
     return command.path === "container" || this.#denial(command, argv) === undefined;
   }
@@ -151,7 +156,7 @@ export class ScriptCalls implements ScriptHost {
   #denial(command: RunnableCommand, argv: readonly Bytes[]): Denial | undefined {
     const { scriptUser } = this.#context;
     // Before version 6, the key of a PFMERGE without sources was not checked.
-    if (this.version < 6 && command.name === "pfmerge") {
+    if (this.version < SINCE.redis88Scripts && command.name === "pfmerge") {
       command = { ...command, keysAndFlags: undefined };
     }
     if (scriptUser === undefined) return undefined;
@@ -245,7 +250,8 @@ export class ScriptCalls implements ScriptHost {
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
     const { isReplica, isFromSource } = this.#context;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
-    const addsData = command.denyOom && (this.version >= 6 || command.name !== "pfdebug");
+    const addsData = command.denyOom &&
+      (this.version >= SINCE.redis88Scripts || command.name !== "pfdebug");
     const isHeldBack = this.#context.isFull && !this.#hasWritten && addsData;
     return isHeldBack ? OUT_OF_MEMORY : undefined;
   }
@@ -253,7 +259,10 @@ export class ScriptCalls implements ScriptHost {
   #runAllowed(command: RunnableCommand, argv: readonly Bytes[]): Reply {
     this.#context.ops.work?.step();
     if (command.path === "local") return LOCAL_CALLS.get(command.name)!(this, argv);
-    if (this.version < 6 && command.waiting?.type === "stream" && command.waiting.mayWait(argv)) {
+    if (
+      this.version < SINCE.redis88Scripts && command.waiting?.type === "stream" &&
+      command.waiting.mayWait(argv)
+    ) {
       return errQuoting(
         `${quoted(argv[0])} command is not allowed with BLOCK option from scripts`,
       );

@@ -10,6 +10,7 @@ import {
 } from "../../resp/reply.ts";
 import type { LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand, writeCommand } from "../define.ts";
@@ -64,7 +65,7 @@ function replyOf(
     return err(`Script stopped after ${unitsMax} units of work.${where}`);
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
-  const reason = message === "" && version >= 6 ? "ERR unknown error" : message;
+  const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
   const text = (reason + where).replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ");
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
@@ -277,7 +278,10 @@ export function scriptCommands(commands: CommandTable): readonly Command[] {
           noScript: true,
         }),
       ],
-      ["show", since(6, readCommand("script|show", 3, show, { noScript: true }))],
+      [
+        "show",
+        since(SINCE.valkeyCommands, readCommand("script|show", 3, show, { noScript: true })),
+      ],
       ["exists", readCommand("script|exists", -3, exists, { noScript: true })],
       [
         "flush",

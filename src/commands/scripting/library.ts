@@ -1,10 +1,11 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { LIBRARIES_BYTES_MAX, STATE_VERSION_NEWEST } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { errQuoting } from "../help.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";

@@ -3,6 +3,7 @@ import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import { errQuoting } from "../help.ts";
 import type { LuaSource } from "../../scripting/lua_engine.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** The options in the first line of a script. */
 export interface ScriptHead {
@@ -61,5 +62,5 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
 
 /** Returns the code as it is compiled and run at this version of the state machine. */
 export function atVersion(source: LuaSource, version: number): LuaSource {
-  return version >= 6 ? source : { ...source, hasOldApi: true };
+  return version >= SINCE.redis88Scripts ? source : { ...source, hasOldApi: true };
 }

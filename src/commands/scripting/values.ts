@@ -18,8 +18,8 @@ import {
 } from "../../resp/reply.ts";
 import { flattened } from "../../resp/contents.ts";
 import { sized, uint32 } from "../../scripting/lua_engine.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { replyText } from "../numbers/double.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 
 const double = new Float64Array(1);
 const doubleBytes = new Uint8Array(double.buffer);

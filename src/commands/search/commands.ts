@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, OK } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command, DataCommand, LocalCommand } from "../command.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 import { type DataRun, type DataTraits, writeCommand } from "../define.ts";
@@ -17,15 +18,11 @@ import {
   ftDropindex,
 } from "./define.ts";
 import { ftHybrid } from "./hybrid.ts";
-import { SEARCH_EXTENDED_SINCE } from "./index/parse_schema.ts";
 import { ftInfo, ftList } from "./info.ts";
 import { ftSearch, ftTagvals } from "./search.ts";
 import { searchAggregate } from "./upstash/aggregate.ts";
 import * as manage from "./upstash/manage.ts";
 import { searchCount, searchQuery } from "./upstash/query.ts";
-
-/** The version of the state machine that introduced indexes. */
-export const SEARCH_SINCE = 6;
 
 /** Defines a command that changes definitions. A cluster that follows a Redis may have indexes. */
 export function indexWrite(
@@ -36,7 +33,7 @@ export function indexWrite(
 ): DataCommand {
   const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
   const all = { noScript: true, refusedOnReplica: false, ...traits };
-  return since(SEARCH_SINCE, writeCommand(name, arity, answer, all));
+  return since(SINCE.search, writeCommand(name, arity, answer, all));
 }
 
 /** Defines a command that reads an index. It runs in slices, or in a transaction as one step. */
@@ -54,14 +51,14 @@ function schemaWrite(name: string, run: DataRun): DataCommand {
         `${word} ${words[at + 1]}`,
       )
     );
-    return hasNew ? SEARCH_EXTENDED_SINCE : SEARCH_SINCE;
+    return hasNew ? SINCE.searchExtended : SINCE.search;
   };
   return { ...indexWrite(name, -2, run, { denyOom: true }), needsVersion };
 }
 
 function olderDrop(name: string, run: DataRun): DataCommand {
   const needsAllKeys = (argv: readonly Bytes[]) => argv[2]?.toUpperCase() !== "KEEPDOCS";
-  return since(SEARCH_EXTENDED_SINCE, indexWrite(name, -2, run, { needsAllKeys }));
+  return since(SINCE.searchExtended, indexWrite(name, -2, run, { needsAllKeys }));
 }
 
 /** The form in which RediSearch replicates a command: it ignores errors with this text. */

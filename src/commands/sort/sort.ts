@@ -15,6 +15,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
@@ -302,7 +303,7 @@ export const sortCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(5, rewriteSort),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSort),
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,
   }),

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { DataContext } from "../data_context.ts";
 import { parseDigits, parseDouble } from "../numbers/double.ts";
 import { findField } from "../hashes/living_field.ts";
@@ -40,7 +41,7 @@ function fieldOf(context: DataContext, key: Bytes, field: Bytes): Bytes | null {
 
 /** Parses the number to sort an element by. Undefined when it is not a number. */
 export function weightOf({ version, isFromSource }: DataContext, text: Bytes): number | undefined {
-  if (version < 6) return weightOfRedis7(text);
+  if (version < SINCE.redis88Arguments) return weightOfRedis7(text);
   return parseDouble(text) ?? (isFromSource ? weightOfRedis7(text) : undefined);
 }
 

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import {
   type Combination,
   combine,
@@ -18,16 +19,10 @@ import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../de
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
 import { membersReply } from "./range.ts";
-import {
-  type Aggregate,
-  AGGREGATES,
-  bySize,
-  combineInOrder,
-  numberOrZero,
-  type Source,
-} from "./sources.ts";
+import { type Aggregate, AGGREGATES, bySize, numberOrZero, type Source } from "./sources.ts";
 import { storeCombined, storeSortedSet } from "./store.ts";
 import { type Commands, fromVersion, hasWord, verbatim } from "../rewrite.ts";
+import { legacyCombine } from "./legacy.ts";
 
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
 const LIMIT_NEGATIVE = err("LIMIT can't be negative");
@@ -66,8 +61,8 @@ function combined(form: Form): DataRun {
     const options = parseOptions(argv, optionsAt, keyCount, form, context.version);
     if (options instanceof ErrorReply) return options;
     const sources = inputs.map((input, i) => sourceOf(input, options.weights?.[i] ?? 1));
-    if (form.result === "store" && context.version < 2) {
-      const members = combineInOrder(form.operation, sources, options.aggregate);
+    if (form.result === "store" && context.version < SINCE.copiesKeepPositions) {
+      const members = legacyCombine(form.operation, sources, options.aggregate);
       return storeSortedSet(context, argv[1], members, form.name);
     }
     const members = combineSources(form.operation, sources, options);
@@ -136,7 +131,7 @@ function parseOptions(
       }
     } else if (isWeighted && name === "aggregate" && i + 1 < argv.length) {
       const word = optionName(argv[++i]);
-      options.ignoresScores = word === "count" && version >= 6;
+      options.ignoresScores = word === "count" && version >= SINCE.redis88Options;
       const aggregate = options.ignoresScores ? "sum" : word;
       if (!Object.hasOwn(AGGREGATES, aggregate)) return SYNTAX_ERROR;
       options.aggregate = AGGREGATES[aggregate];
@@ -185,8 +180,12 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
         keys: FIRST_KEY,
         denyOom: true,
         copiesData: "always",
-        needsVersion: (argv) => aggregatesByCount(argv) ? 6 : 1,
-        rewrite: fromVersion(5, operation === "diff" ? verbatim : rewriteStore),
+        needsVersion: (argv) =>
+          aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST,
+        rewrite: fromVersion(
+          SINCE.exactReplication,
+          operation === "diff" ? verbatim : rewriteStore,
+        ),
       },
     ),
   ]).concat(

@@ -8,6 +8,7 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -223,7 +224,9 @@ function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
     ? elementsAt(context, cursor, options.count, zset)
     : { cursor: "0", found: compact };
   // Only here, Redis shows 17 digits for a large sorted set.
-  const compactFormat = context.version >= 6 ? formatShortDouble : formatCompactDouble;
+  const compactFormat = context.version >= SINCE.shortDoubles
+    ? formatShortDouble
+    : formatCompactDouble;
   const format = compact === undefined ? formatDouble : compactFormat;
   const found: Bytes[] = [];
   for (const member of page.found) {

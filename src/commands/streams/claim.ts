@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   compareIds,
   ID_ZERO,
@@ -264,9 +265,12 @@ function rewriteClaimed(
 
 /** The commands that assign pending entries to another consumer. */
 export const streamClaimCommands: readonly Command[] = [
-  writeCommand("xclaim", -6, xclaim, { keys: FIRST_KEY, rewrite: fromVersion(5, rewriteClaim) }),
+  writeCommand("xclaim", -6, xclaim, {
+    keys: FIRST_KEY,
+    rewrite: fromVersion(SINCE.exactReplication, rewriteClaim),
+  }),
   writeCommand("xautoclaim", -6, xautoclaim, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(5, rewriteAutoClaim),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteAutoClaim),
   }),
 ];

@@ -1,5 +1,6 @@
 import { addInt64, type Int64, INT64_MAX, toInt64 } from "../../base/int64.ts";
 import { addUint64, type Uint64 } from "../../base/uint64.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import {
   READ_UNKNOWN,
   type StreamCounters,
@@ -22,7 +23,7 @@ export function signedOf(value: number | bigint): Int64 {
 function hasDeletedAfter(stream: StreamOperations, id: StreamId, version: number): boolean {
   const { first, maxDeletedId } = stream;
   if (first === undefined || isZeroId(maxDeletedId)) return false;
-  if (version < 6 && compareIds(first, maxDeletedId) > 0) return false;
+  if (version < SINCE.redis88Streams && compareIds(first, maxDeletedId) > 0) return false;
   return compareIds(id, maxDeletedId) <= 0;
 }
 
@@ -30,13 +31,15 @@ function hasDeletedAfter(stream: StreamOperations, id: StreamId, version: number
 type Counted = Pick<StreamOperations, "first" | "length" | keyof StreamCounters>;
 
 /** The number of entries added up to this ID; READ_UNKNOWN when that is unknown. */
-export function readCountAt(stream: Counted, id: StreamId, version = 1): Int64 {
+export function readCountAt(stream: Counted, id: StreamId, version = STATE_VERSION_FIRST): Int64 {
   const { first, length, lastId, maxDeletedId } = stream;
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
   const toLast = compareIds(id, lastId);
   if (first === undefined && toLast <= 0) return added;
-  if (version >= 6 && !isZeroId(id) && compareIds(id, maxDeletedId) < 0) return READ_UNKNOWN;
+  if (version >= SINCE.redis88Streams && !isZeroId(id) && compareIds(id, maxDeletedId) < 0) {
+    return READ_UNKNOWN;
+  }
   if (toLast === 0) return added;
   if (toLast > 0 || first === undefined) return READ_UNKNOWN;
   if (!isZeroId(maxDeletedId) && compareIds(maxDeletedId, first) >= 0) return READ_UNKNOWN;
@@ -56,7 +59,7 @@ export function countRead(
   version: number,
 ): Int64 {
   // Entries that were trimmed or deleted before the group read them count as read.
-  const isNext = version >= 6
+  const isNext = version >= SINCE.redis88Streams
     ? compareIds(position, stream.first ?? id) >= 0 && !hasDeletedAfter(stream, position, version)
     : !hasDeletedAfter(stream, id, version);
   if (before !== READ_UNKNOWN && isNext) return addInt64(before, 1) ?? READ_UNKNOWN;
@@ -71,7 +74,7 @@ export function lagOf(
 ): Int64 | undefined {
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
-  if (version >= 6) {
+  if (version >= SINCE.redis88Streams) {
     const { first, maxDeletedId } = stream;
     if (first === undefined) return 0;
     if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
@@ -85,7 +88,9 @@ export function lagOf(
 
 /** Increments a delivery count, unless XNACK FATAL has set it to the maximum. */
 export function oneMore(deliveries: Uint64, version: number): Uint64 {
-  return version >= 2 && deliveries === INT64_MAX ? deliveries : addUint64(deliveries, 1);
+  return version >= SINCE.redis8Commands && deliveries === INT64_MAX
+    ? deliveries
+    : addUint64(deliveries, 1);
 }
 
 /** Returns a - b with 64-bit overflow. */

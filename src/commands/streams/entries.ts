@@ -13,6 +13,7 @@ import {
   WRONG_TYPE,
   wrongArity,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   compareIds,
   ID_ZERO,
@@ -77,7 +78,7 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const stream = context.edit(key, "stream");
   if (stream instanceof ErrorReply) return stream;
   const produced = options.produced && withIid(options.produced, words, context.version);
-  if (produced !== undefined && context.isFromSource && context.version >= 5) {
+  if (produced !== undefined && context.isFromSource && context.version >= SINCE.exactReplication) {
     // The source has decided: it sends a new entry with a new ID, and a repeated request without.
     const isNew = wanted?.seq !== undefined &&
       compareIds({ ms: wanted.ms, seq: wanted.seq }, stream.lastId) > 0;
@@ -225,7 +226,7 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   const stream = context.edit(argv[1], "stream");
   if (stream instanceof ErrorReply) return stream;
   // Redis 7.0 accepts such an ID, so it may come from a source.
-  const isChecked = context.version >= 6 && !context.isFromSource;
+  const isChecked = context.version >= SINCE.redis88Arguments && !context.isFromSource;
   if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return BELOW_LAST_DELETED;
   if (stream.last !== undefined) {
     if (compareIds(lastId, stream.last) < 0) return BELOW_TOP;
@@ -275,7 +276,7 @@ function trimCommands(
   { trim, references }: AddOrTrim,
   trimmed: readonly StreamId[],
 ): Commands | undefined {
-  if (references !== undefined && context.version < 5) return undefined;
+  if (references !== undefined && context.version < SINCE.exactReplication) return undefined;
   if (trim === undefined) return [];
   const stream = context.ops.collection(context.db, key, "stream")!;
   const { first } = stream;
@@ -327,6 +328,6 @@ export const streamCommands: readonly Command[] = [
   writeCommand("xsetid", -3, xsetid, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(5, rewriteSetId),
+    rewrite: fromVersion(SINCE.exactReplication, rewriteSetId),
   }),
 ];

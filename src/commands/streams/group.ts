@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   READ_UNKNOWN,
   type StreamGroup,
@@ -72,7 +73,9 @@ function readAtMost(
   { entriesAdded }: StreamOperations,
   { entriesRead }: PositionOptions,
 ): Int64 {
-  return version >= 6 && entriesRead > entriesAdded ? signedOf(entriesAdded) : entriesRead;
+  return version >= SINCE.redis88Streams && entriesRead > entriesAdded
+    ? signedOf(entriesAdded)
+    : entriesRead;
 }
 
 /** XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD entries-read] */

@@ -1,6 +1,7 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, MapReply, NO_SUCH_KEY, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { ID_MAX, ID_ZERO, idText } from "../../storage/streams/id.ts";
 import type { ProducedIds } from "../../storage/streams/produced.ts";
 import {
@@ -48,7 +49,7 @@ function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
     ["entries-added", signedOf(stream.entriesAdded)],
     ["recorded-first-entry-id", idText(first ?? ID_ZERO)],
   ];
-  if (context.version >= 6 || stream.produced.isUsed) {
+  if (context.version >= SINCE.redis88Streams || stream.produced.isUsed) {
     pushAll(head, producedInfo(stream.produced, context.wallMs));
   }
   if (count !== undefined) return new MapReply([...head, ...fullInfo(stream, count, context)]);
@@ -140,7 +141,9 @@ function releasedCount(
   { releasedCount }: StreamGroup,
   version: number,
 ): readonly (readonly [Reply, Reply])[] {
-  return version < 6 && releasedCount === 0 ? [] : [["nacked-count", releasedCount]];
+  return version < SINCE.redis88Streams && releasedCount === 0
+    ? []
+    : [["nacked-count", releasedCount]];
 }
 
 function deliveryOf(entry: PendingEntry, wallAheadMs: number): Reply[] {

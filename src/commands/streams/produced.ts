@@ -17,10 +17,12 @@ import { FIRST_KEY, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { littleEndian, signed } from "../../base/little_endian.ts";
 import { since } from "../since.ts";
-import { xxh128, xxh3 } from "../../base/xxh3.ts";
+import { xxh128 } from "../../base/xxh3.ts";
+import { SINCE } from "../../state_versions.ts";
 import { parseId } from "./id.ts";
 import type { Produced } from "./trim.ts";
 import { notReplicated } from "../rewrite.ts";
+import { legacyDigestOf } from "./legacy.ts";
 
 const NO_PARAMETER = err("At least one parameter must be specified");
 const NO_PRODUCER = err("producer ID must be non-empty");
@@ -49,8 +51,8 @@ export function withIid(
   version: number,
 ): RequestId {
   if (iid !== undefined) return { producer, iid };
-  if (version < 5) return { producer, iid: formerDigestOf(words) };
-  return { producer, iid: digestOf(words), formerIid: () => formerDigestOf(words) };
+  if (version < SINCE.redisEntryDigest) return { producer, iid: legacyDigestOf(words) };
+  return { producer, iid: digestOf(words), formerIid: () => legacyDigestOf(words) };
 }
 
 /** The digest of Redis 8.8, so that ids stay known when a stream moves between the servers. */
@@ -65,15 +67,6 @@ function digestOf(words: readonly Bytes[]): Bytes {
   }
   const rotated = (value: bigint) => (value << 1n) | (value >> 63n);
   return signed(sum.low ^ rotated(xor.high), 8) + signed(sum.high ^ rotated(xor.low), 8);
-}
-
-function formerDigestOf(words: readonly Bytes[]): Bytes {
-  const pairs: Bytes[] = [];
-  for (let i = 0; i < words.length; i += 2) {
-    pairs.push(`${words[i].length}:${words[i]}${words[i + 1].length}:${words[i + 1]}`);
-  }
-  const text = pairs.sort().join("");
-  return [xxh3(text), xxh3(`${text}+`)].map((part) => part.toString(16).padStart(16, "0")).join("");
 }
 
 /** The entry that an earlier request with this id has added, which is counted. */
@@ -142,9 +135,12 @@ function xidmprecord(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on what makes XADD idempotent. */
 export const streamProducedCommands: readonly Command[] = [
-  since(2, writeCommand("xcfgset", -2, xcfgset, { keys: FIRST_KEY, rewrite: notReplicated })),
   since(
-    2,
+    SINCE.redis8Commands,
+    writeCommand("xcfgset", -2, xcfgset, { keys: FIRST_KEY, rewrite: notReplicated }),
+  ),
+  since(
+    SINCE.redis8Commands,
     writeCommand("xidmprecord", 5, xidmprecord, {
       keys: FIRST_KEY,
       denyOom: true,

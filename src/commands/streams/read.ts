@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, KeyedReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { StreamOperations } from "../../storage/streams/types.ts";
 import {
   compareIds,
@@ -37,7 +38,7 @@ export const WAITING_COUNT = 1000;
  */
 function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   const request = parseRead(argv, false);
-  if (request === UNBALANCED && context.version < 6) return UNBALANCED_BEFORE;
+  if (request === UNBALANCED && context.version < SINCE.redis88Arguments) return UNBALANCED_BEFORE;
   if (request instanceof ErrorReply) return request;
   const { keys, keysAt, blockMs } = request;
   const isWoken = context.wokenBy !== undefined;
@@ -53,7 +54,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     if (id instanceof ErrorReply) return id;
     ids.push(id);
   }
-  const isOfOneKey = isWoken && context.version < 6;
+  const isOfOneKey = isWoken && context.version < SINCE.wakeOnAllKeys;
   const count = request.count === 0 && isOfOneKey ? WAITING_COUNT : request.count;
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const [at, key] of keys.entries()) {
@@ -119,7 +120,7 @@ function findKeys(argv: readonly Bytes[]): readonly Bytes[] {
 /** The command XREAD. */
 export const streamReadCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.redis8Commands,
     blockingCommand("xread", -4, xread, {
       path: "read",
       findKeys,

@@ -29,6 +29,7 @@ import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
 import type { Commands } from "../rewrite.ts";
 import { claimCommands, setIdCommand } from "./rewrites.ts";
 import { pushAll } from "../../base/arrays.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** What blocked clients were answered before version 6. */
 const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
@@ -52,8 +53,8 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
   if (request instanceof ErrorReply) return request;
   const { keys, blockMs } = request;
   const { wokenBy } = context;
-  if (wokenBy !== undefined && context.version < 6) {
-    return serveWoken(context, request, wokenBy) ?? new Waiting(keys, 0);
+  if (wokenBy !== undefined && context.version < SINCE.wakeOnAllKeys) {
+    return legacyServeWoken(context, request, wokenBy) ?? new Waiting(keys, 0);
   }
   const sources: Source[] = [];
   for (let at = 0; at < keys.length; at++) {
@@ -111,17 +112,6 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
   return NIL_ARRAY;
 }
 
-/** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
-function serveWoken(context: DataContext, request: ReadRequest, key: Bytes): Reply | undefined {
-  const stream = context.read(key, "stream");
-  if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
-  if (stream.group(request.group) === undefined) return GROUP_GONE;
-  const bounds = new ReplyBounds(request.countMax, request.bytesMax);
-  const count = request.count || WAITING_COUNT;
-  const entries = readSource(context, request, key, ID_MAX, count, bounds);
-  return entries && new KeyedReply([[key, entries]]);
-}
-
 function meaningless(id: Bytes): ErrorReply {
   return err(
     `The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of ` +
@@ -145,7 +135,9 @@ function sourceId(
         "GROUP option",
     );
   }
-  if (text === "$" || (text === "+" && context.version >= 6)) return meaningless(text);
+  if (text === "$" || (text === "+" && context.version >= SINCE.redis88Arguments)) {
+    return meaningless(text);
+  }
   return text === ">" ? ID_MAX : parseId(text);
 }
 
@@ -177,7 +169,7 @@ function readSource(
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
   if (stream instanceof ErrorReply || group === undefined) return undefined;
   // A consumer is active when entries become pending for it.
-  const getsPending = context.version < 6 || !noAck || idle.length > 0;
+  const getsPending = context.version < SINCE.redis88Streams || !noAck || idle.length > 0;
   seeConsumer(context, key, group, consumer, isNew && getsPending);
   if (!isNew) return readHistory(context, stream, group, consumer, following(id), count, bounds);
   const claimed: Reply[] = [];
@@ -255,7 +247,7 @@ function claim(
 
 /** Whether an attempt that finds nothing changes what is known of its consumer. */
 function mustNote({ nowMs, version }: DataContext, group: StreamGroup, consumer: Bytes): boolean {
-  if (version < 2) return false;
+  if (version < SINCE.idleConsumersSeen) return false;
   const seenAtMs = group.consumer(consumer)?.seenAtMs;
   return seenAtMs === undefined || nowMs - seenAtMs >= SEEN_MS;
 }
@@ -373,7 +365,7 @@ function rewriteReadGroup(
 /** The command XREADGROUP. */
 export const streamReadGroupCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.redis8Commands,
     blockingCommand("xreadgroup", -7, xreadgroup, {
       type: "stream",
       nil: NIL_ARRAY,
@@ -387,3 +379,18 @@ export const streamReadGroupCommands: readonly Command[] = [
     hasLaterOption,
   ),
 ];
+
+/** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
+function legacyServeWoken(
+  context: DataContext,
+  request: ReadRequest,
+  key: Bytes,
+): Reply | undefined {
+  const stream = context.read(key, "stream");
+  if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
+  if (stream.group(request.group) === undefined) return GROUP_GONE;
+  const bounds = new ReplyBounds(request.countMax, request.bytesMax);
+  const count = request.count || WAITING_COUNT;
+  const entries = readSource(context, request, key, ID_MAX, count, bounds);
+  return entries && new KeyedReply([[key, entries]]);
+}

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   compareIds,
   ID_MAX,
@@ -208,17 +209,17 @@ function rewriteDeletion(
 /** The commands that delete entries with regard to the groups. */
 export const streamReferenceCommands: readonly Command[] = [
   since(
-    2,
+    SINCE.redis8Commands,
     writeCommand("xdelex", -5, xdelex, {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, rewriteDeletion),
+      rewrite: fromVersion(SINCE.exactReplication, rewriteDeletion),
     }),
   ),
   since(
-    2,
+    SINCE.redis8Commands,
     writeCommand("xackdel", -6, xackdel, {
       keys: FIRST_KEY,
-      rewrite: fromVersion(5, rewriteDeletion),
+      rewrite: fromVersion(SINCE.exactReplication, rewriteDeletion),
     }),
   ),
 ];

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, INT64_MAX, parseInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { idText, type StreamId } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -107,5 +108,8 @@ function rewriteRelease(
 
 /** The command that releases pending entries to their group. */
 export const streamReleaseCommands: readonly Command[] = [
-  since(2, writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease })),
+  since(
+    SINCE.redis8Commands,
+    writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease }),
+  ),
 ];

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { idText, type StreamId } from "../../storage/streams/id.ts";
 import type { StreamGroup } from "../../storage/streams/types.ts";
 import type { DataContext } from "../data_context.ts";
@@ -44,7 +45,9 @@ export function claimCommands(
   // NOACK
   if (pending === undefined) return [];
   // The claim of a deleted entry would acknowledge it.
-  if (version >= 5 && !ops.collection(db, key, "stream")?.has(pending)) return [];
+  if (version >= SINCE.exactReplication && !ops.collection(db, key, "stream")?.has(pending)) {
+    return [];
+  }
   const { consumer, deliveredAtMs, deliveries } = pending;
   const atMs = consumer === undefined ? 0 : Math.floor(deliveredAtMs + wall.offsetMs);
   const facts = ["TIME", String(atMs), "RETRYCOUNT", String(deliveries), "FORCE", "JUSTID"];

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import type { NodeLimits } from "../../storage/streams/nodes.ts";
 import type { TrimRequest } from "../../storage/streams/types.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -90,9 +91,12 @@ export function parseAddOrTrim(
       if (limit < 0) return LIMIT_NEGATIVE;
     } else if (isAdd && name === "nomkstream") {
       noMakeStream = true;
-    } else if (version >= 2 && references === undefined && referencesOf(name) !== undefined) {
+    } else if (
+      version >= SINCE.redis8Commands && references === undefined &&
+      referencesOf(name) !== undefined
+    ) {
       references = referencesOf(name);
-    } else if (version >= 2 && isAdd && isProduced(name, left)) {
+    } else if (version >= SINCE.redis8Commands && isAdd && isProduced(name, left)) {
       if (produced !== undefined) return PRODUCED_TWICE;
       const parsed = parseProduced(name, argv[i + 1], argv[i + 2]);
       if (parsed instanceof ErrorReply) return parsed;
@@ -111,7 +115,7 @@ export function parseAddOrTrim(
   if (limit !== undefined && limit > 0 && strategy === undefined) return LIMIT_ALONE;
   if (!isAdd && strategy === undefined) return NO_STRATEGY;
   // Redis replaces "~" by "=" for its replicas, and leaves LIMIT in the command.
-  if (isFromSource && version >= 6 && !isApproximate) limit = undefined;
+  if (isFromSource && version >= SINCE.redis88Replication && !isApproximate) limit = undefined;
   if (limit !== undefined && !isApproximate) return LIMIT_EXACT;
   limit ??= isApproximate ? limitOf((limits ?? NODE_LIMITS).entries) : 0;
   const trim = strategy && { ...strategy, isApproximate, limit };
@@ -136,10 +140,14 @@ function parseProduced(name: string, producer: Bytes, iid: Bytes): Produced | Er
 export function versionNeeded(isAdd: boolean): (argv: readonly Bytes[]) => number {
   return (argv) => {
     // Most requests have no such word, and are not parsed twice.
-    if (!argv.some((word) => word.length <= 8 && isLaterOption(optionName(word)))) return 1;
+    if (!argv.some((word) => word.length <= 8 && isLaterOption(optionName(word)))) {
+      return STATE_VERSION_FIRST;
+    }
     const options = parseAddOrTrim(argv, isAdd, 2);
-    if (options instanceof ErrorReply) return 1;
-    return options.references === undefined && options.produced === undefined ? 1 : 2;
+    if (options instanceof ErrorReply) return STATE_VERSION_FIRST;
+    return options.references === undefined && options.produced === undefined
+      ? STATE_VERSION_FIRST
+      : SINCE.redis8Commands;
   };
 }
 

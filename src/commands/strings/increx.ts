@@ -10,6 +10,7 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -246,5 +247,8 @@ function store(
 
 /** The command INCREX. */
 export const stringIncrexCommands: readonly Command[] = [
-  since(2, writeCommand("increx", -2, increx, { keys: FIRST_KEY, denyOom: true })),
+  since(
+    SINCE.redis8Commands,
+    writeCommand("increx", -2, increx, { keys: FIRST_KEY, denyOom: true }),
+  ),
 ];

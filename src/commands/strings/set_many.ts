@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -18,7 +19,7 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count instanceof ErrorReply || count < 1) return WRONG_COUNT;
   const end = 2 + count * 2;
   if (end > argv.length) return TOO_FEW_PAIRS;
-  const isRewritten = context.isFromSource && context.version >= 6;
+  const isRewritten = context.isFromSource && context.version >= SINCE.redis88Replication;
   const options = parseOptions(isRewritten ? lastExpiry(argv, end) : argv, end, false);
   if (options instanceof ErrorReply) return options;
   const { condition, unit, keepTtl } = options;
@@ -54,5 +55,5 @@ function lastExpiry(argv: readonly Bytes[], optionsAt: number): readonly Bytes[]
 
 /** The command MSETEX. */
 export const stringSetManyCommands: readonly Command[] = [
-  since(2, writeCommand("msetex", -4, msetex, { denyOom: true })),
+  since(SINCE.redis8Commands, writeCommand("msetex", -4, msetex, { denyOom: true })),
 ];

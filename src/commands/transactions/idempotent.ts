@@ -7,6 +7,7 @@ import {
 } from "../../constants.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import { fingerprint } from "../../storage/metadata/idempotency.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -32,8 +33,10 @@ export function idempotentCommand(resolve: Resolve): Command {
     noScript: true,
     needsVersion: (argv) => {
       const command = resolve(argv.slice(3));
-      if (command instanceof ErrorReply || command.path !== "write") return 1;
-      return command.name === NAME ? 1 : command.needsVersion?.(argv.slice(3)) ?? 1;
+      if (command instanceof ErrorReply || command.path !== "write") return STATE_VERSION_FIRST;
+      return command.name === NAME
+        ? STATE_VERSION_FIRST
+        : command.needsVersion?.(argv.slice(3)) ?? STATE_VERSION_FIRST;
     },
     prepare: (argv, node, client) => {
       const inner = argv.slice(3);
@@ -57,7 +60,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const known = idempotency.find(key, logTimeMs);
   if (known !== undefined) {
     if (known.fingerprint !== print) return OTHER_COMMAND;
-    const isLost = known.reply === NOT_KEPT && context.version >= 7;
+    const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
   if (idempotency.isFull) return FULL;

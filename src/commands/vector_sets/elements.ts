@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { BooleanReply, err, ErrorReply, type Reply, Status } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { VectorSetHeader, VectorSetOperations } from "../../storage/vectors/vector_set.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -9,7 +10,6 @@ import { doubleReply } from "../numbers/double.ts";
 import { verbatim } from "../rewrite.ts";
 import { sampleCount, takeSample } from "../sample.ts";
 import { Arguments, orRefusal, SearchError } from "../search/arguments.ts";
-import { SEARCH_SINCE } from "../search/commands.ts";
 import { statusMap } from "../search/results.ts";
 import { since } from "../since.ts";
 import {
@@ -95,7 +95,7 @@ function onSet(
 }
 
 function numberReply(value: number): Reply {
-  return doubleReply(value, SEARCH_SINCE);
+  return doubleReply(value, SINCE.vectorSets);
 }
 
 /** VEMB key element [RAW] */
@@ -178,13 +178,13 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
 function write(name: string, arity: number, run: DataRun, denyOom = false): DataCommand {
   const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
   return since(
-    SEARCH_SINCE,
+    SINCE.vectorSets,
     writeCommand(name, arity, answer, { keys: FIRST_KEY, denyOom, rewrite: verbatim }),
   );
 }
 
 function read(name: string, arity: number, run: DataRun): DataCommand {
-  return readCommand(name, arity, run, { keys: FIRST_KEY, inScriptsSince: SEARCH_SINCE });
+  return readCommand(name, arity, run, { keys: FIRST_KEY, inScriptsSince: SINCE.vectorSets });
 }
 
 /** The commands on vector sets, except searches. */

@@ -1,6 +1,6 @@
+import { SINCE } from "../../state_versions.ts";
 import type { Description } from "../command_docs/describe.ts";
 import type { ModuleType } from "../module_type.ts";
-import { SEARCH_SINCE } from "../search/commands.ts";
 import { vectorElementCommands } from "./elements.ts";
 import { RDB_VERSION, readRdb, type VectorSetContents, writeRdb } from "./formats.ts";
 import { VECTOR_SET } from "./parse.ts";
@@ -28,7 +28,7 @@ const commands = [...vectorElementCommands, ...vectorSearchCommands];
 export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
   name: VECTOR_SET,
   label: "Vector set",
-  since: SEARCH_SINCE,
+  since: SINCE.vectorSets,
   module: { name: "vectorset", version: 1 },
   aclCategory: "vectorset",
   commands,

@@ -5,13 +5,13 @@ import type { HttpExecutor, NodeState, Outcome } from "../../listeners/http/type
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { tooEarly } from "../../commands/since.ts";
-import { METADATA_WATCH_SINCE } from "../../server/clients/versions.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import { readLevelOf } from "../../server/reads/read_level.ts";
 import type { NodeCore } from "../core.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { History } from "../../server/monitoring/history.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { MetricsPage } from "../metrics_page.ts";
 
 const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" };
@@ -83,8 +83,8 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
     const { server } = core;
     if (server === undefined) return refused(commands, NOT_STARTED);
     const watchesMetadata = options?.watched?.some(({ db }) => db < 0);
-    if (watchesMetadata && server.group.versions.current < METADATA_WATCH_SINCE) {
-      return refused(commands, tooEarly(METADATA_WATCH_SINCE));
+    if (watchesMetadata && server.group.versions.current < SINCE.metadataWatch) {
+      return refused(commands, tooEarly(SINCE.metadataWatch));
     }
     return new BatchSession(server, commands, {
       id: 0,

@@ -4,6 +4,7 @@ import type { Announcement } from "../../commands/server/cluster_view.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { PeerRun } from "../../server/cluster/peer_run.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
@@ -67,7 +68,7 @@ export class ClientPorts {
 
   sendTo({ nodeId, knows }: PeerRun): void {
     // The first release does not know this frame.
-    if (this.#own === undefined || knows < 2) return;
+    if (this.#own === undefined || knows < SINCE.peerReports) return;
     const { port, tlsPort, announcement = {} } = this.#own;
     const json = Buffer.from(JSON.stringify(announcement));
     this.#peers().send(nodeId, FRAME.clientPort, Buffer.concat([numbers(port, tlsPort), json]));

@@ -8,7 +8,6 @@ import type {
 import { sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import { Cluster, JOINED_ID_BASE, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
 import { isUnused } from "../../server/cluster/unused.ts";
@@ -16,6 +15,7 @@ import type { ServeConfig } from "../../server/config.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { reachableAt } from "../../transport/address.ts";
 import { ClientPorts } from "./client_ports.ts";
 import { ClusterLink } from "./link.ts";

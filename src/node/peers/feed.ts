@@ -5,6 +5,7 @@ import { decodeMessage, encodeMessage } from "../../raft/message.ts";
 import type { AppendRequest, NodeId } from "../../raft/types.ts";
 import { DecodeError } from "../../raft/wire.ts";
 import type { Server } from "../../server/server.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import { joinAddress, splitAddress } from "../../transport/address.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
@@ -227,7 +228,7 @@ export class Feed {
   #find({ group, leadership }: Server): NodeId {
     const { from, peers } = this.#options;
     const found = peers().connected().find(({ nodeId, address, knows }) => {
-      if (knows < 2 || nodeId === leadership.leader) return false;
+      if (knows < SINCE.peerReports || nodeId === leadership.leader) return false;
       const port = group.clientPorts.get(nodeId)?.port;
       return address === from ||
         (port !== undefined && joinAddress(splitAddress(address).host, port) === from);

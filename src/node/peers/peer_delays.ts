@@ -2,6 +2,7 @@ import type { Buffer } from "node:buffer";
 import { maxOf, minOf } from "../../base/arrays.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Server } from "../../server/server.ts";
+import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
@@ -44,7 +45,7 @@ export class PeerDelays {
     const report = numbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
     for (const { nodeId, knows } of peers.connected()) {
       // The first release does not know these frames.
-      if (knows < 2 || !voters.includes(nodeId)) continue;
+      if (knows < SINCE.peerReports || !voters.includes(nodeId)) continue;
       peers.send(nodeId, FRAME.echo, numbers(nowMs));
       peers.send(nodeId, FRAME.timing, report);
     }

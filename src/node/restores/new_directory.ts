@@ -1,9 +1,10 @@
 import { Buffer } from "node:buffer";
 import { toBuffer } from "../../base/bytes.ts";
-import { DATABASE_COUNT, STATE_VERSION_NEWEST, STORED_DATABASE_COUNT } from "../../constants.ts";
+import { DATABASE_COUNT, STORED_DATABASE_COUNT } from "../../constants.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import type { SnapshotMeta } from "../../raft/types.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { syncFile } from "../../storage/files.ts";
 import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import { SnapshotReceiver } from "../../storage/snapshots/receiver.ts";

@@ -1,12 +1,12 @@
 import type { Logger } from "../../base/log.ts";
 import { loadCatalog } from "../../commands/acl/catalog.ts";
 import { commands } from "../../commands/table.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import type { Entry } from "../../raft/types.ts";
 import { Waiters } from "../../server/blocked_clients/waiters.ts";
 import { Touches, type TouchListener } from "../../server/clients/touches.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { type LocalReplies, StateMachine } from "../../server/state_machine/state_machine.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
 import { entryTimeMs } from "../backups/source.ts";

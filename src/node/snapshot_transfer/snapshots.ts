@@ -3,13 +3,14 @@ import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
-import { SNAPSHOT_IDLE_MS, SNAPSHOT_VERSION_MIN } from "../../constants.ts";
+import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { NodeId, PeerStatus, SnapshotMeta } from "../../raft/types.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
 import type { MissingSpace, SnapshotService } from "../../server/cluster/snapshot_service.ts";
+import { SINCE } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
@@ -438,8 +439,8 @@ export class Snapshots implements SnapshotService {
 
   /** Whether a peer that knows this version would install a snapshot, and then fail to open it. */
   #isTooOld(knows = Infinity): boolean {
-    return knows < SNAPSHOT_VERSION_MIN &&
-      this.#server!.group.versions.newest >= SNAPSHOT_VERSION_MIN;
+    return knows < SINCE.pagedStorage &&
+      this.#server!.group.versions.newest >= SINCE.pagedStorage;
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { AccessControl } from "../clients/access_control.ts";
 import type { Answers } from "../clients/answers.ts";
 import type { LongWrites } from "./long_writes.ts";
@@ -103,6 +104,8 @@ export class Admission {
     const read = replicaLimit.asReadOfScript(command, argv);
     if (read !== undefined) return read;
     // Version 1 of the state machine cannot restrict a script in the log.
-    return versions.current < 2 ? undefined : memoryLimit.marked(session, command, argv);
+    return versions.current < SINCE.eviction
+      ? undefined
+      : memoryLimit.marked(session, command, argv);
   }
 }

@@ -8,8 +8,6 @@ import type { User } from "../../storage/metadata/users.ts";
 /** In place of a database: an EXEC compares the user, or the setting for all nodes, of a name. */
 export const USERS = -1;
 export const SETTINGS = -2;
-/** The version of the state machine from which an EXEC may compare them. */
-export const METADATA_WATCH_SINCE = 6;
 
 /** The version that an EXEC compares. 0: there is no such key, user or stored setting. */
 export function versionOf(context: DataContext, db: number, name: Bytes): number {

@@ -1,4 +1,5 @@
 import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { PeerRun } from "./peer_run.ts";
 import { type DiskSpace, type DiskState, isShort } from "./disk_guard.ts";
 import { ClusterFreeSpace } from "./free_space.ts";
@@ -62,7 +63,7 @@ export class ClusterSpace {
 
   connected({ nodeId, knows }: PeerRun): void {
     this.#reports.set(nodeId, undefined);
-    if (knows < 2) this.#silent.add(nodeId);
+    if (knows < SINCE.peerReports) this.#silent.add(nodeId);
     else this.#options.link.reportSpace(nodeId, this.#report);
   }
 

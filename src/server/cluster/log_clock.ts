@@ -1,6 +1,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Uptime } from "../../base/uptime.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { isDiskFull } from "../../storage/files.ts";
@@ -80,7 +81,7 @@ export class LogClock {
     this.#options = options;
     const { ops, log } = options;
     const { version, logTimeMs } = ops.applied;
-    if (version === 1) return;
+    if (version < SINCE.elapsedLogTime) return;
     const uptime = options.uptime();
     const known = log.clockRecord;
     // A container may report its own uptime, by which the entries of the log would be in the
@@ -103,16 +104,16 @@ export class LogClock {
   nowMs(): number {
     const { ops, clock } = this.#options;
     const { logTimeMs, version } = ops.applied;
-    const nowMs = version === 1 ? clock.wallMs() : this.#ownMs();
+    const nowMs = version < SINCE.elapsedLogTime ? clock.wallMs() : this.#ownMs();
     const logMs = Math.max(logTimeMs, Math.floor(nowMs));
-    if (version === 1) this.#firstAheadMs = logMs - clock.monotonicMs();
+    if (version < SINCE.elapsedLogTime) this.#firstAheadMs = logMs - clock.monotonicMs();
     return logMs;
   }
 
   /** Log time now, to the microsecond. Entries carry it from version 2 on. */
   exactNowMs(): number {
     const nowMs = this.nowMs();
-    if (this.#options.ops.applied.version === 1) return nowMs;
+    if (this.#options.ops.applied.version < SINCE.elapsedLogTime) return nowMs;
     return Math.max(nowMs, Math.floor(this.#ownMs() * 1000) / 1000);
   }
 
@@ -120,7 +121,7 @@ export class LogClock {
   wallUs(): number {
     const { ops, clock } = this.#options;
     const { version, wall } = ops.applied;
-    if (version === 1 || !this.#isSure) return clock.wallUs();
+    if (version < SINCE.elapsedLogTime || !this.#isSure) return clock.wallUs();
     const isInLog = this.offsetMs() === wall.offsetMs;
     return timeOfDayUs(isInLog ? wall : this.#wall!, this.exactNowMs());
   }
@@ -128,13 +129,13 @@ export class LogClock {
   /** How far the wall clock is ahead of log time, for the next entry. */
   offsetMs(): number {
     const { version, wall } = this.#options.ops.applied;
-    if (version === 1) return this.#options.clock.wallMs() - this.nowMs();
+    if (version < SINCE.elapsedLogTime) return this.#options.clock.wallMs() - this.nowMs();
     return (this.#wall ?? wall).offsetMs;
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
   get reported(): ReportedTime | undefined {
-    if (!this.#isSure || this.#options.ops.applied.version === 1) return undefined;
+    if (!this.#isSure || this.#options.ops.applied.version < SINCE.elapsedLogTime) return undefined;
     return { logTimeMs: this.nowMs(), guessedIn: this.#guessedIn };
   }
 
@@ -163,7 +164,7 @@ export class LogClock {
   isKnownIn(term: number): boolean {
     const { applied } = this.#options.ops;
     // The entry that ends version 1 may be among those not applied yet.
-    return applied.version === 1 ? applied.term === term : this.#isSure;
+    return applied.version < SINCE.elapsedLogTime ? applied.term === term : this.#isSure;
   }
 
   /**
@@ -176,13 +177,17 @@ export class LogClock {
     if (!isLeader && leader !== 0) this.#isFirst = false;
     // The leader that ended version 1 continues from its own clock, not from the time of that
     // entry.
-    if (version > 1 && this.#aheadMs === -Infinity && isOwn) this.#aheadMs = this.#firstAheadMs;
+    if (version >= SINCE.elapsedLogTime && this.#aheadMs === -Infinity && isOwn) {
+      this.#aheadMs = this.#firstAheadMs;
+    }
     const appliedMs = Math.max(logTimeMs, exactMs);
     // A leader learns nothing from its own timestamps, though rounding may put them slightly ahead.
-    if (version > 1 && appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
+    if (version >= SINCE.elapsedLogTime && appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) {
+      this.#setTo(appliedMs);
+    }
     if (!isOwn) return false;
     // A leader that has applied an entry of its own term has applied all earlier entries.
-    if (!this.#isSure && version > 1) this.#countTimeOff(term);
+    if (!this.#isSure && version >= SINCE.elapsedLogTime) this.#countTimeOff(term);
     this.#isSure = true;
     this.#isHearsay = false;
     const isNew = term !== this.#ledTerm;
@@ -202,7 +207,7 @@ export class LogClock {
     this.#tickedMs = monotonicMs;
     this.#findJump(wallMs - monotonicMs);
     const { version, wall } = ops.applied;
-    if (version === 1) return dueMs <= this.nowMs();
+    if (version < SINCE.elapsedLogTime) return dueMs <= this.nowMs();
     if (monotonicMs - this.#uptimeCheckedMs >= UPTIME_CHECK_MS) {
       this.#uptimeCheckedMs = monotonicMs;
       this.#recordUptime();

@@ -16,6 +16,7 @@ import type {
   RaftStatus,
   Refusal,
 } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
@@ -342,7 +343,7 @@ export class Cluster implements ClusterView {
       ? admission?.id ?? JOINED_ID_BASE + status.lastIndex + 1
       : request.id;
     const isForReplica = request.kind === "join" && request.replica === true;
-    if (isForReplica && server.group.versions.current < REPLICAS_SINCE) {
+    if (isForReplica && server.group.versions.current < SINCE.readReplicas) {
       return { ok: false, error: TOO_EARLY_FOR_REPLICAS };
     }
     const change: MembershipChange = request.kind === "join" || request.kind === "add"
@@ -416,10 +417,8 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
   return addresses[change.id] === change.address;
 }
 
-/** The state machine version that introduced read replicas. */
-const REPLICAS_SINCE = 2;
 const TOO_EARLY_FOR_REPLICAS =
-  `replicas need version ${REPLICAS_SINCE} of the data: upgrade all nodes of the cluster first`;
+  `replicas need version ${SINCE.readReplicas} of the data: upgrade all nodes of the cluster first`;
 const NOT_CONNECTED = "the leader has not reached it at that address yet";
 /** Nodes compare this text with the answers of other releases, so it must not change. */
 export const UNCONFIRMED = "not confirmed in time: it may still take effect";

@@ -4,10 +4,10 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import { tooEarly } from "../../commands/since.ts";
-import { STATE_VERSION_NEWEST } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { NOT_DONE } from "../errors.ts";
@@ -114,7 +114,7 @@ export class StateVersions {
     }
     const version = this.#knownByAll();
     if (version <= Math.max(this.current, this.#raisedTo)) return true;
-    if (!this.#options.writes.proposeOwn(raiseWords(version), 2)) return false;
+    if (!this.#options.writes.proposeOwn(raiseWords(version), SINCE.versionedLog)) return false;
     this.#raisedTo = version;
     this.#options.logger.info("all members know a newer version of the data", { version });
     return true;

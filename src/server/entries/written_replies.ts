@@ -5,6 +5,7 @@ import { runIfAllowed } from "../../commands/replica.ts";
 import { TRANSACTION_REPLIES_BYTES_MAX } from "../../constants.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
+import { SINCE } from "../../state_versions.ts";
 
 const TOO_LONG = err(
   `not carried out: the replies before it exceed ${TRANSACTION_REPLIES_BYTES_MAX} bytes`,
@@ -19,7 +20,8 @@ export class WrittenReplies {
   #bytes = 0;
 
   run(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
-    const isFull = context.version >= 2 && this.#bytes > TRANSACTION_REPLIES_BYTES_MAX;
+    const isFull = context.version >= SINCE.workLimits &&
+      this.#bytes > TRANSACTION_REPLIES_BYTES_MAX;
     const reply = isFull ? TOO_LONG : runIfAllowed(context, command, argv);
     this.#bytes += encodedBytes(reply, 2);
     this.all.push(reply);

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { parseDatabaseLimits } from "../../commands/config/database_limits.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type EvictionPolicy, parsePolicy } from "./policy.ts";
 
@@ -109,7 +110,7 @@ export class DataLimits {
   evictable(db: number): number {
     const policy = this.#policies[db];
     // Earlier releases do not know the log's command for it.
-    if (policy === undefined || this.#ops.applied.version < 2) return 0;
+    if (policy === undefined || this.#ops.applied.version < SINCE.eviction) return 0;
     return policy.expires ? this.#ops.sizeWithExpiry(db) : this.#ops.size(db);
   }
 }

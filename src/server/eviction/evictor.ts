@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { RaftCore } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { DataLimit, DataLimits } from "./data_limits.ts";
@@ -83,7 +84,9 @@ export class Evictor {
     this.#freeShare = this.#options.isAwaited()
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
       : Math.max(FREE_SHARE, this.#freeShare * 0.9);
-    if (writes.proposeOwn([EVICT_NAME, ...words], 2)) this.#index = raft.status().lastIndex;
+    if (writes.proposeOwn([EVICT_NAME, ...words], SINCE.eviction)) {
+      this.#index = raft.status().lastIndex;
+    }
   }
 
   /** One entry at a time: the size is only known once it is applied. */

@@ -1,4 +1,5 @@
 import type { NodeId } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import type { PeerRun } from "../cluster/peer_run.ts";
@@ -22,7 +23,7 @@ export class UseReports {
 
   connected({ nodeId, knows }: PeerRun): void {
     // The first release does not evict.
-    if (knows >= 2) this.#nodes.add(nodeId);
+    if (knows >= SINCE.eviction) this.#nodes.add(nodeId);
   }
 
   disconnected(node: NodeId): void {

@@ -3,6 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Session } from "../clients/session.ts";
@@ -52,7 +53,7 @@ export class Noops {
   /** Whether a write would leave this node's current data unchanged. */
   #looksIdle({ db }: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
     const { version, logTimeMs, wall } = this.#ops.applied;
-    if (version < 2 || argv.length > TRIED_WORDS_MAX) return false;
+    if (version < SINCE.noopWrites || argv.length > TRIED_WORDS_MAX) return false;
     const context = this.#context;
     context.db = db;
     context.version = version;

@@ -7,6 +7,7 @@ import type { Waiting } from "../../commands/waiting_part.ts";
 import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -120,7 +121,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   replace(db: number, key: Bytes, commands: Commands): void {
-    if (this.#version < 5) return;
+    if (this.#version < SINCE.exactReplication) return;
     this.#touched.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }
@@ -141,7 +142,7 @@ export class Effects implements EffectsView, TouchListener {
       if (this.#failure === undefined) add();
     } catch (error) {
       // Earlier releases fail the write, and all nodes must do the same.
-      if (!isDefect(error) || this.#version < 5) throw error;
+      if (!isDefect(error) || this.#version < SINCE.exactReplication) throw error;
       this.#failure = error as Error;
     }
     context.db = db;
@@ -160,7 +161,7 @@ export class Effects implements EffectsView, TouchListener {
       return;
     }
     // Before version 6, as in Redis 7.0, the first SELECT preceded MULTI.
-    const selectsBefore = commands.length <= 2 || this.#version < 6;
+    const selectsBefore = commands.length <= 2 || this.#version < SINCE.redis88Replication;
     if (selectsBefore && commands[0].startsWith(SELECT)) this.#text += commands.shift();
     const isOne = commands.length === 1;
     this.#text += isOne ? commands[0] : encoded(["MULTI"]) + commands.join("") + encoded(["EXEC"]);
@@ -192,7 +193,7 @@ export class Effects implements EffectsView, TouchListener {
 
   #addTo(db: number, command: readonly Bytes[]): void {
     for (const { length } of command) this.#bytes += length + WORD_BYTES;
-    if (this.#bytes > ENTRY_BYTES_MAX && this.#version >= 5) {
+    if (this.#bytes > ENTRY_BYTES_MAX && this.#version >= SINCE.exactReplication) {
       this.#failure ??= new Error(`a write has more than ${ENTRY_BYTES_MAX / 2 ** 20} MiB`);
       return;
     }
@@ -225,7 +226,7 @@ export class Effects implements EffectsView, TouchListener {
 function rewritten({ rewrite }: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
   const [argv, , { version }] = request;
   // It changes how expiries are stored, and not their time of day.
-  if (argv[0] === RETIME_NAME && version >= 5) return [];
+  if (argv[0] === RETIME_NAME && version >= SINCE.exactReplication) return [];
   // Only the log has commands whose name begins with a zero byte.
   return argv[0].charCodeAt(0) === 0 ? undefined : rewrite?.(...request);
 }

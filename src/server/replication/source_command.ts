@@ -11,6 +11,7 @@ import { since } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SourceState, SourceTable } from "../../storage/metadata/source.ts";
 import { Aborted } from "../writes/undo.ts";
 
@@ -41,7 +42,7 @@ const STEPS: ReadonlyMap<Bytes, Step> = new Map<Bytes, Step>([
 ]);
 
 /** `SOURCE_NAME, step, word …` */
-export const SOURCE: DataCommand = since(2, {
+export const SOURCE: DataCommand = since(SINCE.redisReplication, {
   name: "replicaof",
   arity: -2,
   path: "write",
@@ -99,7 +100,7 @@ function link(
   [state, problem]: readonly Bytes[],
 ): Reply {
   // The connection of an incomplete full sync has ended.
-  if (context.version >= 5) dropLoaded(context);
+  if (context.version >= SINCE.atomicSourceWrites) dropLoaded(context);
   source.update({ link: state as SourceState["link"], problem });
   return DONE;
 }
@@ -201,7 +202,7 @@ function commands(context: DataContext, source: SourceTable, words: readonly Byt
   }
   context.isFromSource = false;
   const isDone = problem === "";
-  if (!isDone && context.version >= 5) throw new Aborted(err(problem));
+  if (!isDone && context.version >= SINCE.atomicSourceWrites) throw new Aborted(err(problem));
   source.update(
     isDone ? { offset: Number(newOffset), db: Number(db) } : { link: "stopped", problem },
   );

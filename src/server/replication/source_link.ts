@@ -3,9 +3,9 @@ import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
-import { COMMAND_MEMORY_VERSION } from "../../commands/memory_limit.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
@@ -202,7 +202,7 @@ export class SourceLink {
       timeoutMs: () => this.timeoutMs,
       logger,
       limitBytes: this.#options.limitBytes,
-      hasParts: () => this.#options.versions.current >= COMMAND_MEMORY_VERSION,
+      hasParts: () => this.#options.versions.current >= SINCE.commandMemoryLimit,
       mustWait: this.#options.mustWait,
       sleep: (ms) => sleep(this.#options.clock, ms),
       run: (words) => this.#step(words),

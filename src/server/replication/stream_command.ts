@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { since } from "../../commands/since.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /**
  * `STREAM_NAME step word …`:
@@ -12,7 +13,7 @@ import { since } from "../../commands/since.ts";
  */
 export const STREAM_NAME = "\0stream";
 
-export const STREAM: DataCommand = since(2, {
+export const STREAM: DataCommand = since(SINCE.redisReplication, {
   name: "psync",
   arity: -2,
   path: "write",

@@ -11,6 +11,7 @@ import { FORGET_REPLIES_PER_ENTRY } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
@@ -190,7 +191,7 @@ export class StateMachine implements Applying {
       const batch = entry.local as Batch | undefined ?? decodeBatch(entry.data);
       const { wallAheadMs } = batch;
       // An entry from just before the end of version 1 has the wall clock's time.
-      const isOfNow = applied.version === 1 || wallAheadMs !== undefined;
+      const isOfNow = applied.version < SINCE.elapsedLogTime || wallAheadMs !== undefined;
       if (isOfNow) logTimeMs = Math.max(logTimeMs, Math.floor(batch.timeMs));
       this.#context.exactNowMs = isOfNow ? batch.timeMs : logTimeMs;
       if (wallAheadMs !== undefined) wall = takeOffset(wall, wallAheadMs, logTimeMs);

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { NO_MEMORY_NOW, tooMuchMemory } from "../../commands/memory_limit.ts";
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
@@ -31,7 +32,7 @@ export class WorkLimit {
     this.#keptBytes = 0;
     this.#work?.memory.end();
     this.#work?.memory.beginEntry();
-    const hasLimit = this.#work !== undefined && version >= 2;
+    const hasLimit = this.#work !== undefined && version >= SINCE.workLimits;
     this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
     this.#setAllowed(Infinity);
   }

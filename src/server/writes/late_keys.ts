@@ -3,6 +3,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { DATABASE_COUNT, TICK_MS } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
 import type { Writes } from "./writes.ts";
@@ -110,7 +111,7 @@ export class LateKeys {
       return isTaken;
     });
     const isProposed = late.length === 0 ||
-      writes.proposeOwn([RETIME_NAME, String(db), ...late], 2);
+      writes.proposeOwn([RETIME_NAME, String(db), ...late], SINCE.elapsedLogTime);
     if (!isProposed) return false;
     this.#cursor = page.cursor;
     if (page.cursor === 0) this.#db++;

@@ -1,11 +1,8 @@
 import { SETTINGS_NAME } from "../../commands/config/change.ts";
-import {
-  COMMAND_MEMORY_IN_EFFECT,
-  COMMAND_MEMORY_VERSION,
-  commandMemoryBytes,
-} from "../../commands/memory_limit.ts";
+import { COMMAND_MEMORY_IN_EFFECT, commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import type { Writes } from "./writes.ts";
@@ -78,11 +75,11 @@ export class MemoryBudget {
   /** Proposes another limit if one is due. Returns false if it must try again. */
   propose(): boolean {
     const { versions, writes } = this.#options;
-    if (!this.#isDue || versions.upcoming < COMMAND_MEMORY_VERSION) return true;
+    if (!this.#isDue || versions.upcoming < SINCE.commandMemoryLimit) return true;
     const bytes = this.#wanted();
     if (bytes !== undefined) {
       const words = [SETTINGS_NAME, COMMAND_MEMORY_IN_EFFECT, String(bytes)];
-      if (!writes.proposeOwn(words, 2)) return false;
+      if (!writes.proposeOwn(words, SINCE.replicatedSettings)) return false;
       this.#proposedBytes = bytes;
     }
     this.#isDue = false;

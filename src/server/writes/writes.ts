@@ -12,6 +12,7 @@ import {
 } from "../../constants.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import {
@@ -184,7 +185,7 @@ export class Writes {
    * first version of the state machine that knows it. Returns false if it must be tried again,
    * before any other entry.
    */
-  proposeOwn(argv: readonly Bytes[], version = 1): boolean {
+  proposeOwn(argv: readonly Bytes[], version = STATE_VERSION_FIRST): boolean {
     if (!this.#isTimeKnown) return false;
     const { term } = this.#options.leadership();
     if (this.#ownsTerm !== term) this.#owns = 0;
@@ -419,17 +420,17 @@ export class Writes {
   #proposeEntry(
     segments: readonly Segment[],
     encoded: readonly EntrySegment[],
-    version = 1,
+    version = STATE_VERSION_FIRST,
   ): boolean {
     const { raft, ops, time, prng, identity } = this.#options;
-    const isFirst = Math.max(version, ops.applied.version) === 1;
+    const isFirst = Math.max(version, ops.applied.version) < SINCE.elapsedLogTime;
     const timeMs = isFirst ? time.nowMs() : time.exactNowMs();
     const wallAheadMs = isFirst ? undefined : time.offsetMs();
     const seed = prng.nextUint32();
     const batch: Batch = { timeMs, wallAheadMs, seed, segments };
     const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch);
     if (!proposed.ok) return false;
-    if (!isFirst && ops.applied.version === 1) this.#raisingIndex = proposed.index;
+    if (!isFirst && ops.applied.version < SINCE.elapsedLogTime) this.#raisingIndex = proposed.index;
     // The clients of another node wait until it knows that their entry is committed.
     if (segments.some(({ node }) => node !== identity.nodeId)) this.#foreignIndex = proposed.index;
     raft.holdsCommitNotice = this.#foreignIndex <= ops.applied.index;

@@ -4,6 +4,7 @@ import { decodeBatch, decodeSegment, type Segment } from "../../server/entries/b
 import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
 import type { Server } from "../../server/server.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** What the invariants about a leader's proposals are checked against. */
 export interface ProposalInvariantsOptions {
@@ -119,7 +120,7 @@ export class ProposalInvariants {
     const { id, server, nowMs, logTimeMs, dated, violate } = this.#options;
     const { timeMs, segments } = decodeBatch(data);
     const expectedMs = Math.max(nowMs(), logTimeMs());
-    if (server.ops.applied.version > 1) dated(timeMs);
+    if (server.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
     else if (timeMs !== expectedMs) {
       violate("log time is the leader's, or stands still", `${timeMs}, not ${expectedMs}`);
     }

@@ -1,12 +1,13 @@
 import type { Logger } from "../../base/log.ts";
 import { Prng } from "../../base/prng.ts";
-import { STATE_VERSION_NEWEST, TICK_MS } from "../../constants.ts";
+import { TICK_MS } from "../../constants.ts";
 import { NodeCore } from "../../node/core.ts";
 import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
 import type { Uptime } from "../../base/uptime.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { LogCorruptError } from "../../storage/errors.ts";
 import { isDiskFull } from "../../storage/files.ts";
@@ -213,7 +214,9 @@ export class SimNode {
       },
       fatal: (error) => this.#threw(process, error),
       // Earlier releases never shorten their lease.
-      raft: this.knows < 5 ? { ...rules.raft, shortLeaseTimeoutMs: undefined } : rules.raft,
+      raft: this.knows < SINCE.shortLeases
+        ? { ...rules.raft, shortLeaseTimeoutMs: undefined }
+        : rules.raft,
       logBytesMax: rules.logBytesMax,
       snapshotIdleMs: rules.snapshotIdleMs,
       pieceBytes: rules.pieceBytes,

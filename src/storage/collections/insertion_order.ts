@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import { assertStored } from "../errors.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Page, PageRequest } from "../types.ts";
@@ -89,7 +90,9 @@ export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion
 export function noteRemoved(value: PagedValue, name: Bytes, insertion: number): void {
   const { owner, lastInsertion, attachment } = value.edit();
   const { removed, stateVersion } = value.context;
-  if (stateVersion > 1) removed.set(owner, (removed.get(owner) ?? new Set<Bytes>()).add(name));
+  if (stateVersion >= SINCE.stableCursors) {
+    removed.set(owner, (removed.get(owner) ?? new Set<Bytes>()).add(name));
+  }
   const order = attachment?.value as InsertionOrder | undefined;
   if (order !== undefined) {
     const at = search(order, insertion);

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
@@ -194,7 +195,7 @@ export class PagedList extends PagedValue implements ListOperations {
 
   /** In version 1 of the state machine, the positions start over. They affect later versions. */
   override copyTo(other: this): void {
-    if (this.context.stateVersion > 1) super.copyTo(other);
+    if (this.context.stateVersion >= SINCE.copiesKeepPositions) super.copyTo(other);
     else other.append(this.range(0, this.size - 1));
   }
 }

@@ -4,6 +4,7 @@ import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { STORED_UNITS } from "../meters/work_meter.ts";
 import { hashOf } from "../../base/name_hash.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { EntryValue } from "../pages/page.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Page, PageRequest } from "../types.ts";
@@ -18,8 +19,6 @@ import {
 } from "./insertion_order.ts";
 import type { CombinedElement, ElementPage } from "./types.ts";
 
-/** The first version of the state machine in which large collections are in the order of hashes. */
-export const HASH_ORDER_VERSION = 6;
 /** Collections with up to this many elements are listed in the order of insertion. */
 const INSERTION_ORDER_MAX = 1024;
 
@@ -42,7 +41,7 @@ export interface NamedElement {
 export abstract class NamedCollection extends PagedValue {
   /** Whether random elements, SCAN and listings follow the order of insertion. */
   get #isByInsertion(): boolean {
-    return this.context.stateVersion < HASH_ORDER_VERSION;
+    return this.context.stateVersion < SINCE.hashOrder;
   }
 
   get lastInsertion(): number {
@@ -155,7 +154,7 @@ export abstract class NamedCollection extends PagedValue {
 
   /** In version 1 of the state machine, the elements of a copy get consecutive numbers. */
   override copyTo(other: this): void {
-    if (this.context.stateVersion > 1) return super.copyTo(other);
+    if (this.context.stateVersion >= SINCE.copiesKeepPositions) return super.copyTo(other);
     for (const element of this.listed((each) => each)) other.addCopy(element, this);
     other.outgrow(this.record?.encoding as Bytes);
   }
@@ -169,7 +168,7 @@ export abstract class NamedCollection extends PagedValue {
     add: (element: CombinedElement, insertion: number | undefined) => void,
   ): void {
     this.work.spend(result.length * STORED_UNITS);
-    const keepsPlaces = this.context.stateVersion > 1;
+    const keepsPlaces = this.context.stateVersion >= SINCE.copiesKeepPositions;
     for (const element of keepsPlaces ? result : sortByInsertion([...result])) {
       this.work.memory.keep(element.name.length);
       add(element, keepsPlaces ? element.insertion : undefined);

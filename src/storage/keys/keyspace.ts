@@ -8,6 +8,7 @@ import { assertStored } from "../errors.ts";
 import { NO_DETAILS, setDetails } from "../flush/details.ts";
 import type { StateTables, StoredDatabase, StoredExpiry } from "../flush/tables.ts";
 import { hashOf } from "../../base/name_hash.ts";
+import { SINCE } from "../../state_versions.ts";
 import { clearPage, hasChildren, isWholePage, PAGE_HEADER_BYTES } from "../pages/page.ts";
 import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.ts";
 import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
@@ -298,7 +299,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#release(record, purges);
     this.keys--;
     this.resident--;
-    if (this.context.stateVersion >= 2) this.created.reserve(key, record.id);
+    if (this.context.stateVersion >= SINCE.stableCursors) this.created.reserve(key, record.id);
     record.id = 0;
     this.#cache.delete(record);
     return true;

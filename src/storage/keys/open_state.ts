@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { ChangeRecorder, TouchKind } from "../metadata/change_recorder.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
@@ -125,14 +126,14 @@ export class OpenState implements KeyspaceContext {
     if (old.hasRows) this.#pendingPurges.push(old.slot);
     const used = new Set([...this.flusher.garbageSlots, ...this.#pendingPurges]);
     for (const { slot } of this.#spaces.values()) used.add(slot);
-    const turns = old.turns + (this.stateVersion >= 2 && old.keys > 0 ? 1 : 0);
+    const turns = old.turns + (this.stateVersion >= SINCE.stableCursors && old.keys > 0 ? 1 : 0);
     this.keyspaces[db] = this.#makeKeyspace({ ...EMPTY_DATABASE, slot: freeSlot(used), turns }, db);
   }
 
   /** Exchanges two databases. Since version 2 this counts as a turn of each. */
   swapDatabases(dbA: number, dbB: number): void {
     const [a, b] = [this.keyspaces[dbA], this.keyspaces[dbB]];
-    const more = this.stateVersion >= 2 && a !== b ? 1 : 0;
+    const more = this.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
     [a.turns, b.turns] = [b.turns + more, a.turns + more];
     [a.db, b.db] = [dbB, dbA];
     [this.keyspaces[dbA], this.keyspaces[dbB]] = [b, a];

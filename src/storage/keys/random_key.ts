@@ -1,5 +1,6 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../redis_operations.ts";
 
 const RANDOM_PAGE = 64;
@@ -15,7 +16,9 @@ export function randomKeyOf(
   random: number,
   lastId: number,
 ): Bytes | undefined {
-  if (ops.applied.version === 1) return randomKeyByScan(ops, db, random, lastId);
+  if (ops.applied.version < SINCE.randomKeyByPosition) {
+    return legacyRandomKey(ops, db, random, lastId);
+  }
   const scaled = ops.size(db) <= RANDOM_PAGE ? lastId + random : random * lastId;
   const place = Math.floor(scaled);
   const page = { count: RANDOM_PAGE, gapsMax: Infinity };
@@ -29,7 +32,7 @@ export function randomKeyOf(
  * same probability if all fit on one page. Otherwise the key is from a page that starts at a random
  * id, which takes O(log n). Keys after a gap of deleted ones are more likely then.
  */
-function randomKeyByScan(
+function legacyRandomKey(
   ops: RedisOperations,
   db: number,
   random: number,

@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
 import { START_S } from "../cache/cache.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import { LONG_STRING_BYTES_MIN, PagedString } from "../collections/long_string.ts";
@@ -164,7 +165,7 @@ export class SqlRedisOperations implements RedisOperations {
 
   /** Version 1 of the state machine has no long strings. */
   #isLong(length: number): boolean {
-    return length >= LONG_STRING_BYTES_MIN && this.applied.version >= 2;
+    return length >= LONG_STRING_BYTES_MIN && this.applied.version >= SINCE.longStrings;
   }
 
   setRange(db: number, key: Bytes, offset: number, patch: Bytes, replaces = false): number {

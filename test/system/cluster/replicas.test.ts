@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { STATE_VERSION_NEWEST } from "../../../src/constants.ts";
+import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { type Decoded, RespError } from "../resp_client.ts";
 import { cleanupAll, ROOT, runToEnd, sleep, until } from "../harness.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";

@@ -1,4 +1,5 @@
 import { utf8Decode } from "../../../base/bytes.ts";
+import { SINCE } from "../../../state_versions.ts";
 import { areEqual, isContainer, type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import type { Comparison, Condition, Operand, Segment } from "./path.ts";
 import { Pattern } from "./pattern.ts";
@@ -25,9 +26,9 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
     case "compare": {
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
-      return finder.version >= 6
+      return finder.version >= SINCE.redis88Json
         ? compareLists(left, condition.comparison, right)
-        : compareBefore6(left, condition.comparison, right);
+        : legacyCompare(left, condition.comparison, right);
     }
   }
 }
@@ -53,20 +54,6 @@ function compareLists(
       return !isContainer(a) && compare(a, comparison, b);
     })
   );
-}
-
-/** `compareLists` in logs before version 6. A path without a value is equal to another such. */
-function compareBefore6(
-  left: readonly JsonValue[],
-  comparison: Comparison,
-  right: readonly JsonValue[],
-): boolean {
-  if (left.length === 0 || right.length === 0) {
-    return comparison === "==" || comparison === "!="
-      ? (left.length === right.length) === (comparison === "==")
-      : false;
-  }
-  return left.some((a) => right.some((b) => compare(a, comparison, b)));
 }
 
 function compare(a: JsonValue, comparison: Comparison, b: JsonValue): boolean {
@@ -110,4 +97,18 @@ function matches(text: string, patternText: string): boolean {
     known = { text: patternText, pattern: Pattern.of(utf8Decode(patternText)) };
   }
   return known.pattern?.isIn(utf8Decode(text)) ?? false;
+}
+
+/** `compareLists` in logs before version 6. A path without a value is equal to another such. */
+function legacyCompare(
+  left: readonly JsonValue[],
+  comparison: Comparison,
+  right: readonly JsonValue[],
+): boolean {
+  if (left.length === 0 || right.length === 0) {
+    return comparison === "==" || comparison === "!="
+      ? (left.length === right.length) === (comparison === "==")
+      : false;
+  }
+  return left.some((a) => right.some((b) => compare(a, comparison, b)));
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { STATE_VERSION_NEWEST } from "../../../constants.ts";
+import { STATE_VERSION_NEWEST } from "../../../state_versions.ts";
 import type { JsonLocation } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";

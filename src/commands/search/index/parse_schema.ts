@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { SINCE } from "../../../state_versions.ts";
 import { COMPONENT_TYPES, type ComponentName } from "../../../storage/vectors/components.ts";
 import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
 import { isUtf8 } from "../../json/documents.ts";
@@ -7,9 +8,6 @@ import { PathError } from "../../json/paths/path.ts";
 import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
 import { foldCase, parseLanguage } from "./text.ts";
-
-/** The version of the state machine that added FT.DROP, SVS-VAMANA and more vector types. */
-export const SEARCH_EXTENDED_SINCE = 7;
 
 export const FIELDS_MAX = 1024;
 export const PREFIXES_MAX = 1024;
@@ -110,9 +108,7 @@ function parseField(args: Arguments, number: number, on: Definition["on"], versi
   if (type === "GEOSHAPE") throw unsupported(type);
   const allowed = FIELD_FLAGS.get(type);
   if (allowed === undefined) throw new SearchError(`Invalid field type for field ${shown(name)}`);
-  const vector = type === "VECTOR"
-    ? parseVector(args, version >= SEARCH_EXTENDED_SINCE)
-    : undefined;
+  const vector = type === "VECTOR" ? parseVector(args, version >= SINCE.searchExtended) : undefined;
   let [weight, separator] = [1, on === "HASH" ? "," : ""];
   const flags: string[] = [];
   for (;;) {

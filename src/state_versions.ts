@@ -1,0 +1,138 @@
+/**
+ * The versions of the state machine. All nodes must apply an entry alike, also during an upgrade
+ * and when an old log is replayed, so the effect and the reply of a logged command change only with
+ * the log's version. A cluster switches to a version once all its members know it.
+ *
+ * Code asks for a change by its name: `context.version >= SINCE.shortDoubles`. Behaviour that only
+ * earlier versions have is in functions named `legacy…`: in the folder's `legacy.ts`, or at the end
+ * of the file whose private helpers they use.
+ */
+
+/** The version of release 0.1.0. */
+export const STATE_VERSION_FIRST: number = 1;
+/** The newest version that this release knows. All changes of one release share a version. */
+export const STATE_VERSION_NEWEST: number = 7;
+
+/** Each change of behaviour, with the version that introduced it. */
+export const SINCE = {
+  // Version 2, in release 0.2.0.
+
+  /** The log has a version, which an entry raises. */
+  versionedLog: 2,
+  /** Log time counts elapsed time, and entries carry the wall clock's offset from it. */
+  elapsedLogTime: 2,
+  /** Commands, entries and the replies of a transaction have limits; scripts have a higher one. */
+  workLimits: 2,
+  /** CONFIG SET is a part of the state. */
+  replicatedSettings: 2,
+  /** Keys are evicted through the log, and a script can be told that memory is full. */
+  eviction: 2,
+  /** Members that never vote. */
+  readReplicas: 2,
+  /** Redis's replication protocol, as a replica and as a master. */
+  redisReplication: 2,
+  /** Peers exchange their client ports, delays and free space. */
+  peerReports: 2,
+  /** A write that changes nothing leaves no trace, so it needs no entry. */
+  noopWrites: 2,
+  /** The JSON type. */
+  json: 2,
+  /** Commands and options of Redis 8, such as MSETEX, XDELEX and BITOP DIFF. */
+  redis8Commands: 2,
+  /** Scripts may call blocking commands and WAIT, which do not block there. */
+  blockingInScripts: 2,
+  /** Scripts pass a number to a command in its shortest form. */
+  shortScriptNumbers: 2,
+  /** SCAN runs from the newest key down, and its cursor survives deletions, flushes and swaps. */
+  stableCursors: 2,
+  /** RANDOMKEY chooses by position instead of scanning. */
+  randomKeyByPosition: 2,
+  /** Copies and stored results keep the positions of their elements. */
+  copiesKeepPositions: 2,
+  /** Long strings are stored in pages. */
+  longStrings: 2,
+  /** OBJECT ENCODING names small lists and sets `listpack`. */
+  listpackEncodings: 2,
+  /** RESTORE accepts the payloads of Redis 7.2 and later, and of Valkey. */
+  laterDumpFormats: 2,
+  /** An XREADGROUP that finds nothing still notes its consumer. */
+  idleConsumersSeen: 2,
+
+  // Versions 3 and 4 changed only how state.db stores the data.
+
+  /** ACL rules may name only the commands of the log's version; before, those of this one. */
+  versionedAclCommands: 4,
+
+  // Version 5, in release 0.2.0.
+
+  /** Writes and scripts are limited by command-memory-limit. */
+  commandMemoryLimit: 5,
+  /** Redis replicas receive commands with the same effect instead of whole values. */
+  exactReplication: 5,
+  /** A failed or incomplete transfer from a Redis leaves no part of itself behind. */
+  atomicSourceWrites: 5,
+  /** DUMP and RESTORE use Redis's own forms for lists, streams and short values. */
+  exactDumps: 5,
+  /** IDMPAUTO computes the digest that Redis does. */
+  redisEntryDigest: 5,
+  /** A blocking command carries its user, whose permissions are checked when it wakes. */
+  blockedUserCheck: 5,
+  /** An opening parenthesis inside an ACL selector does not start another one. */
+  flatAclSelectors: 5,
+  /** ACL RESTTOKEN. */
+  restTokens: 5,
+  /** A leader shortens its lease when its peers answer quickly. */
+  shortLeases: 5,
+
+  // Version 6, in release 0.2.0.
+
+  /** state.db holds trees of pages. Releases that know only earlier versions cannot open it. */
+  pagedStorage: 6,
+  /** Large collections are listed and sampled in the order of hashes, not of insertion. */
+  hashOrder: 6,
+  /** BITFIELD extends a long string without building its zeros. */
+  sparseBitfield: 6,
+  /** Commands read their settings from the replicated state. */
+  settingsInCommands: 6,
+  /** EXEC may compare the versions of users and settings. */
+  metadataWatch: 6,
+  /** Bloom filters. */
+  bloom: 6,
+  /** Search indexes. */
+  search: 6,
+  /** Vector sets. */
+  vectorSets: 6,
+  /** ACL rules for databases. */
+  aclDatabases: 6,
+  /** DELIFEQ and SCRIPT SHOW. */
+  valkeyCommands: 6,
+  /** BYPOLYGON, AGGREGATE COUNT, and NOVALUES and NOSCORES in any position. */
+  redis88Options: 6,
+  /** Arguments are checked in the order, and with the errors, of Redis 8.8 instead of 7.0. */
+  redis88Arguments: 6,
+  /** NOPERM errors have the texts of Redis 8.8. */
+  redis88Denials: 6,
+  /** OBJECT ENCODING and OBJECT REFCOUNT answer as Redis 8.8 does. */
+  redis88Objects: 6,
+  /** The Lua API, and what a script may call, are those of Redis 8.8. */
+  redis88Scripts: 6,
+  /** The counters of streams and consumer groups are those of Redis 8.8. */
+  redis88Streams: 6,
+  /** JSON filters, arithmetic and replies are those of Redis 8.8. */
+  redis88Json: 6,
+  /** The replication stream, in both directions, is that of Redis 8.8. */
+  redis88Replication: 6,
+  /** Doubles in replies have their shortest form instead of 17 digits. */
+  shortDoubles: 6,
+  /** A woken command runs again on all its keys, not only on the one that woke it. */
+  wakeOnAllKeys: 6,
+  /** RESTORE accepts a payload whose checksum is zero. */
+  uncheckedDumps: 6,
+
+  // Version 7, in release 0.3.0.
+
+  /** FT.DROP, SVS-VAMANA and more vector types. */
+  searchExtended: 7,
+  /** The retry of a request whose reply was too long to remember answers UNKNOWN. */
+  forgottenReplyUnknown: 7,
+} as const;
