@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { get } from "node:http";
 import process from "node:process";
 import { ErrorReply } from "../src/resp/reply.ts";
-import { readPemFile } from "../src/runtime/text_file.ts";
+import { readPemBlocks } from "../src/runtime/text_file.ts";
 import { RespClient } from "./client/resp_client.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { clientHost } from "./peer_address.ts";
@@ -68,7 +68,8 @@ async function probe(listeners: Listeners): Promise<void> {
   if (socket !== undefined) return await ping(await RespClient.connectToSocket(socket));
   if (httpPort !== undefined) return await getHealth(host, httpPort);
   if (tlsPort === undefined) throw new Error("the node's ports are unknown: set --data");
-  const [cert, key] = [certFile, keyFile].map((path) => path ? readPemFile(path) : undefined);
+  const cert = certFile ? readPemBlocks(certFile, "CERTIFICATE") : undefined;
+  const key = keyFile ? readPemBlocks(keyFile, "PRIVATE KEY") : undefined;
   // No secret is sent, so the server's identity does not matter.
   await ping(await RespClient.connect(host, tlsPort, { cert, key, rejectUnauthorized: false }));
 }

@@ -4,7 +4,7 @@ import type { FlagTable } from "../flag.ts";
 import type { Settings } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { UsageError } from "../usage_error.ts";
-import { readPemFile } from "../../src/runtime/text_file.ts";
+import { readPemBlocks } from "../../src/runtime/text_file.ts";
 
 /** The TLS flags of a client, named as in redis-cli. */
 export const TLS_FLAGS = {
@@ -59,7 +59,7 @@ function fileAt(
   const path = settings[flag];
   if (path === undefined) return undefined;
   try {
-    return readPemFile(path);
+    return readPemBlocks(path, flag === "key" ? "PRIVATE KEY" : "CERTIFICATE");
   } catch (error) {
     throw new UsageError(`--${flag}: ${error instanceof Error ? error.message : String(error)}`);
   }

@@ -5,7 +5,7 @@ import { SYSTEM_CLOCK } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../listeners/stream_server.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
-import { readPemFile } from "../runtime/text_file.ts";
+import { readPemBlocks } from "../runtime/text_file.ts";
 import { checkLoads, type Defect, defectsOf } from "./certificate_check.ts";
 import { CERTIFICATE_NOTICE_MS } from "./health/problems.ts";
 import type { CertificateFacts } from "./health/report.ts";
@@ -175,7 +175,7 @@ function read({ certFile, keyFile, caFile, authClients }: TlsConfig): TlsMateria
 
 /** Reads a PEM file that must have a block of this kind. */
 function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
-  const text = readPemFile(path);
+  const text = readPemBlocks(path, kind);
   if (text.toString("latin1").includes(`${kind}-----`)) return text;
   throw new Error(`${path} has no line like -----BEGIN ${kind}-----: it must be in PEM`);
 }

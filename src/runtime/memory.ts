@@ -3,10 +3,12 @@ import { totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
 import { minOf } from "../base/arrays.ts";
+import { cgroupLimitBytes } from "./cgroup.ts";
 
-/** Bytes of memory that this process may use: the machine's, or less by its cgroup or ulimit. */
+/** Bytes of memory that this process may use: the machine's, or less by its cgroups or ulimit. */
 export function memoryBytes(): number {
-  return Math.min(process.constrainedMemory?.() || Infinity, totalmem(), ulimitBytes());
+  const constrained = process.constrainedMemory?.() || Infinity;
+  return Math.min(constrained, cgroupLimitBytes(), totalmem(), ulimitBytes());
 }
 
 /** The lower one of `ulimit -d` and `ulimit -v`, as Linux reports them; Infinity without either. */

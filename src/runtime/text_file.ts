@@ -20,3 +20,14 @@ export function readPemFile(path: string): Buffer {
     .replace(/(?:\xef\xbb\xbf|(?<=-----)|^[ \t]+)(?=-----BEGIN )/gm, "\n");
   return Buffer.from(text, "latin1");
 }
+
+/**
+ * Returns the blocks of one kind in a PEM file, or all of it if it has none. One file may have both
+ * a key and certificates, and Deno reads only its first block.
+ */
+export function readPemBlocks(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
+  const all = readPemFile(path);
+  const blocks = all.toString("latin1").split(/^(?=-----BEGIN )/m)
+    .filter((block) => new RegExp(`^-----BEGIN [A-Z0-9 ]*${kind}-----`).test(block));
+  return blocks.length === 0 ? all : Buffer.from(blocks.join(""), "latin1");
+}
