@@ -4,13 +4,13 @@ import fc from "fast-check";
 import { HeldBody } from "../../src/listeners/http/protocol/request_body.ts";
 import { RequestReader } from "../../src/listeners/http/protocol/request_reader.ts";
 import { HttpSyntaxError } from "../../src/listeners/http/protocol/syntax_error.ts";
-import { makeHttpApp } from "../../src/listeners/http_app.ts";
+import { HttpApp } from "../../src/listeners/http_app.ts";
 import { parseCommand, parsePipeline } from "../../src/listeners/http/json.ts";
 import { fakeExecutor } from "../listeners/http/fake_app.ts";
 import { anyBytes, damaged, holds, holdsAsync } from "./fuzz.ts";
 
 const BODY_BYTES_MAX = 5000;
-const app = makeHttpApp(fakeExecutor({ reason: "" }), {
+const app = new HttpApp(fakeExecutor({ reason: "" }), {
   tokens: [],
   bodyBytesMax: BODY_BYTES_MAX,
 });

@@ -1,3 +1,4 @@
+import { Hono } from "hono";
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
@@ -5,16 +6,24 @@ import { ALL_DATABASES } from "../../commands/acl/databases.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
-import type { HttpResponse } from "../http/protocol/response.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
 import { type Access, type Authorizer, bearerToken } from "../http/auth.ts";
-import type { HttpCommands, Sender } from "../http/commands.ts";
+import type { BodyReader } from "../http/body.ts";
+import type { HttpCommands } from "../http/commands.ts";
+import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { boundsProblem } from "../http/json.ts";
 import { noPermission, refusedToReaders } from "../http/permissions.ts";
 import type { HttpResponses } from "../http/response.ts";
-import { type HttpExecutor, HttpProblem } from "../http/types.ts";
+import type { Sender, Senders } from "../http/senders.ts";
+import {
+  type HttpExecutor,
+  HttpProblem,
+  NO_BACKUPS,
+  NO_CLUSTER,
+  type Refusal,
+} from "../http/types.ts";
 import type {
   Argv,
   EarlierValuesRequest,
@@ -24,18 +33,6 @@ import type {
 } from "./api_types.ts";
 import { type Configuration, configure } from "./configure.ts";
 import { edit } from "./edit.ts";
-
-const PREFIX = "/console/api/";
-export const API_PAGES = [
-  "commands",
-  "versions",
-  "edit",
-  "configure",
-  "session",
-  "nodes",
-  "earlier-values",
-]
-  .map((name) => PREFIX + name);
 
 const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test(text)));
 const ArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(1));
@@ -98,73 +95,94 @@ export interface ConsoleApiOptions {
   readonly commands: HttpCommands;
   readonly responses: HttpResponses;
   readonly authorizer: Authorizer;
-  readonly services: ConsoleServices;
+  readonly senders: Senders;
+  readonly bodies: BodyReader;
+  /** Absent without a console. */
+  readonly services: ConsoleServices | undefined;
 }
 
-/** Answers the requests under /console/api/, which only the console of the same release sends. */
-export class ConsoleApi {
-  readonly #options: ConsoleApiOptions;
+/** The routes under /console/api/, which only the console of the same release uses. */
+export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
+  const { executor: { execute }, commands, responses, senders, bodies } = options;
+  const api = new ConsoleApi(options);
+  const app = new Hono<HttpEnv>().basePath("/console/api");
+  const resp2 = (c: HttpContext, reply: Reply) => send(c, responses.reply(reply, "resp2"));
+
+  /** Adds a route whose body is JSON of a schema. */
+  function post<Schema extends v.GenericSchema>(
+    path: string,
+    schema: Schema,
+    run: (
+      c: HttpContext,
+      request: v.InferOutput<Schema>,
+      services: ConsoleServices,
+    ) => Response | Promise<Response>,
+  ): void {
+    app.post(path, async (c) => {
+      const services = orRefuse(options.services ?? NO_CONSOLE);
+      const body = orRefuse(await bodies.read(c.get("incoming").body));
+      c.set("sender", orRefuse(senders.renew(c.get("sender"))));
+      const result = v.safeParse(schema, jsonOf(body), { abortEarly: true });
+      if (!result.success) throw new Refused(MALFORMED);
+      return await run(c, result.output, services);
+    });
+  }
+
+  post("/commands", CommandsSchema, async (c, request) => {
+    const response = request.isAtomic
+      ? commands.transaction(request.commands, c.get("sender"), "resp2")
+      : commands.pipeline(request.commands, c.get("sender"));
+    return send(c, await response);
+  });
+  post("/versions", VersionsSchema, async (c, request, { configuration }) => {
+    return resp2(c, await api.versions(request, c.get("sender"), configuration));
+  });
+  post("/configure", ConfigureSchema, async (c, request, { configuration }) => {
+    return resp2(
+      c,
+      await configure(request, { execute, ...api.scopeOf(c.get("sender")) }, configuration),
+    );
+  });
+  post("/edit", EditSchema, async (c, request) => {
+    return resp2(c, await edit(request, { execute, ...api.scopeOf(c.get("sender")) }));
+  });
+  post("/session", CommandsSchema, (c, request) => {
+    const authorization = c.get("incoming").headers.get("authorization");
+    return c.json(api.session(request.commands, c.get("sender"), authorization));
+  });
+  post("/nodes", NodesSchema, async (c, { command }, { peers }) => {
+    return resp2(c, await api.onAllNodes(command, c.get("sender").access, peers()));
+  });
+  post("/earlier-values", EarlierValuesSchema, (c, request, { earlierValues }) => {
+    return c.json(orRefuse(api.earlier(request, c.get("sender"), earlierValues)));
+  });
+  return app;
+}
+
+/** Answers the console's requests, within the permissions of their senders. */
+class ConsoleApi {
+  readonly #options: Pick<ConsoleApiOptions, "executor" | "authorizer">;
 
   constructor(options: ConsoleApiOptions) {
     this.#options = options;
   }
 
-  /** `authorization` is the request's header. */
-  async answer(
-    page: string,
-    body: Buffer,
-    sender: Sender,
-    authorization: string | null,
-  ): Promise<HttpResponse> {
-    const { executor: { execute }, commands, responses, services } = this.#options;
-    const { access, requestOptions: { db } } = sender;
-    const refusal = (argv: Argv) => this.#refusal(access, argv, db);
-    const parsed = <Schema extends v.GenericSchema>(
-      schema: Schema,
-      run: (request: v.InferOutput<Schema>) => HttpResponse | Promise<HttpResponse>,
-    ) => {
-      const result = v.safeParse(schema, jsonOf(body), { abortEarly: true });
-      return result.success ? run(result.output) : responses.problem(MALFORMED);
-    };
-    switch (page.slice(PREFIX.length)) {
-      case "commands":
-        return await parsed(
-          CommandsSchema,
-          (request) =>
-            request.isAtomic
-              ? commands.transaction(request.commands, sender, "resp2")
-              : commands.pipeline(request.commands, sender),
-        );
-      case "versions":
-        return await parsed(
-          VersionsSchema,
-          async (request) => responses.reply(await this.#versions(request, sender), "resp2"),
-        );
-      case "configure":
-        return await parsed(ConfigureSchema, async (request) => {
-          const reply = await configure(request, { execute, db, refusal }, services.configuration);
-          return responses.reply(reply, "resp2");
-        });
-      case "edit":
-        return await parsed(EditSchema, async (request) => {
-          const reply = await edit(request, { execute, db, refusal });
-          return responses.reply(reply, "resp2");
-        });
-      case "session":
-        return await parsed(CommandsSchema, (request) => {
-          const refusals = request.commands.map((argv) => refusal(argv)?.text ?? null);
-          const moduleTypes = MODULE_TYPES
-            .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
-          const identity = this.#identity(access, authorization);
-          const databases = typeof access === "string" ? ALL_DATABASES : access.databases;
-          const session: SessionInfo = { ...identity, refusals, databases, moduleTypes };
-          return responses.text(JSON.stringify(session));
-        });
-      case "nodes":
-        return await parsed(NodesSchema, ({ command }) => this.#onAllNodes(command, access));
-      default:
-        return await parsed(EarlierValuesSchema, (request) => this.#earlier(request, sender));
-    }
+  /** The sender's database, and the check of a command in it. */
+  scopeOf(
+    { access, requestOptions: { db } }: Sender,
+  ): { db: number; refusal: (argv: Argv) => ErrorReply | undefined } {
+    return { db, refusal: (argv) => this.#refusal(access, argv, db) };
+  }
+
+  /** Who the sender is, and which of `commands` are refused. `authorization` is the header. */
+  session(commands: readonly Argv[], sender: Sender, authorization: string | null): SessionInfo {
+    const { access } = sender;
+    const { refusal } = this.scopeOf(sender);
+    const refusals = commands.map((argv) => refusal(argv)?.text ?? null);
+    const moduleTypes = MODULE_TYPES
+      .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
+    const databases = typeof access === "string" ? ALL_DATABASES : access.databases;
+    return { ...this.#identity(access, authorization), refusals, databases, moduleTypes };
   }
 
   #refusal(access: Access, argv: Argv, db = 0): ErrorReply | undefined {
@@ -174,8 +192,12 @@ export class ConsoleApi {
     return this.#options.executor.users.refusal(access, argv, db);
   }
 
-  async #versions({ kind, names }: VersionsRequest, sender: Sender): Promise<Reply> {
-    const { executor, services: { configuration } } = this.#options;
+  async versions(
+    { kind, names }: VersionsRequest,
+    sender: Sender,
+    configuration: Configuration,
+  ): Promise<Reply> {
+    const { executor } = this.#options;
     const { access, requestOptions: { db } } = sender;
     for (const name of names) {
       const refused = this.#refusal(access, [...READS_OF_KIND[kind], name], db);
@@ -199,28 +221,29 @@ export class ConsoleApi {
       : { kind: "anonymous", user: DEFAULT_USER };
   }
 
-  /** Answers with each member's ID and its reply in RESP2, or nil if it gave none. */
-  async #onAllNodes(command: Argv, access: Access): Promise<HttpResponse> {
-    const { executor, responses, services } = this.#options;
+  /** Returns each member's ID and its reply, or nil if it gave none. */
+  async onAllNodes(
+    command: Argv,
+    access: Access,
+    peers: Pick<PeerCommands, "runOnAll"> | undefined,
+  ): Promise<Reply> {
     const refused = this.#refusal(access, command);
-    if (refused !== undefined) return responses.reply(refused, "resp2");
-    const status = executor.cluster();
-    const peers = services.peers();
-    if (status === undefined || peers === undefined) return responses.cluster(undefined);
+    if (refused !== undefined) return refused;
+    const status = this.#options.executor.cluster();
+    if (status === undefined || peers === undefined) throw new Refused(NO_CLUSTER);
     const ids = status.members.map(({ id }) => id);
     const replies = await peers.runOnAll(status.nodeId, ids, command);
-    return responses.reply(ids.map((id, i) => [id, replies[i] ?? null]), "resp2");
+    return ids.map((id, i) => [id, replies[i] ?? null]);
   }
 
-  #earlier(request: EarlierValuesRequest, { access, requestOptions }: Sender): HttpResponse {
-    const { responses, services: { earlierValues } } = this.#options;
-    const refused = this.#refusal(access, ["raft.backup"]) ??
-      this.#refusal(access, ["dump", request.key], requestOptions.db);
-    if (refused !== undefined) return responses.reply(refused, "json");
-    const state = earlierValues?.find(request, requestOptions.db) ?? NO_BACKUPS;
-    return state instanceof HttpProblem
-      ? responses.problem(state)
-      : responses.text(JSON.stringify(state));
+  earlier(
+    request: EarlierValuesRequest,
+    { access, requestOptions: { db } }: Sender,
+    values: EarlierValues | undefined,
+  ): EarlierValuesState | Refusal {
+    return this.#refusal(access, ["raft.backup"]) ??
+      this.#refusal(access, ["dump", request.key], db) ??
+      values?.find(request, db) ?? NO_BACKUPS;
   }
 }
 
@@ -238,4 +261,4 @@ function jsonOf(body: Buffer): unknown {
 const READS_OF_KIND = { key: ["TYPE"], user: ["ACL", "GETUSER"], setting: ["CONFIG", "GET"] };
 const DEFAULT_USER: Bytes = "default";
 const MALFORMED = new HttpProblem(400, "ERR malformed request: reload the console");
-const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
+const NO_CONSOLE = new HttpProblem(404, "ERR this node has no console: see --console");

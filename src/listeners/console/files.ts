@@ -1,9 +1,8 @@
+import type { Context, MiddlewareHandler } from "hono";
 import { Buffer } from "node:buffer";
 import { gunzipSync } from "node:zlib";
 import type { Bytes } from "../../base/bytes.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
-import type { HttpRequest } from "../http/protocol/request_body.ts";
-import { HttpResponse } from "../http/protocol/response.ts";
 
 /** A file of the console, as `console/build.ts` makes it. */
 interface ConsoleFile {
@@ -27,11 +26,6 @@ const SECURITY: Readonly<Record<string, Bytes>> = {
 const NOT_BUILT = "The console is not built: run npm run build, and start again.\n";
 const STOPPED = "The console has stopped after an error: see balsa status, and restart the node.\n";
 
-/** Whether a path belongs to the console. */
-export function isOfConsole(path: Bytes): boolean {
-  return path === "/console" || path.startsWith("/console/");
-}
-
 /** Serves the files of the console. They hold no data, so they ask for no token. */
 export class ConsoleFiles {
   readonly #services: OptionalServices;
@@ -41,20 +35,26 @@ export class ConsoleFiles {
     this.#services = services;
   }
 
-  async answer(request: HttpRequest, path: Bytes): Promise<HttpResponse> {
-    const response = await this.#services.runAsync("console", () => this.#answer(request, path));
-    return response ?? plain(503, STOPPED);
+  /** Returns the middleware for the console's paths. It passes on those that `hasRoute`. */
+  serve(hasRoute: (path: string) => boolean): MiddlewareHandler {
+    return async (c, next) => {
+      if (hasRoute(c.req.path)) return await next();
+      const response = await this.#services.runAsync("console", () => this.#answer(c));
+      return response ?? plain(c, 503, STOPPED);
+    };
   }
 
-  async #answer({ method, headers }: HttpRequest, path: Bytes): Promise<HttpResponse> {
+  async #answer(c: Context): Promise<Response> {
+    const { method, path } = c.req;
     if (method !== "GET" && method !== "HEAD") {
-      return plain(405, "Method Not Allowed\n", { "Allow": "GET, HEAD" });
+      c.header("Allow", "GET, HEAD");
+      return plain(c, 405, "Method Not Allowed\n");
     }
     this.#files ??= loadFiles();
     const files = await this.#files;
-    if (files === undefined) return plain(503, NOT_BUILT);
+    if (files === undefined) return plain(c, 503, NOT_BUILT);
     const file = Object.hasOwn(files, path) ? files[path] : undefined;
-    if (file === undefined) return plain(404, "Not Found\n");
+    if (file === undefined) return plain(c, 404, "Not Found\n");
     const { type, etag, gzip } = file;
     const common = {
       ...SECURITY,
@@ -62,25 +62,21 @@ export class ConsoleFiles {
       "ETag": etag,
       "Vary": "Accept-Encoding",
     };
-    if (headers.get("if-none-match") === etag) return new HttpResponse(304, common, undefined);
+    if (c.req.header("if-none-match") === etag) return c.body(null, 304, common);
     const packed = Buffer.from(gzip, "base64");
-    const isPacked = /\bgzip\b/.test(headers.get("accept-encoding") ?? "");
+    const isPacked = /\bgzip\b/.test(c.req.header("accept-encoding") ?? "");
     const body = isPacked ? packed : gunzipSync(packed);
-    return new HttpResponse(200, {
+    return c.body(new Uint8Array(body), 200, {
       ...common,
       "Content-Type": type,
       ...(isPacked ? { "Content-Encoding": "gzip" } : {}),
-    }, body.toString("latin1"));
+    });
   }
 }
 
-function plain(
-  status: number,
-  text: string,
-  headers: Readonly<Record<string, Bytes>> = {},
-): HttpResponse {
+function plain(c: Context, status: 404 | 405 | 503, text: string): Response {
   const type = { "Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store" };
-  return new HttpResponse(status, { ...SECURITY, ...type, ...headers }, text);
+  return c.body(text, status, { ...SECURITY, ...type });
 }
 
 /** The files, which `npm install` builds; undefined if they are not built. */

@@ -2,7 +2,7 @@ import type { HttpRequest } from "../http/protocol/request_body.ts";
 import { percentDecode } from "../http/arguments.ts";
 import { ChangeStream, goneProblem, parseCursor } from "../event_streams/change_stream.ts";
 import type { EventSource } from "../event_streams/event_stream.ts";
-import { type ChangeSource, HttpProblem } from "../http/types.ts";
+import { type ChangeSource, HttpProblem, NOT_STARTED } from "../http/types.ts";
 
 /**
  * Returns a function that creates the stream for `GET /changes?since=INDEX&prefix=…`.
@@ -49,5 +49,3 @@ function parameters(query: string): Map<string, string> | HttpProblem {
   }
   return given;
 }
-
-export const NOT_STARTED = new HttpProblem(503, "LOADING This node has not joined its cluster yet");

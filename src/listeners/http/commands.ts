@@ -7,16 +7,8 @@ import type { ReplyFormat, RequestOptions } from "./request_options.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
+import type { Sender } from "./senders.ts";
 import type { ExecuteOptions, HttpExecutor } from "./types.ts";
-
-/** The sender of a request, and the response format that it asks for. */
-export interface Sender {
-  readonly requestOptions: RequestOptions;
-  /** The permissions when the request began to run. */
-  readonly access: Access;
-  /** The permissions at the time of the call, for whatever happens later. */
-  readonly accessNow: () => Access;
-}
 
 /** Runs the commands of a request and creates the response. */
 export class HttpCommands {

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
-import { HttpResponse } from "./protocol/response.ts";
 
 /**
  * Decides which web pages may use the listener. `origins`: "*", or origins separated by commas;
@@ -42,31 +41,31 @@ export class CorsPolicy {
     return !this.#any && (site === "cross-site" || site === "same-site");
   }
 
-  /** Adds the headers that allow the requesting page to read the response. */
-  decorate(request: HttpRequest, response: HttpResponse): HttpResponse {
+  /** The headers that allow the requesting page to read the response. */
+  headersFor(request: HttpRequest["headers"]): Record<string, Bytes> {
     const vary: Record<string, Bytes> = this.#any ? {} : { "Vary": "Origin" };
-    const origin = request.headers.get("origin");
-    if (origin === null || !this.#allows(origin)) return response.with(vary);
-    return response.with({
+    const origin = request.get("origin");
+    if (origin === null || !this.#allows(origin)) return vary;
+    return {
       ...vary,
       "Access-Control-Allow-Origin": this.#any ? "*" : origin,
       ...this.#any ? {} : { "Access-Control-Allow-Credentials": "true" },
       "Access-Control-Expose-Headers": EXPOSED_HEADERS,
-    });
+    };
   }
 
-  /** The response to OPTIONS, also for a preflight, without the headers that `decorate` adds. */
-  preflight(request: HttpRequest, methods: string): HttpResponse {
+  /** The headers of the response to OPTIONS, also for a preflight, besides those of `headersFor`. */
+  preflightHeaders(request: HttpRequest["headers"], methods: string): Record<string, Bytes> {
     const headers: Record<string, Bytes> = { "Allow": methods, "Cache-Control": "no-store" };
-    const origin = request.headers.get("origin");
+    const origin = request.get("origin");
     if (origin !== null && this.#allows(origin)) {
       headers["Access-Control-Allow-Methods"] = methods;
       // A wildcard would not include Authorization, so the requested headers are repeated.
-      const asked = request.headers.get("access-control-request-headers");
+      const asked = request.get("access-control-request-headers");
       if (asked !== null) headers["Access-Control-Allow-Headers"] = asked;
       headers["Access-Control-Max-Age"] = String(PREFLIGHT_MAX_AGE_S);
     }
-    return new HttpResponse(204, headers, undefined);
+    return headers;
   }
 
   #allows(origin: string): boolean {

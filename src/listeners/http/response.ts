@@ -1,18 +1,17 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
-import { HttpResponse } from "./protocol/response.ts";
+import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { HttpCounts } from "./counts.ts";
 import type { ReplyFormat } from "./request_options.ts";
 import { errorJson, replyBytes } from "./reply.ts";
-import type { HttpExecutor, HttpProblem, HttpStatus, NodeState, Position } from "./types.ts";
+import type { HttpExecutor, HttpStatus, NodeState, Position, Refusal } from "./types.ts";
 import type { OutputTurns } from "../output_turns.ts";
 import { areLong, isLong, replyBody } from "./reply_body.ts";
 import { syncToken } from "./sync_token.ts";
 
 const JSON_TYPE = "application/json";
-const BINARY_TYPE = "application/octet-stream";
+export const BINARY_TYPE = "application/octet-stream";
 
 /**
  * The header lines of a response: its type and this node's position in the log. Caches must not
@@ -28,7 +27,7 @@ function replyLines(
     `Balsa-Index: ${position.index}\r\nBalsa-Node: ${node}\r\nBalsa-Role: ${role}\r\n`;
 }
 
-/** Creates the responses of a listener and counts their bytes. */
+/** Creates the responses that hold replies of commands, refusals or streams. */
 export class HttpResponses {
   readonly #executor: Pick<HttpExecutor, "state" | "unread">;
   readonly #counts: HttpCounts;
@@ -47,7 +46,7 @@ export class HttpResponses {
   }
 
   /** Returns the header lines of a response, with the position given or the node's current one. */
-  lines(position?: Position, contentType = JSON_TYPE): Bytes {
+  #lines(position?: Position, contentType = JSON_TYPE): Bytes {
     const state = this.#executor.state();
     const { node, role, clusterId } = state;
     const { index, position: at } = position ?? { index: state.index, position: 0 };
@@ -62,60 +61,53 @@ export class HttpResponses {
     return lines;
   }
 
-  /** Returns a page, by default as JSON. */
-  text(text: string, status: 200 | HttpStatus = 200, contentType?: string): HttpResponse {
-    return this.#respond(text, status, this.lines(undefined, contentType));
+  /** The headers with the node's current position. */
+  nodeHeaders(): Readonly<Record<string, Bytes>> {
+    const { "Content-Type": _, ...headers } = new HttpResponse(200, this.#lines(), "").headers;
+    return headers;
   }
 
-  /** Returns the response to GET /cluster. */
-  cluster(status: ClusterStatus & { readonly state: string } | undefined): HttpResponse {
-    if (status !== undefined) return this.text(JSON.stringify(status));
-    return this.text(errorJson("not ready: in no cluster yet"), 503);
+  /** Returns a response that is streamed; without a body for HEAD. */
+  stream(body: BodyStream | undefined, contentType: string, position?: Position): HttpResponse {
+    return new HttpResponse(200, this.#lines(position, contentType), body);
   }
 
   /** Returns the response to one command: 200 with its result, or the status for its error. */
   reply(reply: Reply, format: ReplyFormat, position?: Position): HttpResponse {
     const status = reply instanceof ErrorReply ? errorStatus(reply) : 200;
-    const lines = this.lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
-    if (isLong(reply)) return this.#stream([reply], format, lines, false);
-    if (format === "resp2") return this.#respondBytes(encodeReply(reply, 2), status, lines);
-    return this.#respondBytes(replyBytes(reply, format === "base64"), status, lines);
+    const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    if (isLong(reply)) return this.#long([reply], format, lines, false);
+    if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
+    return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));
   }
 
   /** Returns the response to a pipeline: always 200, with a result or error for each command. */
   batch(replies: readonly Reply[], format: ReplyFormat, position?: Position): HttpResponse {
-    const lines = this.lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
-    if (areLong(replies)) return this.#stream(replies, format, lines, true);
+    const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    if (areLong(replies)) return this.#long(replies, format, lines, true);
     let bytes = "";
     if (format === "resp2") {
       for (const reply of replies) bytes += encodeReply(reply, 2);
-      return this.#respondBytes(bytes, 200, lines);
+      return new HttpResponse(200, lines, bytes);
     }
     for (let at = 0; at < replies.length; at++) {
       bytes += (at === 0 ? "[" : ",") + replyBytes(replies[at], format === "base64");
     }
-    return this.#respondBytes(`${bytes}]`, 200, lines);
+    return new HttpResponse(200, lines, `${bytes}]`);
   }
 
   /** Returns the response to a request that was refused before any command ran. */
-  problem({ status, text, allow, members }: HttpProblem): HttpResponse {
-    let lines = this.lines();
+  refusal(refusal: Refusal): HttpResponse {
+    if (refusal instanceof ErrorReply) return this.reply(refusal, "json");
+    const { status, text, allow, members } = refusal;
+    let lines = this.#lines();
     if (allow !== undefined) lines += `Allow: ${allow}\r\n`;
     if (status === 401) lines += "WWW-Authenticate: Bearer\r\n";
-    return this.#respond(errorJson(text, members), status, lines);
-  }
-
-  #respond(text: string, status: number, lines: Bytes): HttpResponse {
-    return this.#respondBytes(utf8Encode(text), status, lines);
-  }
-
-  #respondBytes(bytes: Bytes, status: number, lines: Bytes): HttpResponse {
-    this.#counts.bytesOut += bytes.length;
-    return new HttpResponse(status, lines, bytes);
+    return new HttpResponse(status, lines, utf8Encode(errorJson(text, members)));
   }
 
   /** Long replies are encoded while the client reads them. */
-  #stream(
+  #long(
     replies: readonly Reply[],
     format: ReplyFormat,
     lines: Bytes,

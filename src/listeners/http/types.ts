@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
 import type { Consistency } from "../../commands/client_view.ts";
-import type { Reply } from "../../resp/reply.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
@@ -94,7 +94,7 @@ export type ChangeSource = Pick<ChangeFeed, "trimmedIndex" | "read" | "follow">;
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 500 | 503;
 
-/** An error for a request that is refused before any command runs. It is returned, not thrown. */
+/** An error for a request that is refused before any command runs. */
 export class HttpProblem {
   readonly status: HttpStatus;
   /** The error text for the `error` member of the body. */
@@ -115,3 +115,12 @@ export class HttpProblem {
     this.members = more.members;
   }
 }
+
+/** Why a request is not run: a problem of HTTP, or the error that a command would give. */
+export type Refusal = HttpProblem | ErrorReply;
+
+export const NOT_STARTED = new HttpProblem(503, "LOADING This node has not joined its cluster yet");
+export const NO_CLUSTER = new HttpProblem(503, "not ready: in no cluster yet");
+export const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
+/** The commands of the request may have run before the error. */
+export const INTERNAL_ERROR = new HttpProblem(500, "UNKNOWN internal error");

@@ -8,7 +8,7 @@ import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
 import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
 import type { ConsoleServices } from "../../listeners/console/api.ts";
 import { ConsoleFiles } from "../../listeners/console/files.ts";
-import { type HttpApp, makeHttpApp } from "../../listeners/http_app.ts";
+import { HttpApp } from "../../listeners/http_app.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpServer } from "../../listeners/http/server.ts";
 import type { OutputTurns } from "../../listeners/output_turns.ts";
@@ -87,7 +87,7 @@ export class HttpGateway {
     const restoring = restoreOptionsOf(options, executor);
     const restores = restoring && new KeyRestorer(restoring);
     const earlierValues = restoring && new EarlierValuesReader(restoring);
-    const app: HttpApp = makeHttpApp(executor, {
+    const app = new HttpApp(executor, {
       // A token that equals the password belongs to the default user, for as long as it has that
       // password.
       tokens: token === "" || token === password ? [] : [token],

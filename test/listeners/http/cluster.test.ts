@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterStatus } from "../../../src/commands/server/cluster_view.ts";
 import { BatchSession } from "../../../src/listeners/http/batch_session.ts";
-import { makeHttpApp } from "../../../src/listeners/http_app.ts";
+import { HttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { ExecuteOptions } from "../../../src/listeners/http/types.ts";
 import { OK } from "../../../src/resp/reply.ts";
@@ -85,7 +85,7 @@ test("GET /cluster waits for a change of the state that it is given", async () =
   const { current } = new FakeCluster();
   let status: ClusterStatus = current;
   const executor = { ...fakeExecutor({ reason: "" }), cluster: () => status };
-  const app = makeHttpApp(executor, { tokens: [], bodyBytesMax: BODY_BYTES_MAX });
+  const app = new HttpApp(executor, { tokens: [], bodyBytesMax: BODY_BYTES_MAX });
   const server = await HttpServer.listen({ host: "127.0.0.1", port: 0, answer: app.answer });
   const ask = async (query: string) => {
     const { status, body } = await sendRaw(server.port, { target: `/cluster?${query}` });

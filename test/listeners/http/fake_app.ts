@@ -1,5 +1,5 @@
 import process from "node:process";
-import { type HttpOptions, makeHttpApp } from "../../../src/listeners/http_app.ts";
+import { HttpApp, type HttpOptions } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import * as replies from "../../../src/resp/reply.ts";
@@ -66,7 +66,7 @@ export function serveFake(
   executor: HttpExecutor,
   options: Partial<HttpOptions> = {},
 ): Promise<HttpServer> {
-  const app = makeHttpApp(executor, { tokens: [], bodyBytesMax: BODY_BYTES_MAX, ...options });
+  const app = new HttpApp(executor, { tokens: [], bodyBytesMax: BODY_BYTES_MAX, ...options });
   return HttpServer.listen({ host: "127.0.0.1", port: 0, answer: app.answer });
 }
 

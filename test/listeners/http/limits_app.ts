@@ -1,6 +1,6 @@
 // Serves an HTTP application with short limits, on the runtime that starts this file.
 import process from "node:process";
-import { makeHttpApp } from "../../../src/listeners/http_app.ts";
+import { HttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { Monitors } from "../../../src/server/monitoring/monitors.ts";
@@ -18,7 +18,7 @@ const executor: HttpExecutor = {
   pubsub: new PubSub(),
   monitors: new Monitors(() => 0, () => {}),
 };
-const app = makeHttpApp(executor, {
+const app = new HttpApp(executor, {
   tokens: [],
   bodyBytesMax: 4_000_000,
   bodyTimeoutMs: 400,

@@ -12,7 +12,7 @@ import { type RequestRow, REQUESTS } from "./requests.ts";
 const SCRIPT = `${import.meta.dirname}/fake_app.ts`;
 
 for (const { script: [program, ...argv], isMissing, title } of SCRIPT_TURNS) {
-  describe.skipIf(isMissing)(`makeHttpApp on ${title}`, () => {
+  describe.skipIf(isMissing)(`HttpApp on ${title}`, () => {
     let child: ChildProcess;
     let port = 0;
     beforeAll(async () => {

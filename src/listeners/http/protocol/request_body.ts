@@ -8,7 +8,9 @@ export interface HttpRequest {
   readonly method: Bytes;
   /** Path and query as they were sent, neither decoded nor normalized. */
   readonly target: Bytes;
-  readonly headers: Pick<RequestHeaders, "get"> & Partial<Pick<RequestHeaders, "derived">>;
+  readonly headers:
+    & Pick<RequestHeaders, "get" | "forEach">
+    & Partial<Pick<RequestHeaders, "derived">>;
   readonly body: RequestBody;
 }
 

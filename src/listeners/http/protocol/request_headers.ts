@@ -35,6 +35,10 @@ export class RequestHeaders {
   get(name: string): Bytes | null {
     return this.#values.get(name) ?? null;
   }
+
+  forEach(visit: (value: Bytes, name: string) => void): void {
+    this.#values.forEach(visit);
+  }
 }
 
 /**

@@ -1,10 +1,13 @@
-import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { Hono } from "hono";
+import { type Bytes, fromUint8Array, utf8Decode } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import type { HttpResponse } from "../http/protocol/response.ts";
 import { queryArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
-import type { HttpResponses } from "../http/response.ts";
-import { HttpProblem } from "../http/types.ts";
+import { mayBackUp } from "../http/backup_routes.ts";
+import type { BodyReader } from "../http/body.ts";
+import { type HttpEnv, orRefuse, Refused } from "../http/context.ts";
+import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
+import { HttpProblem, NO_BACKUPS } from "../http/types.ts";
 import type { KeyRestores } from "./restore_types.ts";
 
 const FIND = "/backups/restore";
@@ -17,37 +20,38 @@ const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
   [WRITE]: ["id", "existing"],
   [CANCEL]: ["id"],
 };
-export const RESTORE_PAGES = Object.keys(PARAMETERS);
 
-/** The methods of a page. */
-export function restoreMethods(page: string): string {
-  return page === FIND ? "GET, HEAD, POST, OPTIONS" : "POST, OPTIONS";
+export interface RestoreRoutesOptions {
+  /** Absent where restores cannot run. */
+  readonly restores: KeyRestores | undefined;
+  readonly senders: Senders;
+  readonly bodies: BodyReader;
 }
 
-/** Answers the requests about a restore of keys. */
-export class RestorePage {
-  readonly #restores: KeyRestores | undefined;
-  readonly #responses: HttpResponses;
-
-  constructor(restores: KeyRestores | undefined, responses: HttpResponses) {
-    this.#restores = restores;
-    this.#responses = responses;
-  }
-
-  /** GET reports the state. */
-  state(): HttpResponse {
-    if (this.#restores === undefined) return this.#responses.problem(NO_BACKUPS);
-    return this.#responses.text(JSON.stringify(this.#restores.state));
-  }
-
-  /** POST takes its parameters from the query or, as forms send them, from the body. */
-  post(page: string, parameters: Bytes, access: () => Access): HttpResponse {
-    const restores = this.#restores;
-    if (restores === undefined) return this.#responses.problem(NO_BACKUPS);
-    const given = parametersOf(parameters, PARAMETERS[page]);
-    const problem = given instanceof HttpProblem ? given : ask(restores, page, given, access);
-    return problem === undefined ? this.state() : this.#responses.problem(problem);
-  }
+/**
+ * A restore of keys, for users who may make a backup and write keys. GET reports its state. POST
+ * takes its parameters from the query or, as forms send them, from the body.
+ */
+export function restoreRoutes({ restores, senders, bodies }: RestoreRoutesOptions): Hono<HttpEnv> {
+  return new Hono<HttpEnv>()
+    .get(FIND, mayBackUp(senders), (c) => c.json(orRefuse(restores ?? NO_BACKUPS).state))
+    .on("POST", [FIND, WRITE, CANCEL], mayBackUp(senders), async (c) => {
+      const { incoming, target, sender } = c.var;
+      const body = orRefuse(await bodies.read(incoming.body));
+      // A restore continues after the response.
+      const access = (): Access => {
+        const current = sender.accessNow();
+        return senders.backupRefusal(current) === undefined ? current : "none";
+      };
+      if (access() === "none") throw new Refused(UNAUTHORIZED);
+      if (restores === undefined) throw new Refused(NO_BACKUPS);
+      const page = c.req.path;
+      const given = orRefuse(
+        parametersOf(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[page]),
+      );
+      orRefuse(ask(restores, page, given, access));
+      return c.json(restores.state);
+    });
 }
 
 function ask(
@@ -106,7 +110,6 @@ function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes>
   return given;
 }
 
-const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
 const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore returns it");
 const NO_KEY = new HttpProblem(400, "ERR key is missing: a pattern, as for KEYS");
 const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace, or unchanged");

@@ -1,0 +1,67 @@
+import { Hono, type MiddlewareHandler } from "hono";
+import type { Bytes } from "../../base/bytes.ts";
+import type { CopyFormat } from "../../commands/server/cluster_view.ts";
+import { queryArguments } from "./arguments.ts";
+import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
+import type { HttpCounts } from "./counts.ts";
+import { backupBody } from "./reply_body.ts";
+import { BINARY_TYPE, type HttpResponses } from "./response.ts";
+import type { Senders } from "./senders.ts";
+import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED } from "./types.ts";
+
+export interface BackupRoutesOptions {
+  readonly executor: Pick<HttpExecutor, "execute" | "copies" | "backups">;
+  readonly senders: Senders;
+  readonly responses: HttpResponses;
+  readonly counts: HttpCounts;
+}
+
+/** Refuses senders who may not copy all data. */
+export function mayBackUp(senders: Senders): MiddlewareHandler<HttpEnv> {
+  return async (c, next) => {
+    orRefuse(senders.backupRefusal(c.get("sender").access));
+    await next();
+  };
+}
+
+/**
+ * `GET /backup` sends a copy of this node's data, with all that was written before the request.
+ * `GET /backups` reports what can be restored from the location of the continuous backup.
+ */
+export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
+  const { executor, senders, responses, counts } = options;
+  return new Hono<HttpEnv>()
+    .get("/backup", mayBackUp(senders), async (c) => {
+      const format = orRefuse(formatOf(c.get("target").query));
+      if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
+      // A node without a leader can still send its data.
+      await executor.execute([["EXISTS", ""]]);
+      const copies = orRefuse(executor.copies ?? NOT_STARTED);
+      const copy = await copies.open(format);
+      if (!copy.ok) throw new Refused(new HttpProblem(503, `ERR no backup: ${copy.error}`));
+      const body = backupBody(
+        copies,
+        copy.id,
+        (bytes) => counts.bytesOut += bytes,
+        () => senders.backupRefusal(c.get("sender").accessNow()) === undefined,
+      );
+      const response = responses.stream(body, BINARY_TYPE, { index: copy.index, position: 0 });
+      const disposition = `attachment; filename="balsa-${copy.index}.${format}"`;
+      return send(c, response.with({ "Content-Disposition": disposition }));
+    })
+    .get("/backups", mayBackUp(senders), async (c) => {
+      const found = orRefuse(await executor.backups() ?? NO_BACKUPS);
+      if ("json" in found) return sendJson(c, found.json);
+      throw new Refused(new HttpProblem(503, `ERR the backups cannot be read: ${found.error}`));
+    });
+}
+
+/** What `?format=` asks for. */
+function formatOf(query: Bytes): CopyFormat | HttpProblem {
+  const words = queryArguments(query);
+  const at = words instanceof HttpProblem ? -1 : words.indexOf("format");
+  const format = words instanceof HttpProblem || at < 0 ? "backup" : words[at + 1];
+  return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
+}
+
+const UNKNOWN_FORMAT = new HttpProblem(400, "ERR the format of a backup is backup or rdb");

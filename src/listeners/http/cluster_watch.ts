@@ -1,0 +1,58 @@
+import { crc32 } from "node:zlib";
+import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
+import type { HttpExecutor } from "./types.ts";
+
+/** Proxies end requests that take much longer. */
+const WAIT_MAX_MS = 30_000;
+/** How often a waiting request looks for a change. An election takes longer. */
+const POLL_MS = 100;
+
+/**
+ * The status for GET /cluster. With `?state=STATE&wait=MS`, a request whose `state` is still the
+ * present one is held until it changes, or for that time. So a page sees an election at once, and
+ * asks an idle node rarely.
+ */
+export class ClusterWatch {
+  readonly #executor: Pick<HttpExecutor, "cluster">;
+  #isStopping = false;
+
+  constructor(executor: Pick<HttpExecutor, "cluster">) {
+    this.#executor = executor;
+  }
+
+  /** Returns undefined while the node is in no cluster. */
+  async status(
+    known: string | undefined,
+    waitMs: number,
+  ): Promise<ClusterStatus & { readonly state: string } | undefined> {
+    const endMs = SYSTEM_CLOCK.monotonicMs() + Math.min(waitMs, WAIT_MAX_MS);
+    for (;;) {
+      const status = this.#executor.cluster();
+      if (status === undefined) return undefined;
+      const state = stateOf(status);
+      const isOver = this.#isStopping || SYSTEM_CLOCK.monotonicMs() >= endMs;
+      if (isOver || state !== known) return { ...status, state };
+      await sleep(SYSTEM_CLOCK, POLL_MS);
+    }
+  }
+
+  /** Answers the requests that wait. */
+  stop(): void {
+    this.#isStopping = true;
+  }
+}
+
+/** Changes with the leader, the members, their connections and the health problems. */
+function stateOf({ term, leader, role, version, members, problems = [] }: ClusterStatus): string {
+  const known = members.map((member) => [
+    member.id,
+    member.address,
+    member.role,
+    member.isConnected,
+    member.isDiskFull,
+    member.state,
+  ]);
+  const codes = problems.map(({ code, node }) => [code, node]);
+  return crc32(JSON.stringify([term, leader, role, version, known, codes])).toString(16);
+}

@@ -1,0 +1,87 @@
+import { Buffer } from "node:buffer";
+import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
+import { HeldBody, type HttpRequest } from "./protocol/request_body.ts";
+import { type BodyStream, HttpResponse } from "./protocol/response.ts";
+
+/** Converts between the messages of the socket reader and those of the Fetch API, for Hono. */
+
+const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "OPTIONS"]);
+export const EVENT_STREAM_TYPE = "text/event-stream";
+
+/** Returns the request for Hono. Its body stays with the socket reader: see `BodyReader`. */
+export function toRequest({ method, target, headers }: HttpRequest): Request {
+  const all = new Headers();
+  headers.forEach((value, name) => all.append(name, value));
+  // Request throws for TRACE and accepts "get". All methods without a route get the same answer.
+  const known = METHODS.has(method) ? method : "DELETE";
+  return new Request(`http://localhost${target === "*" ? "/*" : target}`, {
+    method: known,
+    headers: all,
+  });
+}
+
+/** Returns a request that came from no socket, as with `app.request`. */
+export async function fromRequest(request: Request): Promise<HttpRequest> {
+  const body = new HeldBody(Buffer.from(await request.arrayBuffer()));
+  return { method: request.method, target: targetOf(request), headers: request.headers, body };
+}
+
+/** The path and query of a request's URL. */
+export function targetOf({ url }: Request): Bytes {
+  const { pathname, search } = new URL(url);
+  return pathname + search;
+}
+
+/** Returns the response for Hono. A stream is read only as fast as the client reads. */
+export function toResponse({ status, headers, body }: HttpResponse, method: string): Response {
+  if (typeof body !== "object") {
+    return new Response(body === undefined ? null : bytesOf(body), { status, headers });
+  }
+  // Hono drops the body of a response to HEAD without cancelling it.
+  if (method === "HEAD") body.cancel();
+  const stream = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const piece = await body.next();
+      if (piece === undefined) controller.close();
+      else controller.enqueue(bytesOf(piece));
+    },
+    cancel: () => body.cancel(),
+  }, { highWaterMark: 0 });
+  return new Response(stream, { status, headers: { ...headers, "Transfer-Encoding": "chunked" } });
+}
+
+/** Whether the length of a body is unknown. Hono's own streaming helpers mark that the same way. */
+export function isStreamed({ headers }: Response): boolean {
+  return headers.has("transfer-encoding");
+}
+
+/** Returns the response for the socket. */
+export async function fromResponse(response: Response): Promise<HttpResponse> {
+  const headers: Record<string, Bytes> = {};
+  response.headers.forEach((value, name) => {
+    if (name !== "transfer-encoding") headers[capitalized(name)] = value;
+  });
+  const { status, body } = response;
+  if (body === null) return new HttpResponse(status, headers, undefined);
+  if (!isStreamed(response)) {
+    const bytes = new Uint8Array(await response.arrayBuffer());
+    return new HttpResponse(status, headers, fromUint8Array(bytes));
+  }
+  const reader = body.getReader();
+  const stream: BodyStream = {
+    isEndless: headers["Content-Type"] === EVENT_STREAM_TYPE,
+    next: () => reader.read().then(({ value }) => value && fromUint8Array(value)),
+    // Cancelling a stream that has failed rejects with its error, which `next` has reported.
+    cancel: () => void reader.cancel().catch(() => {}),
+  };
+  return new HttpResponse(status, headers, stream);
+}
+
+function bytesOf(bytes: Bytes): Uint8Array<ArrayBuffer> {
+  return Buffer.from(bytes, "latin1");
+}
+
+/** Headers has names in lower case, and scripts look for `Balsa-Index`. */
+function capitalized(name: string): string {
+  return name.replace(/^www|^et(?=ag)|\b[a-z]/g, (letters) => letters.toUpperCase());
+}

@@ -1,0 +1,112 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import { queryToken } from "./arguments.ts";
+import { type Access, type Authorizer, defaultDatabase } from "./auth.ts";
+import type { CorsPolicy } from "./cors.ts";
+import { HostNames } from "./host_names.ts";
+import { noPermission } from "./permissions.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
+import { ParsedHeaders, type RequestOptions } from "./request_options.ts";
+import { type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
+
+/** The sender of a request, and the response format that it asks for. */
+export interface Sender {
+  readonly requestOptions: RequestOptions;
+  /** The permissions when the request began to run. */
+  readonly access: Access;
+  /** The permissions at the time of the call, for whatever happens later. */
+  readonly accessNow: () => Access;
+}
+
+export interface SendersOptions {
+  readonly executor: Pick<HttpExecutor, "state" | "readLevel" | "users">;
+  readonly authorizer: Authorizer;
+  readonly cors: CorsPolicy;
+  /** Host names that are allowed without a token, in addition to private names. */
+  readonly hostNames: readonly string[];
+}
+
+/** Determines who has sent a request, and what that sender may do. */
+export class Senders {
+  readonly #executor: SendersOptions["executor"];
+  readonly #authorizer: Authorizer;
+  readonly #cors: CorsPolicy;
+  readonly #hostNames: HostNames;
+
+  constructor({ executor, authorizer, cors, hostNames }: SendersOptions) {
+    this.#executor = executor;
+    this.#authorizer = authorizer;
+    this.#cors = cors;
+    this.#hostNames = new HostNames(cors.allowsAll ? ["*"] : hostNames);
+  }
+
+  /** Checks the credentials, the origin and the headers of a request. */
+  identify({ headers }: HttpRequest, query: Bytes): Sender | Refusal {
+    const parsed = this.#parsed(headers);
+    const accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
+    const access = accessNow();
+    if (access === "none") return UNAUTHORIZED;
+    if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
+      return parsed.foreign;
+    }
+    let { requestOptions } = parsed;
+    if (requestOptions instanceof HttpProblem) return requestOptions;
+    const db = parsed.namesDatabase ? requestOptions.db : defaultDatabase(access);
+    if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
+    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow };
+  }
+
+  /** Returns the sender of a request that has waited, with the permissions that it has now. */
+  renew(sender: Sender): Sender | Refusal {
+    const access = sender.accessNow();
+    if (access === "none") return UNAUTHORIZED;
+    return this.#selectRefusal(access, sender.requestOptions.db) ?? { ...sender, access };
+  }
+
+  /** The error if ACL rules forbid a command that does not depend on the selected database. */
+  refusal(access: Access, argv: readonly Bytes[]): ErrorReply | undefined {
+    if (access === "none") return noPermission(argv[0]);
+    return typeof access === "string" ? undefined : this.#executor.users.refusal(access, argv, 0);
+  }
+
+  /** The error if the sender may not copy all data. */
+  backupRefusal(access: Access): ErrorReply | undefined {
+    return access === "read" ? noPermission("raft.backup") : this.refusal(access, ["raft.backup"]);
+  }
+
+  /** Choosing a database needs the permission for SELECT. Each command is checked besides. */
+  #selectRefusal(access: Access, db: number): ErrorReply | undefined {
+    if (db === 0 || db === defaultDatabase(access)) return undefined;
+    return this.refusal(access, ["select", `${db}`]);
+  }
+
+  /** Returns what the headers report. A client's next request mostly has the same headers. */
+  #parsed(headers: HttpRequest["headers"]): ParsedHeaders {
+    const { clusterId } = this.#executor.state();
+    const readLevel = this.#executor.readLevel();
+    const known = headers.derived;
+    if (
+      known instanceof ParsedHeaders && known.clusterId === clusterId &&
+      known.readLevel === readLevel
+    ) {
+      return known;
+    }
+    const foreign = this.#cors.isForeign(headers)
+      ? FOREIGN_ORIGIN
+      : this.#hostNames.allows(headers.get("host"))
+      ? undefined
+      : FOREIGN_HOST;
+    return headers.derived = new ParsedHeaders(headers, foreign, clusterId, readLevel);
+  }
+}
+
+export const UNAUTHORIZED = new HttpProblem(401, "WRONGPASS invalid or missing auth token");
+const FOREIGN_HOST = new HttpProblem(
+  403,
+  "ERR without a token this server is not served under the name in the header Host: " +
+    "name it with --http-host-names, use its address, or set --token",
+);
+const FOREIGN_ORIGIN = new HttpProblem(
+  403,
+  "ERR this origin may not call a server that asks for no token",
+);
