@@ -135,4 +135,8 @@ export const SINCE = {
   searchExtended: 7,
   /** The retry of a request whose reply was too long to remember answers UNKNOWN. */
   forgottenReplyUnknown: 7,
+  /** A command whose size is known is refused for its memory before it changes anything. */
+  refusalBeforeChanges: 7,
+  /** A command is not charged for elements that it only removes or counts, or does not return. */
+  chargedForWhatItHolds: 7,
 } as const;

@@ -79,6 +79,11 @@ export interface DataCommand extends CommandBase {
   readonly runsScript?: boolean;
   /** Writes as much as it reads, however short the request is. */
   readonly copiesData?: "always" | "with STORE";
+  /**
+   * It counts the memory that it collects before its first change, and counts each change. If the
+   * limit is reached before that, the state machine has nothing to undo.
+   */
+  readonly countsMemoryFirst?: boolean;
   /** The log stores the request with this node's stream-node-max-* settings. */
   readonly usesNodeLimits?: boolean;
   /** What Redis replicas receive for the command. Default: the new content of the changed keys. */
@@ -113,7 +118,7 @@ export interface LocalCommand extends CommandBase {
   /** Allowed before authentication. */
   readonly noAuth?: boolean;
   /** Needs nothing of earlier commands, so it may run while they are in progress. */
-  readonly isApart?: boolean;
+  readonly ignoresEarlierCommands?: boolean;
   /** Returns the data command that runs instead, for arguments that name data: DEBUG OBJECT key. */
   readonly onData?: (argv: readonly Bytes[]) => DataCommand | undefined;
   /** Returns the reply. A promise delays later replies on the same connection until it settles. */
@@ -154,7 +159,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     arity: from.arity,
     run: run ?? from.run,
     isStep: from.isStep,
-    isApart: from.isApart,
+    ignoresEarlierCommands: from.ignoresEarlierCommands,
     noAuth: from.noAuth,
     waiting: from.waiting,
     needsVersion: from.needsVersion,
@@ -175,6 +180,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     noScript: from.noScript,
     runsScript: from.runsScript,
     copiesData: from.copiesData,
+    countsMemoryFirst: from.countsMemoryFirst,
     usesNodeLimits: from.usesNodeLimits,
     rewrite: from.rewrite,
     changesExpiryOnly: from.changesExpiryOnly,

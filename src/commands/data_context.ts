@@ -23,7 +23,7 @@ import type { SettingsTable } from "../storage/metadata/settings.ts";
 import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
-import type { KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
+import type { AppliedState, KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
 import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
@@ -48,12 +48,47 @@ export interface Notifier {
 /** Thrown when the reply of a read on this node grows too long. */
 export class ReplyTooLong extends Error {}
 
+/** The settings of a client that change what its reads do. */
+export interface ReadSettings {
+  readonly noTouch: boolean;
+  readonly deepestFirst: boolean;
+}
+
 /** What a data command runs with. One object serves many commands: do not keep a reference. */
 export class DataContext {
+  // --- fixed -------------------------------------------------------------------------------------
   readonly ops: RedisOperations;
-  /** The connection's selected database. */
-  db = 0;
-  /** The version of the state machine. 1 is the first release's: see constants.ts. */
+  /** The replies stored by idempotency key. Set in writes only. */
+  readonly idempotency: IdempotencyTable | undefined;
+  /** What scripts need to run. */
+  readonly scripting: ScriptSurroundings | undefined;
+  /** The ACL users. Set in writes only. */
+  readonly users: UsersTable | undefined;
+  /** The settings that CONFIG SET changed for all nodes. Set in writes only. */
+  readonly settings: SettingsTable | undefined;
+  /** The server that the cluster follows. Set in writes only. */
+  readonly source: SourceTable | undefined;
+  /** The stream for replicas. Set in writes only. */
+  readonly stream: StreamTable | undefined;
+  /** The search indexes. Set in writes only. */
+  readonly search: SearchCatalog | undefined;
+  /** The random numbers of reads, which run on one node only. */
+  readonly #readPrng: Prng;
+
+  // --- this node's observers and counters, which must not influence a write ----------------------
+  /** Receives keyspace events; undefined while this node has no subscribers. */
+  notifier: Notifier | undefined;
+  /** Called when databases were emptied, even if they held no keys. */
+  onFlush: () => void = () => {};
+  /** Counts a key that a write did not store, since its expiry had already passed. */
+  countExpired: () => void = () => {};
+  /** How many key lookups by reads on this node found a key, and how many did not. */
+  readonly lookups = { hits: 0, misses: 0 };
+  /** How many keys were deleted to make space. */
+  evictedKeys = 0;
+
+  // --- the entry: see beginEntry -----------------------------------------------------------------
+  /** The version of the state machine: see state_versions.ts. */
   version = STATE_VERSION_NEWEST;
   /** Log time in milliseconds. It decides whether a key has expired. */
   logTimeMs = 0;
@@ -71,37 +106,49 @@ export class DataContext {
   readWallUs: number | undefined;
   /** The offsets that turn log time into the time of day. */
   wall: WallOffsets = takeOffset(NO_OFFSETS, 0, 0);
-  /** Random numbers. In a write the seed comes from the log entry, so all nodes draw the same. */
-  prng: Prng;
+  /** The random numbers of writes. The seed comes from the entry, so all nodes draw the same. */
+  entryPrng: Prng;
+  /** The cluster follows another server: its clients may change no data. */
+  isReplica = false;
+  /** Called with the effects of commands, while replicas that speak Redis's protocol follow. */
+  effects: EffectsView | undefined;
+  /** The limit for the memory of a command, in bytes. */
+  memoryBytes = Infinity;
+
+  // --- the command: beginCommand sets each of them -----------------------------------------------
+  /** The connection's selected database. */
+  db = 0;
+  /** The reply goes to one client only, so it may contain facts that only this node knows. */
+  isLocal = false;
+  /** CLIENT NO-TOUCH: reads do not update the keys' last use. */
+  noTouch = false;
+  /** `..` in a JSONPath of a read selects inner values first, as clients over HTTP expect. */
+  deepestFirst = false;
+  /** Receives the commands that scripts call; undefined when the client is on another node. */
+  callObserver: CallObserver | undefined;
+  /** Bytes of memory that the reply may still take. Limited only for reads of a single client. */
+  replyBytesLeft = Infinity;
   /**
    * Set when a read found a key that has expired by the clock but not yet by log time. The server
    * then repeats the read after a newer log entry.
    */
   dueSeen = false;
-  /** CLIENT NO-TOUCH: reads do not update the keys' last use. */
-  noTouch = false;
-  /** `..` in a JSONPath of a read selects inner values first, as clients over HTTP expect. */
-  deepestFirst = false;
-  /** The reply goes to one client only, so it may contain facts that only this node knows. */
-  isLocal = false;
-  /** Random numbers for reads, which run on one node only. Reads must not draw from `prng`. */
-  readonly readPrng = new Prng(1);
-  /** Called when databases were emptied, even if they held no keys. */
-  onFlush: () => void = () => {};
-  /** Receives the reads of the running script, if its client tracks keys. */
-  onScriptRead: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
+  /**
+   * Whether the present command has accessed a key or field that has expired and is not deleted
+   * yet.
+   */
+  hasSeenExpired = false;
   /** The changed key that woke the blocked command; undefined at the command's first run. */
   wokenBy: Bytes | undefined;
-  /** Receives keyspace events; undefined while this node has no subscribers. */
-  notifier: Notifier | undefined;
-  /** How many key lookups by reads on this node found a key, and how many did not. */
-  readonly lookups = { hits: 0, misses: 0 };
-  /** Counts a key that a write did not store, since its expiry had already passed. */
-  countExpired: () => void = () => {};
-  /** How many keys were deleted to make space. */
-  evictedKeys = 0;
-  /** The replies stored by idempotency key. Set in writes only. */
-  readonly idempotency: IdempotencyTable | undefined;
+  /**
+   * The server that the cluster follows has sent the command. It deletes expired keys itself, so
+   * for its commands none has expired.
+   */
+  isFromSource = false;
+  /** Whether a script called the current command. */
+  isInScript = false;
+  /** Whether there was no space for more data when the client called the running script. */
+  isFull = false;
   /**
    * The user that a script runs for, if ACL rules limit that user. `refused` receives each denial.
    */
@@ -110,42 +157,8 @@ export class DataContext {
     readonly user: User;
     readonly refused?: (denial: Denial) => void;
   } | undefined;
-  /** Whether a script called the current command. */
-  isInScript = false;
-  /** The cluster follows another server: its clients may change no data. */
-  isReplica = false;
-  /**
-   * The server that the cluster follows has sent the command. It deletes expired keys itself, so
-   * for its commands none has expired.
-   */
-  isFromSource = false;
-  /**
-   * Whether the present command has accessed a key or field that has expired and is not deleted
-   * yet.
-   */
-  hasSeenExpired = false;
-  /** Called with the effects of commands, while replicas that speak Redis's protocol follow. */
-  effects: EffectsView | undefined;
-  /** Whether there was no space for more data when the client called the running script. */
-  isFull = false;
-  /** Receives the commands that scripts call; undefined when the client is on another node. */
-  callObserver: CallObserver | undefined;
-  /** Bytes of memory that the reply may still take. Limited only for reads of a single client. */
-  replyBytesLeft = Infinity;
-  /** The limit for the memory of a command, in bytes. */
-  memoryBytes = Infinity;
-  /** What scripts need to run. */
-  readonly scripting: ScriptSurroundings | undefined;
-  /** The ACL users. Set in writes only. */
-  readonly users: UsersTable | undefined;
-  /** The settings that CONFIG SET changed for all nodes. Set in writes only. */
-  readonly settings: SettingsTable | undefined;
-  /** The server that the cluster follows. Set in writes only. */
-  readonly source: SourceTable | undefined;
-  /** The stream for replicas. Set in writes only. */
-  readonly stream: StreamTable | undefined;
-  /** The search indexes. Set in writes only. */
-  readonly search: SearchCatalog | undefined;
+  /** Receives the reads of the running script, if its client tracks keys. */
+  onScriptRead: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
 
   constructor(
     ops: RedisOperations,
@@ -158,10 +171,12 @@ export class DataContext {
       readonly source?: SourceTable;
       readonly stream?: StreamTable;
       readonly search?: SearchCatalog;
+      readonly readPrng?: Prng;
     } = {},
   ) {
     this.ops = ops;
-    this.prng = prng;
+    this.entryPrng = prng;
+    this.#readPrng = metadata.readPrng ?? new Prng(1);
     this.idempotency = metadata.idempotency;
     this.scripting = metadata.scripting;
     this.users = metadata.users;
@@ -171,13 +186,45 @@ export class DataContext {
     this.search = metadata.search;
   }
 
-  /** Resets the state of the running command after it threw. */
-  interrupted(): void {
-    this.isInScript = false;
-    this.isFull = false;
-    this.isFromSource = false;
-    this.scriptUser = undefined;
-    this.wokenBy = undefined;
+  /** Random numbers. Other nodes leave out reads, so these do not draw from those of the entry. */
+  get prng(): Prng {
+    return this.isLocal ? this.#readPrng : this.entryPrng;
+  }
+
+  /** The following commands run at this point of the log. Reads may have a later `nowMs`. */
+  beginEntry(
+    { version, logTimeMs, wall }: Pick<AppliedState, "version" | "logTimeMs" | "wall">,
+    nowMs = logTimeMs,
+  ): void {
+    this.version = version;
+    this.logTimeMs = logTimeMs;
+    this.nowMs = nowMs;
+    this.wall = wall;
+  }
+
+  /**
+   * A command begins, with nothing left of the one before, even if that threw. `isLocal`: it is a
+   * read. `client` and `callObserver` are absent if no client of this node waits for it.
+   */
+  beginCommand(
+    db: number,
+    isLocal = false,
+    client?: ReadSettings,
+    callObserver?: CallObserver,
+  ): void {
+    this.db = db;
+    this.isLocal = isLocal;
+    this.noTouch = isLocal && client !== undefined && client.noTouch;
+    this.deepestFirst = client !== undefined && client.deepestFirst;
+    this.callObserver = callObserver;
+    this.replyBytesLeft = Infinity;
+    this.dueSeen =
+      this.hasSeenExpired =
+      this.isFromSource =
+      this.isInScript =
+      this.isFull =
+        false;
+    this.wokenBy = this.scriptUser = this.onScriptRead = undefined;
   }
 
   /**
@@ -214,15 +261,23 @@ export class DataContext {
    * ReplyTooLong above the limit. In writes and scripts it counts as memory of the command.
    */
   take(bytes: number): void {
-    const memory = this.ops.work?.memory;
-    if (this.isInScript || memory?.isWriting) return memory?.hold(bytes + ITEM_BYTES);
+    const memory = this.ops.work.memory;
+    if (this.isInScript || memory.isWriting) return memory.hold(bytes + ITEM_BYTES);
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
   }
 
   /** Counts memory that the command is about to take. Throws TooMuchMemory above its limit. */
   hold(bytes: number): void {
-    this.ops.work?.memory.hold(bytes);
+    this.ops.work.memory.hold(bytes);
+  }
+
+  /**
+   * Checks before the first change that the command may keep `bytes` of changes. A refusal then has
+   * nothing to undo: see `countsMemoryFirst`.
+   */
+  willKeep(bytes: number): void {
+    if (this.version >= SINCE.refusalBeforeChanges) this.ops.work.memory.need(bytes);
   }
 
   /** Returns up to `limit` strings for the reply, and counts them. Throws as `take` does. */
@@ -290,8 +345,8 @@ export class DataContext {
   /** Returns the record of an unexpired key. */
   findInDatabase(db: number, key: Bytes): KeyRecord | undefined {
     if (this.isLocal && !this.noTouch) {
-      const use = this.ops.usage?.use;
-      if (use?.isReported) use.read(key);
+      const use = this.ops.usage.use;
+      if (use.isReported) use.read(key);
     }
     return this.#counted(
       db,

@@ -51,9 +51,7 @@ export function noted<R extends Reply | Waiting>(
   if (effects === undefined) return run();
   context.hasSeenExpired = false;
   const reply = run();
-  const note = () => effects.ran(context, db, command, argv, reply);
   // Not every node makes the stream for replicas.
-  if (context.ops.work === undefined) note();
-  else context.ops.work.memory.aside(Infinity, note);
+  context.ops.work.memory.aside(Infinity, () => effects.ran(context, db, command, argv, reply));
   return reply;
 }

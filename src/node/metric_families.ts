@@ -266,7 +266,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
     ({ server }) =>
       Array.from({ length: DATABASE_COUNT }, (_, db) => ({
         labels: { db },
-        value: server.ops.usage?.bytes(db) ?? 0,
+        value: server.ops.usage.bytes(db),
       })).filter(({ value }) => value > 0),
   ),
   gauge(

@@ -179,7 +179,7 @@ export class ServerNodeView implements NodeView {
   }
 
   reload(): void {
-    this.#options.server.ops.reload?.();
+    this.#options.server.ops.reload();
   }
 
   sleepBlocking(milliseconds: number): void {

@@ -19,13 +19,13 @@ import type {
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
 import type { Identity } from "../storage/log/types.ts";
-import { readTogether, type RedisOperations } from "../storage/redis_operations.ts";
+import type { RedisOperations } from "../storage/redis_operations.ts";
 import { Answers } from "./clients/answers.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { nextForgettingMs } from "./metadata.ts";
 import { Admission } from "./admission/admission.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
-import { LongWrites } from "./admission/long_writes.ts";
+import { FairShare } from "./admission/fair_share.ts";
 import { Connections } from "./connections.ts";
 import { MemoryLimit } from "./admission/memory_limit.ts";
 import { RaftGroup } from "./group.ts";
@@ -77,7 +77,7 @@ export class Server {
   readonly #admission: Admission;
   readonly #memoryLimit: MemoryLimit;
   readonly #diskLimit: DiskLimit;
-  readonly #longWrites: LongWrites;
+  readonly #share: FairShare;
   readonly #turns: Turns;
   readonly #machine: StateMachine;
   readonly #waiters = new AppliedWaiters();
@@ -179,7 +179,7 @@ export class Server {
     const { dataLimits: limits, clusterSpace: cluster } = group;
     this.#memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
     this.#diskLimit = new DiskLimit({ diskState, diskSpace, cluster, writes, resume });
-    this.#longWrites = new LongWrites({ clock, raft }, resume);
+    this.#share = new FairShare({ clock, raft, resume });
     this.throttle = new WriteThrottle({ ops, unwritten, takesData }, resume);
     this.#admission = new Admission({
       answers,
@@ -190,7 +190,7 @@ export class Server {
       diskLimit: this.#diskLimit,
       memoryLimit: this.#memoryLimit,
       pause: connections.pause,
-      longWrites: this.#longWrites,
+      share: this.#share,
       throttle: this.throttle,
       resume,
       dispatch: (session, command, argv) => this.#dispatch(session, command, argv),
@@ -213,7 +213,7 @@ export class Server {
       applied: (session) => {
         writes.large.otherApplied();
         this.throttle.applied(session);
-        this.#longWrites.applied(session);
+        this.#share.seen(session);
       },
       monotonicMs: () => clock.monotonicMs(),
     }, { log, logger });
@@ -244,7 +244,7 @@ export class Server {
       raft,
       log,
       {
-        committed: (entries) => readTogether(ops, () => this.#apply(entries)),
+        committed: (entries) => ops.readTogether(() => this.#apply(entries)),
         send: (messages) => link.send(messages),
         readable: (id, index) => reads.confirmed(id, index),
         unreadable: (id) => reads.failed(id),
@@ -384,8 +384,7 @@ export class Server {
 
   #submit(session: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
     if (session.localRunning) return false;
-    const { share } = this.#writes;
-    share.seen(session, this.answers.nowMs);
+    this.#share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.
     if (command.waiting?.mayWait(argv) && !session.idle) return false;
@@ -404,7 +403,7 @@ export class Server {
       return true;
     }
     if (session.pendingReads > 0 && !this.#reads.logTried(session)) return false;
-    if (session.isLogFull || share.isTakenBy(session, this.answers.nowMs)) return false;
+    if (session.isLogFull || this.#share.isTakenBy(session)) return false;
     const refusal = this.#refuseWrite(argv);
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     this.answers.begin(session, command, argv);
@@ -436,7 +435,7 @@ export class Server {
       this.#waiters.tick(isStuck ? Infinity : nowMs);
       this.connections.tick(nowMs);
       this.throttle.tick();
-      this.#longWrites.tick(nowMs);
+      this.#share.tick(nowMs);
       this.#diskLimit.tick();
       this.group.tick(nowMs);
       this.#dataChanged();
@@ -501,7 +500,7 @@ export class Server {
   }
 
   #apply(entries: readonly Entry[]): void {
-    const startMs = this.monotonicMs();
+    this.#share.applying();
     let bytes = 0;
     for (const entry of entries) {
       bytes += entry.data.length;
@@ -509,7 +508,7 @@ export class Server {
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.#writes.entryApplied();
     }
-    this.#writes.share.applied(bytes, this.monotonicMs() - startMs);
+    this.#share.applied(bytes);
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#turns.schedule();
     this.#waiters.applied(this.ops.applied.index);
     this.#reads.runConfirmed();
@@ -527,7 +526,7 @@ export class Server {
   #completeLogged(pending: Pending, reply: Reply, durationMs: number): void {
     if (pending.isAbandoned) return;
     pending.session.loggedEnds();
-    this.#longWrites.took(pending, durationMs);
+    this.#share.took(pending, reply, durationMs);
     this.answers.complete(pending, reply, durationMs);
   }
 

@@ -388,12 +388,8 @@ class TransactionRun {
   ): Reply {
     context.db = db;
     context.deepestFirst = this.#session.deepestFirst;
-    // Other nodes leave out the reads, so these must not use the random numbers of the entry.
-    const { prng, isLocal } = context;
-    if (command.path === "read") {
-      context.prng = context.readPrng;
-      context.isLocal = true;
-    }
+    const { isLocal } = context;
+    if (command.path === "read") context.isLocal = true;
     this.#options.monitor(this.#session, command, argv, db);
     const isNoted = this.#session.tracking !== undefined;
     const data = command as DataCommand;
@@ -403,7 +399,6 @@ class TransactionRun {
       ? this.#read(context, noted, argv)
       : written.run(context, noted, argv);
     context.callObserver?.release();
-    context.prng = prng;
     context.isLocal = isLocal;
     this.#endedMs = this.#options.answers.ran(this.#session, command, argv, startMs, reply);
     return reply;

@@ -114,9 +114,9 @@ export interface RedisOperations {
   /** The record of a key. Undefined when the key does not exist. */
   find(db: number, key: Bytes): KeyRecord | undefined;
   /** A hint that these keys, at most PREFETCH_MAX, will be looked up next. It changes nothing. */
-  prefetch?(db: number, keys: readonly Bytes[]): void;
+  prefetch(db: number, keys: readonly Bytes[]): void;
   /** Runs a series of commands, whose reads from the disk then take less time. */
-  readTogether?(run: () => void): void;
+  readTogether(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined;
   /**
@@ -196,7 +196,7 @@ export interface RedisOperations {
   /** A key chosen by `random`, a number in [0, 1). Undefined when the database is empty. */
   randomKey(db: number, random: number): Bytes | undefined;
   /** Deletes all keys of a database. The time does not depend on their number. */
-  flush(db: number): void;
+  deleteAll(db: number): void;
   /** Exchanges two databases. */
   swap(dbA: number, dbB: number): void;
 
@@ -207,10 +207,10 @@ export interface RedisOperations {
   expired(timeMs: number, limit: number): readonly KeyName[];
 
   /** What the databases take, and how their keys are used. */
-  readonly usage?: KeyUsage;
+  readonly usage: KeyUsage;
 
   /** Counts the work of commands: the node reports it while it lasts, and limits it. */
-  readonly work?: WorkMeter;
+  readonly work: WorkMeter;
 
   // --- the state machine ---------------------------------------------------------------------
   /** The state of the last `setApplied`. */
@@ -221,20 +221,14 @@ export interface RedisOperations {
    * Makes all applied entries durable, and drops from memory what can be read again. Call it only
    * between applied entries.
    */
-  reload?(): void;
+  reload(): void;
   /**
    * Drops everything in memory, whatever its state. The applied state is the durable one then, and
    * the log must be applied again from there.
    */
-  goBack?(): void;
+  goBack(): void;
   /** Flushes at once if unflushed changes exceed their usual limit by more than `bytes`. */
-  flushBeyond?(bytes: number): void;
+  flushBeyond(bytes: number): void;
   /** The state in state.db. After a restart, the log is applied from there. */
   readonly durable: Readonly<AppliedState>;
-}
-
-/** Runs a series of commands: see `RedisOperations.readTogether`. */
-export function readTogether(ops: RedisOperations, run: () => void): void {
-  if (ops.readTogether === undefined) run();
-  else ops.readTogether(run);
 }

@@ -43,7 +43,8 @@ export class State {
   apply(argv: readonly Bytes[]): Bytes {
     const { context } = this.#runner;
     const index = this.ops.applied.index + 1;
-    context.prng = new Prng(index);
+    // The field had another name in released code.
+    Object.assign(context, { ["entryPrng" in context ? "entryPrng" : "prng"]: new Prng(index) });
     context.logTimeMs = context.nowMs = START_MS + index;
     const reply = this.#runner.exec(argv, 2);
     this.ops.setApplied({ ...this.ops.applied, index, logTimeMs: context.logTimeMs });

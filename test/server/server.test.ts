@@ -11,9 +11,10 @@ import { Limits } from "../../src/server/limits.ts";
 import { PONG } from "../../src/resp/reply.ts";
 import { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
-import { NOTHING_APPLIED, type RedisOperations } from "../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
 import { makeMetadata } from "../../src/server/metadata.ts";
+import { NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
+import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
 
 const OPTIONS = {
@@ -49,17 +50,15 @@ beforeEach(() => {
     snapshotInstalled: () => {},
     tick: () => {},
   };
-  const ops: Partial<RedisOperations> = {
-    applied: { ...NOTHING_APPLIED },
-    nextExpiryMs: () => Infinity,
-  };
+  const ops = new ModelRedisOperations();
+  ops.setApplied({ ...NOTHING_APPLIED });
   server = new Server({
     raft: raft as RaftCore,
     log: { identity, hardState } as Partial<RaftLog> as RaftLog,
-    ops: ops as RedisOperations,
+    ops,
     metadata: makeMetadata(),
     clock,
-    time: fakeTime(clock, ops as RedisOperations),
+    time: fakeTime(clock, ops),
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
     seed: 1,
     schedule: (turn) => turns.push(turn),

@@ -73,7 +73,7 @@ function run(ops: RedisOperations, change: Change): unknown {
     case "copy":
       return ops[change.call](change.db, change.key, change.toDb, change.toKey);
     case "flush":
-      return ops.flush(change.db);
+      return ops.deleteAll(change.db);
     case "swap":
       return ops.swap(change.db, change.toDb);
     case "expire": {

@@ -184,7 +184,7 @@ function oneDatabase(check: Check, get: () => Subject): void {
     const { ops, settle } = get();
     for (const version of [1, 2]) {
       ops.setApplied({ ...ops.applied, index: ops.applied.index + 1, version });
-      ops.flush(0);
+      ops.deleteAll(0);
       for (const key of ["a", "b", "c", "d"]) ops.set(0, key, "", NO_EXPIRY);
       ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
       if (version === 2) settle();
@@ -203,13 +203,13 @@ function oneDatabase(check: Check, get: () => Subject): void {
     const { ops } = get();
     const lineages = () => [ops.lineage(0), ops.lineage(1), ops.lineage(2)];
     ops.set(0, "k", "", NO_EXPIRY);
-    ops.flush(0);
+    ops.deleteAll(0);
     ops.swap(0, 1);
     expect(lineages()).toEqual([0, 0, 0]);
     ops.setApplied({ ...ops.applied, index: ops.applied.index + 1, version: 2 });
     ops.set(0, "k", "", NO_EXPIRY);
-    ops.flush(0);
-    ops.flush(0);
+    ops.deleteAll(0);
+    ops.deleteAll(0);
     expect(lineages()).toEqual([1, 0, 0]);
     ops.swap(0, 1);
     expect(lineages()).toEqual([2, 1, 0]);
@@ -232,7 +232,7 @@ function oneDatabase(check: Check, get: () => Subject): void {
     ops.set(1, "other", "1", NO_EXPIRY);
     settle();
     ops.set(0, "unsettled", "", 50);
-    ops.flush(0);
+    ops.deleteAll(0);
     expect([ops.size(0), ops.sizeWithExpiry(0), ops.size(1)]).toEqual([0, 0, 1]);
     expect([ops.find(0, "k1"), ops.find(0, "unsettled")]).toEqual([undefined, undefined]);
     expect([...ops.keys(0)]).toEqual([]);
@@ -247,7 +247,7 @@ function oneDatabase(check: Check, get: () => Subject): void {
     for (let i = 0; i < 700; i++) {
       ops.set(0, `k${i}`, "", NO_EXPIRY);
       if (i % 50 === 0) settle();
-      ops.flush(0);
+      ops.deleteAll(0);
     }
     ops.set(0, "k", "", NO_EXPIRY);
     expect([...ops.keys(0)]).toEqual(["k"]);

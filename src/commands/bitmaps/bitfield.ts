@@ -59,8 +59,8 @@ function bitfield(context: DataContext, argv: readonly Bytes[]): Reply {
     writePart(context, argv[1], record, lengthBytes - 1, "\0");
     return bitfield(context, argv);
   }
-  context.ops.work?.copyBytes(Math.max(value.length, lengthBytes));
-  context.ops.work?.memory.need(lengthBytes);
+  context.ops.work.copyBytes(Math.max(value.length, lengthBytes));
+  context.ops.work.memory.need(lengthBytes);
   const bytes = toBuffer(value.padEnd(lengthBytes, "\0"));
   const replies = operations.map((operation) => runOperation(bytes, operation));
   const after = fromUint8Array(bytes);
@@ -102,7 +102,7 @@ function bitfieldRo(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record !== undefined && record.type !== "string") return WRONG_TYPE;
   if (record?.long !== undefined) return inParts(context, argv[1], record, operations);
   const value = record?.value ?? "";
-  context.ops.work?.copyBytes(value.length);
+  context.ops.work.copyBytes(value.length);
   const bytes = toBuffer(value);
   return operations.map((operation) => runOperation(bytes, operation));
 }

@@ -118,7 +118,7 @@ function countBitsOf(
   last: number,
 ): number {
   let count = 0;
-  ops.work?.visitBytes(Math.max(0, last - first) / 8);
+  ops.work.visitBytes(Math.max(0, last - first) / 8);
   for (const { from, to, ones } of stretchesOf(record, first, last)) {
     if (ones !== undefined) count += ones;
     else {
@@ -188,7 +188,7 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   if (first > last) return -1;
   const position = firstBitOf(record, bit, first * unit, last * unit + unit - 1);
   const passed = (position < 0 ? last * unit : position) - first * unit;
-  context.ops.work?.visitBytes(Math.max(0, passed) / 8);
+  context.ops.work.visitBytes(Math.max(0, passed) / 8);
   // Without an end argument, the string counts as followed by endless zeros.
   if (position < 0 && bit === 0 && argv.length < 5) return bits;
   return position;
@@ -226,11 +226,12 @@ function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
     const record = context.find(argv[index]);
     if (record !== undefined && record.type !== "string") return WRONG_TYPE;
     const source = record?.value ?? "";
-    context.ops.work?.visitBytes(source.length);
+    context.ops.work.visitBytes(source.length);
     context.hold(source.length / 2);
     sources.push(source);
   }
   const result = combine(sources, operation);
+  context.willKeep(result.length);
   if (result.length > 0) {
     const before = context.typeToOverwrite(argv[2]);
     context.ops.set(context.db, argv[2], result, NO_EXPIRY, "raw");
@@ -333,6 +334,7 @@ export const bitmapCommands: readonly Command[] = [
       keys: BITOP_KEYS,
       denyOom: true,
       copiesData: "always",
+      countsMemoryFirst: true,
       rewrite: fromVersion(SINCE.exactReplication, rewriteBitop),
     }),
     (argv) => NEWER_OPERATIONS.includes(optionName(argv[1])),

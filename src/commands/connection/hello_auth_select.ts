@@ -148,9 +148,9 @@ export const connectionCommands: readonly Command[] = [
   localCommand("ping", -1, ping, {
     allowedWhileSubscribed: true,
     readOnlyToken: true,
-    isApart: true,
+    ignoresEarlierCommands: true,
   }),
-  localCommand("echo", 2, echo, { readOnlyToken: true, isApart: true }),
+  localCommand("echo", 2, echo, { readOnlyToken: true, ignoresEarlierCommands: true }),
   localCommand("auth", -2, auth, {
     noAuth: true,
     noHttp: true,
@@ -169,6 +169,6 @@ export const connectionCommands: readonly Command[] = [
     allowedWhileSubscribed: true,
     noHttp: true,
   }),
-  localCommand("select", 2, select, { noHttp: true, isApart: true }),
+  localCommand("select", 2, select, { noHttp: true, ignoresEarlierCommands: true }),
   clientCommand,
 ];

@@ -242,7 +242,7 @@ function pointsInside(
   const limit = any ? count : 0;
   const metersTo = (position: Position) => {
     if (polygon === undefined) return distanceInside(shape, position);
-    ops.work?.spend(Math.ceil(polygon.length / VERTICES_PER_UNIT));
+    ops.work.spend(Math.ceil(polygon.length / VERTICES_PER_UNIT));
     return isInPolygon(polygon, position) ? distanceMeters(shape, position) : undefined;
   };
   const points: Point[] = [];
@@ -334,12 +334,14 @@ export const geoSearchCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
   }),
   writeCommand("georadius", -6, search(GEORADIUS), {
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
+    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
     keysAndFlags: georadiusKeys,
   }),
@@ -348,6 +350,7 @@ export const geoSearchCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
+    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
     keysAndFlags: georadiusKeys,
   }),

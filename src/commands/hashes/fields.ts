@@ -17,7 +17,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
-import { findField, livingFields } from "./living_field.ts";
+import { findField, livingFields, livingParts } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
 import { fromVersion, verbatim } from "../rewrite.ts";
 import { legacyRewriteIncrement } from "./legacy.ts";
@@ -144,14 +144,14 @@ function hstrlen(context: DataContext, argv: readonly Bytes[]): Reply {
 function hkeys(context: DataContext, argv: readonly Bytes[]): Reply {
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  return hash === undefined ? [] : livingFields(context, hash).map(([name]) => name);
+  return hash === undefined ? [] : livingParts(context, hash, "name");
 }
 
 /** HVALS key */
 function hvals(context: DataContext, argv: readonly Bytes[]): Reply {
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  return hash === undefined ? [] : livingFields(context, hash).map(([, value]) => value);
+  return hash === undefined ? [] : livingParts(context, hash, "value");
 }
 
 /** HGETALL key */

@@ -8,7 +8,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
 import { globMatches } from "../glob.ts";
-import { findField, livingFields } from "./living_field.ts";
+import { findField, livingParts } from "./living_field.ts";
 import { optionName } from "../parse.ts";
 import { sampleCount, takeSample } from "../sample.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
@@ -34,7 +34,7 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash instanceof ErrorReply) return hash;
   if (count === undefined) return hash === undefined ? null : randomField(context, hash);
   if (hash === undefined) return [];
-  const all = () => livingFields(context, hash).map(([name]) => name);
+  const all = () => livingParts(context, hash, "name");
   const draw = (length: number) => Array.from({ length }, () => randomField(context, hash));
   const names = takeSample(count, hash.size, all, draw);
   if (!withValues) return names;

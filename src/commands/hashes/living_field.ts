@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { HashField, HashOperations } from "../../storage/collections/types.ts";
 import type { DataContext } from "../data_context.ts";
 
@@ -24,4 +25,21 @@ export function livingFields(
     living.push([name, field.value]);
   }
   return living;
+}
+
+/** Returns only the names, or only the values, of the unexpired fields. */
+export function livingParts(
+  context: DataContext,
+  hash: HashOperations,
+  part: "name" | "value",
+): Bytes[] {
+  const isChargedForBoth = context.version < SINCE.chargedForWhatItHolds;
+  const parts: Bytes[] = [];
+  for (const [name, field] of hash.entries()) {
+    if (!context.isLiving(field)) continue;
+    const taken = part === "name" ? name : field.value;
+    context.take(isChargedForBoth ? name.length + field.value.length : taken.length);
+    parts.push(taken);
+  }
+  return parts;
 }

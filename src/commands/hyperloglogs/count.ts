@@ -92,7 +92,7 @@ function pfcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) {
     const record = context.find(argv[1]);
     if (record === undefined) return 0;
-    context.ops.work?.spend(REGISTERS / 8);
+    context.ops.work.spend(REGISTERS / 8);
     if (record.value !== "" && record.value === counted.value) return counted.cardinality;
     const log = logOf(context, record);
     if (log instanceof ErrorReply) return log;
@@ -162,7 +162,7 @@ function unionOf(context: DataContext, argv: readonly Bytes[]): Union | ErrorRep
     if (log === undefined) continue;
     if (log.isDense) anyDense = true;
     const others = log.registers();
-    context.ops.work?.spend(REGISTERS / 8);
+    context.ops.work.spend(REGISTERS / 8);
     for (let at = 0; at < REGISTERS; at++) registers[at] = Math.max(registers[at], others[at]);
   }
   return { registers, anyDense };
@@ -195,6 +195,7 @@ export const hyperloglogCommands: readonly Command[] = [
     keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, verbatim),
   }),
   writeCommand("pfdebug", 3, guarded(pfdebug), {

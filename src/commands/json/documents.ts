@@ -77,7 +77,7 @@ export function newDocument(context: DataContext, key: Bytes): JsonOperations {
 
 /** Parses a JSON value in an argument. */
 export function valueOf(context: DataContext, text: Bytes): JsonValue {
-  if (text.length > SMALL_BYTES) context.ops.work?.memory.need(parsedBytes(text));
+  if (text.length > SMALL_BYTES) context.ops.work.memory.need(parsedBytes(text));
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
   try {
     return parseJson(text);
@@ -136,7 +136,7 @@ export function wrongType(expected: Bytes, found: JsonValue): ErrorReply {
 /** Refuses values of `bytes` that would make a document too large. */
 export function checkSize(context: DataContext, bytes: number): void {
   if (bytes > DOCUMENT_BYTES_MAX) throw new Refusal(TOO_LARGE);
-  context.ops.work?.memory.need(bytes / 2);
+  context.ops.work.memory.need(bytes / 2);
 }
 
 /** Refuses a value that would be nested too deep below a location with this many steps. */

@@ -101,7 +101,7 @@ function integerArrays(
   );
   return new Set([...parents].filter((parent) => {
     if (!Array.isArray(parent)) return false;
-    ops.work?.spend(parent.length);
+    ops.work.spend(parent.length);
     return parent.every(isInteger);
   }));
 }
@@ -118,7 +118,7 @@ function calculation(name: string, operation: Operation): DataCommand {
     if (numberOf(by) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
     const matches = selectIn(context, json.root as JsonValue, path);
-    if (operation === POWER) context.ops.work?.spend(matches.length * POWER_UNITS);
+    if (operation === POWER) context.ops.work.spend(matches.length * POWER_UNITS);
     // All errors come before the first change.
     const unsigned = integerArrays(context, matches, by, operation);
     const results = matches.map(({ value, parent }) =>

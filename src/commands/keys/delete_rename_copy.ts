@@ -171,7 +171,7 @@ function dbsize(context: DataContext, _argv: readonly Bytes[]): Reply {
 /** FLUSHDB [ASYNC|SYNC] */
 function flushdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!isFlushSyntax(argv)) return SYNTAX_ERROR;
-  context.ops.flush(context.db);
+  context.ops.deleteAll(context.db);
   context.onFlush();
   return OK;
 }
@@ -179,7 +179,7 @@ function flushdb(context: DataContext, argv: readonly Bytes[]): Reply {
 /** FLUSHALL [ASYNC|SYNC] */
 function flushall(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!isFlushSyntax(argv)) return SYNTAX_ERROR;
-  for (let db = 0; db < DATABASE_COUNT; db++) context.ops.flush(db);
+  for (let db = 0; db < DATABASE_COUNT; db++) context.ops.deleteAll(db);
   context.onFlush();
   return OK;
 }
@@ -216,12 +216,13 @@ export const keyspaceCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite(argv, _reply, { ops, db }) {
       const type = moduleType(ops.findWithoutUse(db, argv[1])?.type ?? "none");
       return type?.isCopiedByRedis === false ? undefined : [argv];
     },
   }),
-  writeCommand("move", 3, move, { keys: FIRST_KEY, rewrite: verbatim }),
+  writeCommand("move", 3, move, { keys: FIRST_KEY, countsMemoryFirst: true, rewrite: verbatim }),
   readCommand("randomkey", 1, randomkey, { readOnlyToken: false }),
   readCommand("dbsize", 1, dbsize),
   writeCommand("flushdb", -1, flushdb, { rewrite: verbatim }),

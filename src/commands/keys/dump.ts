@@ -105,7 +105,7 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   store(context, key, value);
   if (expireAtMs !== NO_EXPIRY) context.ops.setExpiry(context.db, key, expireAtMs);
-  if (options.use !== undefined) context.ops.usage?.set(context.db, key, options.use);
+  if (options.use !== undefined) context.ops.usage.set(context.db, key, options.use);
   context.notify("generic", "restore", key);
   context.notifyOverwritten(key, before);
   return OK;
@@ -217,7 +217,12 @@ function rewriteRestore(
 /** The commands DUMP and RESTORE. */
 export const dumpCommands: readonly Command[] = [
   readCommand("dump", 2, dump, { keys: FIRST_KEY }),
-  writeCommand("restore", -4, restore, { keys: FIRST_KEY, denyOom: true, rewrite: rewriteRestore }),
+  writeCommand("restore", -4, restore, {
+    keys: FIRST_KEY,
+    countsMemoryFirst: true,
+    denyOom: true,
+    rewrite: rewriteRestore,
+  }),
   // Nodes of Redis Cluster send it for MIGRATE.
   since(
     SINCE.redis8Commands,
@@ -228,5 +233,5 @@ export const dumpCommands: readonly Command[] = [
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */
 function needWhole({ ops, db }: DataContext, key: Bytes, record: KeyRecord): void {
   const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
-  ops.work?.memory.need(stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0);
+  ops.work.memory.need(stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0);
 }

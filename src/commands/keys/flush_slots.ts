@@ -29,12 +29,14 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
   const isMeant = new Uint8Array(SLOTS);
   for (const { first, last } of ranges) isMeant.fill(1, first, last + 1);
   if (isMeant.every((one) => one === 1)) {
-    context.ops.flush(context.db);
+    context.ops.deleteAll(context.db);
     context.onFlush();
   } else {
     const keys: Bytes[] = [];
     for (const key of context.ops.keys(context.db)) if (isMeant[keySlot(key)] === 1) keys.push(key);
-    for (const key of keys) context.ops.del(context.db, key);
+    const remove = () => keys.forEach((key) => context.ops.del(context.db, key));
+    if (context.version < SINCE.chargedForWhatItHolds) remove();
+    else context.ops.work.memory.freeing(remove);
   }
   return rangesOf(isMeant).map(({ first, last }) => [first, last]);
 }

@@ -51,14 +51,14 @@ function encoding(context: DataContext, argv: readonly Bytes[]): Reply {
 function freq(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
   const { ops, db } = context;
-  if (!context.isLocal || !ops.usage?.use.counting.includes(db)) return NO_LFU;
+  if (!context.isLocal || !ops.usage.use.counting.includes(db)) return NO_LFU;
   return ops.usage.frequency(db, argv[2]);
 }
 
 /** OBJECT IDLETIME key: by the reads on this node. 0 in scripts, where all nodes must agree. */
 function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
-  if (context.isLocal && context.ops.usage?.use.counting.includes(context.db)) return NO_LRU;
+  if (context.isLocal && context.ops.usage.use.counting.includes(context.db)) return NO_LRU;
   return context.isLocal ? context.ops.idleSeconds(context.db, argv[2]) : 0;
 }
 
@@ -68,7 +68,7 @@ function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
   if (record === undefined) return null;
   if (context.version >= SINCE.redis88Objects) return 1;
   // Policies that compare the use of keys need an object for each of them.
-  if (context.isLocal && context.ops.usage?.use.isKept) return 1;
+  if (context.isLocal && context.ops.usage.use.isKept) return 1;
   const value = record.type === "string" && record.long === undefined
     ? parseInt64(record.value)
     : undefined;

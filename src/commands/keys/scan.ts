@@ -30,7 +30,7 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   const all = matchesAll(pattern);
   const matching: Bytes[] = [];
   for (const key of context.ops.keys(context.db)) {
-    context.ops.work?.spend(PASSED_UNITS);
+    context.ops.work.spend(PASSED_UNITS);
     if (!all && !globMatches(pattern, key, context.ops.work)) continue;
     context.take(key.length);
     matching.push(key);
@@ -90,7 +90,7 @@ function pageAt<T>(
     // A script may store the result, so it must be the same on every node.
     gapsMax: isLocal ? GAPS_MAX : Infinity,
   });
-  ops.work?.spend(found.length * PASSED_UNITS);
+  ops.work.spend(found.length * PASSED_UNITS);
   return { cursor: cursorOf(next, lineage, restarts), found };
 }
 

@@ -12,6 +12,7 @@ import {
 } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { ListEnd, ListOperations } from "../../storage/collections/types.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -201,6 +202,7 @@ function replaceList(context: DataContext, key: Bytes, values: readonly Bytes[])
 
 /** Replaces a key of any type by a list without expiry. Deletes the key if there are no values. */
 export function storeList(context: DataContext, key: Bytes, values: readonly Bytes[]): void {
+  context.willKeep(values.reduce((bytes, value) => bytes + ITEM_BYTES + value.length, 0));
   context.ops.del(context.db, key);
   const list = context.ops.edit(context.db, key, "list");
   list.append(values);
@@ -275,11 +277,13 @@ export const listCommands: readonly Command[] = [
   }),
   writeCommand("lpop", -2, pop("head"), {
     keys: FIRST_KEY,
+    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),
   writeCommand("rpop", -2, pop("tail"), {
     keys: FIRST_KEY,
+    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),

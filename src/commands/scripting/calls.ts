@@ -104,7 +104,7 @@ export class ScriptCalls implements ScriptHost {
     this.#surroundings = surroundings;
     this.#commands = commands;
     this.#isReadOnly = isReadOnly;
-    this.#memory = context.ops.work?.memory ?? new MemoryMeter();
+    this.#memory = context.ops.work.memory;
     this.version = context.version;
     this.countsAll = context.version >= SINCE.workLimits;
     this.unitsMax = context.version >= SINCE.workLimits
@@ -257,7 +257,7 @@ export class ScriptCalls implements ScriptHost {
   }
 
   #runAllowed(command: RunnableCommand, argv: readonly Bytes[]): Reply {
-    this.#context.ops.work?.step();
+    this.#context.ops.work.step();
     if (command.path === "local") return LOCAL_CALLS.get(command.name)!(this, argv);
     if (
       this.version < SINCE.redis88Scripts && command.waiting?.type === "stream" &&

@@ -106,7 +106,7 @@ function deleteKeys(context: DataContext, index: SearchIndex): void {
   const type = { HASH: "hash", JSON: JSON_TYPE, STRING: "string" }[index.definition.on];
   const keys: Bytes[] = [];
   for (const key of ops.keys(db)) {
-    ops.work?.spend(4);
+    ops.work.spend(4);
     if (!index.covers(key) || context.findWithoutUse(key)?.type !== type) continue;
     context.take(key.length);
     keys.push(key);

@@ -1,8 +1,16 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { type Combination, combine, EMPTY_INPUT } from "../../storage/collections/combine.ts";
+import { SINCE } from "../../state_versions.ts";
+import {
+  type Combination,
+  combine,
+  countCombined,
+  EMPTY_INPUT,
+  storedBytes,
+  storedBytesMin,
+} from "../../storage/collections/combine.ts";
 import { sortByInsertion } from "../../storage/collections/insertion_order.ts";
-import type { CombinedElement, SetOperations } from "../../storage/collections/types.ts";
+import type { CombinedInput, SetOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
@@ -34,12 +42,10 @@ function setsAt(context: DataContext, keys: readonly Bytes[]): Sets | ErrorReply
   return sets;
 }
 
-/** Returns up to `limit` members, in any order. */
-function combineSets(combination: Combination, sets: Sets, limit?: number): CombinedElement[] {
+function inputsOf(combination: Combination, sets: Sets): CombinedInput[] {
   const inputs = sets.map((set) => set ?? EMPTY_INPUT);
   // Redis looks up the members of the smallest set in the others.
-  if (combination === "inter") inputs.sort((a, b) => a.size - b.size);
-  return combine(inputs, combination, { limit });
+  return combination === "inter" ? inputs.sort((a, b) => a.size - b.size) : inputs;
 }
 
 /** SINTER|SUNION|SDIFF key [key ...] */
@@ -47,7 +53,9 @@ function combined(combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(1));
     if (sets instanceof ErrorReply) return sets;
-    const members = sortByInsertion(combineSets(combination, sets)).map(({ name }) => name);
+    const members = sortByInsertion(combine(inputsOf(combination, sets), combination)).map((
+      { name },
+    ) => name);
     return new SetReply(inReplyOrder(members));
   };
 }
@@ -57,7 +65,10 @@ function stored(event: Bytes, combination: Combination): DataRun {
   return (context, argv) => {
     const sets = setsAt(context, argv.slice(2));
     if (sets instanceof ErrorReply) return sets;
-    const result = combineSets(combination, sets);
+    const inputs = inputsOf(combination, sets);
+    context.willKeep(storedBytesMin(inputs, combination));
+    const result = combine(inputs, combination);
+    context.willKeep(storedBytes(result));
     const before = context.find(argv[1])?.type;
     context.ops.del(context.db, argv[1]);
     if (result.length > 0) {
@@ -75,7 +86,7 @@ function counted(combination: Combination): DataRun {
     const counting = parseCounting(context, argv);
     if (counting instanceof ErrorReply) return counting;
     if (counting.isApproximate) return SYNTAX_ERROR;
-    return combineSets(combination, counting.sets, counting.limit).length;
+    return countOf(context, combination, counting);
   };
 }
 
@@ -84,10 +95,20 @@ function sunioncard(context: DataContext, argv: readonly Bytes[]): Reply {
   const counting = parseCounting(context, argv);
   if (counting instanceof ErrorReply) return counting;
   const { sets, limit, isApproximate } = counting;
-  if (!isApproximate) return combineSets("union", sets, limit).length;
+  if (!isApproximate) return countOf(context, "union", counting);
   const log = HyperLogLog.empty();
   for (const set of sets) for (const member of set?.members() ?? []) log.add(member);
   return Math.min(Number(log.cardinality()), limit);
+}
+
+function countOf(
+  { version }: DataContext,
+  combination: Combination,
+  { sets, limit }: Counting,
+): number {
+  const inputs = inputsOf(combination, sets);
+  if (version < SINCE.chargedForWhatItHolds) return combine(inputs, combination, { limit }).length;
+  return countCombined(inputs, combination, limit);
 }
 
 interface Counting {
@@ -128,18 +149,21 @@ export const setAlgebraCommands: readonly Command[] = [
     keys: ALL_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: verbatim,
   }),
   writeCommand("sunionstore", -3, stored("sunionstore", "union"), {
     keys: ALL_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: verbatim,
   }),
   writeCommand("sdiffstore", -3, stored("sdiffstore", "diff"), {
     keys: ALL_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: verbatim,
   }),
   countedReadCommand("sintercard", -3, counted("inter")),

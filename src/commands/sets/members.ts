@@ -9,6 +9,7 @@ import {
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
 import type { SetOperations } from "../../storage/collections/types.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import {
@@ -172,6 +173,8 @@ function popSome(
     context.ops.del(context.db, key);
     return members;
   }
+  // Each member counts as a change and as a part of the reply.
+  context.willKeep(2 * count * ITEM_BYTES);
   const random = () => context.prng.next();
   const popped: Bytes[] = [];
   while (popped.length < count) {
@@ -264,6 +267,7 @@ export const setCommands: readonly Command[] = [
   readCommand("smembers", 2, smembers, { keys: FIRST_KEY }),
   writeCommand("spop", -2, spop, {
     keys: FIRST_KEY,
+    countsMemoryFirst: true,
     rewrite: ([, key], reply) => [["SREM", key, ...textsOf(reply)]],
     noopReply: ifNothingToPop(null, EMPTY_SET),
   }),

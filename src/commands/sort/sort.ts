@@ -137,7 +137,7 @@ function textOrder(
   order: Uint32Array,
   descending: boolean,
 ): TextOrder {
-  return { texts, order, descending, step: (count) => ops.work?.step(count) };
+  return { texts, order, descending, step: (count) => ops.work.step(count) };
 }
 
 /**
@@ -224,7 +224,7 @@ function sorted(
   }
   if (unsorted) return unsortedPart(source, options);
   const units = by === undefined ? SORTED_UNITS : SORTED_UNITS + FOUND_UNITS;
-  context.ops.work?.spend(source.size * units);
+  context.ops.work.spend(source.size * units);
   const elements = alpha
     ? sortByText(context, source.all(), { ...options, by })
     : sortByNumber(context, source.all(), { ...options, by });
@@ -237,7 +237,7 @@ function sorted(
 
 /** Returns the value of a GET pattern for an element. */
 function got(context: DataContext, pattern: Bytes, element: Bytes): Bytes | null {
-  context.ops.work?.spend(FOUND_UNITS);
+  context.ops.work.spend(FOUND_UNITS);
   const value = lookUp(context, pattern, element);
   if (value !== null) context.take(value.length);
   return value;
@@ -303,6 +303,7 @@ export const sortCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
+    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, rewriteSort),
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,

@@ -4,8 +4,10 @@ import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import {
   type Combination,
   combine,
+  countCombined,
   EMPTY_INPUT,
   type ScoreRule,
+  storedBytesMin,
 } from "../../storage/collections/combine.ts";
 import { compareScored } from "../../storage/collections/compare_scored.ts";
 import type {
@@ -64,6 +66,13 @@ function combined(form: Form): DataRun {
     if (form.result === "store" && context.version < SINCE.copiesKeepPositions) {
       const members = legacyCombine(form.operation, sources, options.aggregate);
       return storeSortedSet(context, argv[1], members, form.name);
+    }
+    if (form.result === "count" && context.version >= SINCE.chargedForWhatItHolds) {
+      const smallestFirst = bySize(sources).map(({ input }) => input);
+      return countCombined(smallestFirst, form.operation, options.limit || Infinity);
+    }
+    if (form.result === "store") {
+      context.willKeep(storedBytesMin(sources.map(({ input }) => input), form.operation));
     }
     const members = combineSources(form.operation, sources, options);
     if (form.result === "count") return members.length;
@@ -180,6 +189,7 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
         keys: FIRST_KEY,
         denyOom: true,
         copiesData: "always",
+        countsMemoryFirst: true,
         needsVersion: (argv) =>
           aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST,
         rewrite: fromVersion(

@@ -44,3 +44,10 @@ function* membersOf({ input }: Source): Iterable<ScoredMember> {
   }
   yield* input.elements();
 }
+
+/** ZREMRANGEBY… that collects all members first, and is charged for them. */
+export function legacyRemove(zset: SortedSetOperations, members: Iterable<ScoredMember>): number {
+  const all = Array.from(members);
+  for (const { name } of all) zset.remove(name);
+  return all.length;
+}

@@ -97,7 +97,7 @@ function parseAdd({ ops }: DataContext, argv: readonly Bytes[]): AddRequest | Er
   if (incr && count > 2) return ONE_INCREMENT;
   const scores: number[] = [];
   for (let i = first; i < argv.length; i += 2) {
-    ops.work?.step();
+    ops.work.step();
     const score = parseDouble(argv[i]);
     if (score === undefined) return NOT_FLOAT;
     scores.push(score);

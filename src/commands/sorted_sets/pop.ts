@@ -113,11 +113,13 @@ const nothingToPop = ifNothingToPop([], new PairsReply([]));
 export const zsetPopCommands: readonly Command[] = [
   writeCommand("zpopmin", -2, zpop("min"), {
     keys: FIRST_KEY,
+    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),
   writeCommand("zpopmax", -2, zpop("max"), {
     keys: FIRST_KEY,
+    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),

@@ -7,6 +7,7 @@ import {
   type Reply,
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
 import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { Command, DataCommand } from "../command.ts";
@@ -24,6 +25,7 @@ import {
 } from "./bounds.ts";
 import { notifyRemoved, storeSortedSet } from "./store.ts";
 import { verbatim } from "../rewrite.ts";
+import { legacyRemove } from "./legacy.ts";
 
 const LIMIT_BY_RANK = err(
   "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -31,6 +33,8 @@ const LIMIT_BY_RANK = err(
 const SCORES_BY_STRING = err(
   "syntax error, WITHSCORES not supported in combination with BYLEX",
 );
+
+const REMOVED_AT_ONCE = 512;
 
 /** The type of the two ends of a range. */
 type RangeKind = "rank" | "score" | "lex";
@@ -184,10 +188,11 @@ function zremrange(kind: RangeKind): DataCommand {
     if (select instanceof ErrorReply) return select;
     const zset = context.edit(argv[1], "zset");
     if (zset instanceof ErrorReply) return zset;
-    const members = Array.from(select(zset));
-    for (const { name } of members) zset.remove(name);
-    if (members.length > 0) notifyRemoved(context, argv[1], event, zset);
-    return members.length;
+    const count = context.version < SINCE.chargedForWhatItHolds
+      ? legacyRemove(zset, select(zset))
+      : context.ops.work.memory.freeing(() => remove(context, argv[1], zset, select(zset)));
+    if (count > 0) notifyRemoved(context, argv[1], event, zset);
+    return count;
   };
   return writeCommand(event, 4, run, {
     keys: FIRST_KEY,
@@ -203,6 +208,30 @@ function zremrange(kind: RangeKind): DataCommand {
   });
 }
 
+/** Removes members of consecutive ranks, and holds only a few at a time. Returns their number. */
+function remove(
+  { ops, db }: DataContext,
+  key: Bytes,
+  zset: SortedSetOperations,
+  members: Iterable<ScoredMember>,
+): number {
+  const first: Bytes[] = [];
+  let count = 0;
+  for (const { name } of members) if (++count <= REMOVED_AT_ONCE) first.push(name);
+  if (count <= REMOVED_AT_ONCE) {
+    for (const name of first) zset.remove(name);
+  } else if (count === zset.size) {
+    ops.del(db, key);
+  } else {
+    const start = zset.rank(first[0])!;
+    for (let left = count; left > 0; left -= REMOVED_AT_ONCE) {
+      const stop = start + Math.min(left, REMOVED_AT_ONCE) - 1;
+      for (const { name } of Array.from(zset.range(start, stop))) zset.remove(name);
+    }
+  }
+  return count;
+}
+
 /** The commands on ranges of a sorted set. */
 export const zsetRangeCommands: readonly Command[] = [
   readCommand("zrange", -4, range({}), { keys: FIRST_KEY }),
@@ -215,6 +244,7 @@ export const zsetRangeCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
+    countsMemoryFirst: true,
     rewrite: verbatim,
   }),
   readCommand("zcount", 4, zcount, { keys: FIRST_KEY }),

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { storedBytes } from "../../storage/collections/combine.ts";
 import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { CombinedElement, SortedSetOperations } from "../../storage/collections/types.ts";
 import { DataContext } from "../data_context.ts";
@@ -24,6 +25,7 @@ export function storeCombined(
   members: readonly CombinedElement[],
   event: string,
 ): number {
+  context.willKeep(storedBytes(members));
   const before = context.find(key)?.type;
   context.ops.del(context.db, key);
   if (members.length > 0) {

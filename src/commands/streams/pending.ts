@@ -90,7 +90,7 @@ function listPending({ nowMs, ops }: DataContext, group: StreamGroup, range: Pen
   if (count <= 0) return found;
   for (const entry of group.pendingFrom(start, consumer)) {
     if (compareIds(entry, end) > 0) break;
-    ops.work?.spend();
+    ops.work.spend();
     const elapsedMs = nowMs - entry.deliveredAtMs;
     if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
     const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);

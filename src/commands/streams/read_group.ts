@@ -190,7 +190,7 @@ function readSource(
   bounds.end(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
     // A node reads all pending entries of a stream at once, so only their growth can be refused.
-    context.ops.work?.memory.need((group.pendingCount + entries.length) * ITEM_BYTES);
+    context.ops.work.memory.need((group.pendingCount + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }

@@ -49,7 +49,7 @@ function digest(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.find(argv[1]);
   if (record === undefined) return null;
   if (record.type !== "string") return WRONG_TYPE;
-  context.ops.work?.visitBytes(record.value.length);
+  context.ops.work.visitBytes(record.value.length);
   return digestOf(record.value);
 }
 

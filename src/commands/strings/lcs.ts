@@ -41,7 +41,7 @@ function lcs(context: DataContext, argv: readonly Bytes[]): Reply {
   const a = recordA?.value ?? "";
   const b = recordB?.value ?? "";
   if ((a.length + 1) * (b.length + 1) * 4 > BULK_BYTES_MAX) return TOO_LARGE;
-  context.ops.work?.spend((a.length + 1) * (b.length + 1) / 8);
+  context.ops.work.spend((a.length + 1) * (b.length + 1) / 8);
   context.hold((a.length + 1) * (b.length + 1));
   const table = LcsTable.tryMake(a, b);
   if (table === undefined) return NO_MEMORY;

@@ -33,7 +33,11 @@ function unwatch({ client }: LocalContext): Reply {
  * The commands for transactions. The server itself runs EXEC after MULTI, and WATCH outside MULTI.
  */
 export const transactionCommands: readonly Command[] = [
-  localCommand("multi", 1, multi, { inMulti: "immediate", noHttp: true, isApart: true }),
+  localCommand("multi", 1, multi, {
+    inMulti: "immediate",
+    noHttp: true,
+    ignoresEarlierCommands: true,
+  }),
   localCommand("exec", 1, () => EXEC_WITHOUT, { noHttp: true }),
   localCommand("discard", 1, discard, { inMulti: "immediate", noHttp: true }),
   localCommand("watch", -2, () => WATCH_INSIDE, {

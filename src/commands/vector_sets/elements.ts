@@ -59,7 +59,7 @@ function vadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const header = set.size === 0 ? asked : set.header();
   checkHeader(header, asked);
   if (reduced === 0 && header.inputDimensions !== 0) throw lengthMismatch(vector, header);
-  context.ops.work?.spend(header.dimensions * header.inputDimensions / 8);
+  context.ops.work.spend(header.dimensions * header.inputDimensions / 8);
   const stored = quantize(fitted(vector, header), quantization);
   if (set.size === 0) set.create(header);
   const isNew = set.set(name, stored);

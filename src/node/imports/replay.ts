@@ -28,8 +28,7 @@ export class Replay {
     this.#storage = storage;
     const { ops, metadata } = storage;
     this.#context = new DataContext(ops, new Prng(0), metadata);
-    this.#context.wall = ops.applied.wall;
-    this.#context.logTimeMs = this.#context.nowMs = ops.applied.logTimeMs;
+    this.#context.beginEntry(ops.applied);
   }
 
   /** Commands after a MULTI without its EXEC, which have not run. */

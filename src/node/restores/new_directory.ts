@@ -82,7 +82,7 @@ export class NewDirectory {
     const { run } = source.state;
     source.update({ run: run + 1, host: "", port: 0, id: "", offset: -1, link: "connect" });
     for (let db = DATABASE_COUNT; db < STORED_DATABASE_COUNT; db++) {
-      if (ops.size(db) > 0) ops.flush(db);
+      if (ops.size(db) > 0) ops.deleteAll(db);
     }
     ops.setApplied(ops.applied);
   }

@@ -32,8 +32,7 @@ export class SavedKeys {
 
   constructor({ ops, metadata }: NodeStorage) {
     this.#context = new DataContext(ops, new Prng(0), metadata);
-    const { logTimeMs, wall, version } = ops.applied;
-    Object.assign(this.#context, { logTimeMs, nowMs: logTimeMs, wall, version });
+    this.#context.beginEntry(ops.applied);
   }
 
   /** The keys that match a pattern, in pages that may be empty. */

@@ -3,7 +3,7 @@ import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { AccessControl } from "../clients/access_control.ts";
 import type { Answers } from "../clients/answers.ts";
-import type { LongWrites } from "./long_writes.ts";
+import type { FairShare } from "./fair_share.ts";
 import type { ClientPause } from "./pause.ts";
 import type { Session } from "../clients/session.ts";
 import { notForSubscriber } from "./subscriber_mode.ts";
@@ -24,7 +24,7 @@ export interface AdmissionOptions {
   readonly diskLimit: DiskLimit;
   readonly memoryLimit: MemoryLimit;
   readonly pause: ClientPause;
-  readonly longWrites: LongWrites;
+  readonly share: FairShare;
   readonly throttle: WriteThrottle;
   /** Has a session send its waiting request again. */
   readonly resume: (session: Session) => void;
@@ -52,7 +52,7 @@ export class Admission {
    */
   admit(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     const { answers, access, versions, replicaLimit, source } = this.#options;
-    const { diskLimit, memoryLimit, pause, longWrites, throttle } = this.#options;
+    const { diskLimit, memoryLimit, pause, share, throttle } = this.#options;
     const { nowMs } = answers;
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
@@ -80,7 +80,7 @@ export class Admission {
     if (refusal !== undefined) return answers.reject(session, command, refusal);
 
     const mustWait = pause.holdsBack(session, command, argv) || // CLIENT PAUSE
-      longWrites.holdsBack(session, command) || // followers still apply its last write
+      share.holdsBack(session, command) || // its last write has held up others
       throttle.holdsBack(session, command, argv) || // state.db lags behind its writes
       diskLimit.holdsBack(session, command, argv, nowMs) || // disk space is being reclaimed
       memoryLimit.holdsBack(session, command, argv, nowMs); // keys are being evicted

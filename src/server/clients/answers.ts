@@ -100,7 +100,7 @@ export class Answers {
 
   /** Runs a local command. Returns false if commands of the session in progress come first. */
   runLocal(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
-    if (!session.idle && !(command.isApart && session.mayAnswerLater)) return false;
+    if (!session.idle && !(command.ignoresEarlierCommands && session.mayAnswerLater)) return false;
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
     this.metrics.countRequest(session.traffic);

@@ -24,5 +24,5 @@ export function prefetchKeys(
     // The second word is the key of nearly all commands, and a wrong guess changes nothing.
     if (argv.length > 1 && argv[1].length <= KEY_BYTES_MAX) keys.push(argv[1]);
   }
-  ops.prefetch?.(commands[at].db, keys);
+  ops.prefetch(commands[at].db, keys);
 }

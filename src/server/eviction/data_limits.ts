@@ -60,7 +60,7 @@ export class DataLimits {
     const limits = [...own].map(([db, { maxBytes }]) => ({ databases: [db], maxBytes }));
     this.all = [{ databases: ALL, maxBytes: this.maxBytes }, ...limits]
       .filter(({ maxBytes }) => maxBytes > 0);
-    const use = this.#ops.usage?.use;
+    const use = this.#ops.usage.use;
     if (use === undefined) return;
     use.logFactor = config.number("lfu-log-factor");
     use.decayMinutes = config.number("lfu-decay-time");
@@ -87,7 +87,7 @@ export class DataLimits {
   /** The size of the data in these databases, as limits count it. */
   dataBytes(databases: readonly number[] = ALL): number {
     let bytes = 0;
-    for (const db of databases) bytes += this.#ops.usage?.bytes(db) ?? 0;
+    for (const db of databases) bytes += this.#ops.usage.bytes(db);
     return bytes;
   }
 

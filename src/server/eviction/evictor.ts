@@ -106,7 +106,7 @@ export class Evictor {
   /** Adds keys to `words` until their deletion makes enough space. */
   #choose(limit: DataLimit, words: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
-    if (this.#excess(limit) <= 0 || ops.usage === undefined) return;
+    if (this.#excess(limit) <= 0) return;
     const chosen = new Map(limit.databases.map((db) => [db, new Set<string>()]));
     let bytes = 0;
     let freed = 0;

@@ -32,7 +32,7 @@ export class UseReports {
 
   /** `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
-    const use = this.#ops.usage?.use;
+    const use = this.#ops.usage.use;
     if (use === undefined || nowMs - this.#reportedMs < INTERVAL_MS) return;
     this.#reportedMs = nowMs;
     use.isReported = use.isKept && this.#nodes.size > 0;
@@ -43,6 +43,6 @@ export class UseReports {
 
   /** Clients of another node have read the keys with these hashes. */
   received(hashes: Iterable<number>): void {
-    this.#ops.usage?.heard(hashes);
+    this.#ops.usage.heard(hashes);
   }
 }

@@ -492,7 +492,7 @@ function keyspaceSection({ server }: InfoSources): Lines {
     const expires = server.ops.sizeWithExpiry(db);
     if (keys === 0) continue;
     const { usage } = server.ops;
-    const ttl = usage === undefined ? 0 : averageTtl(usage.sampler(db), server.time.nowMs());
+    const ttl = averageTtl(usage.sampler(db), server.time.nowMs());
     const hashes = server.ops.sizeWithFieldExpiry(db);
     // No fifth field, such as Valkey's name for `subexpiry`: redis_exporter would ignore the line.
     lines.push([`db${db}`, `keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}`]);

@@ -19,9 +19,8 @@ const NAMES: readonly (readonly [KeyType, string])[] = [
  * The lines of INFO keysizes: for each database and type, how many keys have a size of 0, 1, 2, 4,
  * 8 and so on up to the next of these.
  */
-export function keySizesSection(usage: KeyUsage | undefined): InfoLines {
+export function keySizesSection(usage: KeyUsage): InfoLines {
   const lines: [string, string][] = [];
-  if (usage === undefined) return lines;
   for (let db = 0; db < DATABASE_COUNT; db++) {
     const counts = new Map<KeyType, number[]>();
     for (const { type, size } of usage.sizes(db, KEYS_MAX)) {

@@ -19,10 +19,8 @@ export function readWithin(
 ): Reply {
   context.replyBytesLeft = unread.freeBytes;
   const { db } = context;
-  const run = () => command.run(context, argv);
   try {
-    const memory = context.ops.work?.memory;
-    return memory === undefined ? run() : memory.aside(context.memoryBytes, run);
+    return context.ops.work.memory.aside(context.memoryBytes, () => command.run(context, argv));
   } catch (error) {
     // A script may have been interrupted.
     context.isInScript = false;

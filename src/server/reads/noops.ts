@@ -52,13 +52,11 @@ export class Noops {
 
   /** Whether a write would leave this node's current data unchanged. */
   #looksIdle({ db }: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
-    const { version, logTimeMs, wall } = this.#ops.applied;
-    if (version < SINCE.noopWrites || argv.length > TRIED_WORDS_MAX) return false;
+    const { applied } = this.#ops;
+    if (applied.version < SINCE.noopWrites || argv.length > TRIED_WORDS_MAX) return false;
     const context = this.#context;
-    context.db = db;
-    context.version = version;
-    context.logTimeMs = context.nowMs = logTimeMs;
-    context.wall = wall;
+    context.beginEntry(applied);
+    context.beginCommand(db);
     try {
       return this.#answer(command, context, argv) !== CHANGES &&
         commandBytes(argv) <= TRIED_BYTES_MAX;

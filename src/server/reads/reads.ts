@@ -7,7 +7,7 @@ import { ageMaxMs, isStale } from "../../commands/read_level.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
@@ -103,10 +103,11 @@ export class Reads {
     this.#nextId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
     this.#timer = new CallTimer(() => options.clock.monotonicMs());
     const { scripting } = options;
-    this.#context = new DataContext(options.ops, options.prng, { scripting });
-    this.#context.isLocal = true;
+    this.#context = new DataContext(options.ops, options.prng, {
+      scripting,
+      readPrng: options.prng,
+    });
     this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
-    this.#context.callObserver = this.#calls;
     this.noops = new Noops(options.ops, options.metadata.source);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
@@ -346,35 +347,31 @@ export class Reads {
     const { unread, readWaiting, undo } = this.#options;
     context.replyBytesLeft = unread.freeBytes;
     this.#calls.caller = pending.session;
-    const memory = context.ops.work?.memory;
+    const memory = context.ops.work.memory;
     const memoryBytes = this.#options.memoryBytes();
-    memory?.begin(memoryBytes, false);
+    memory.begin(memoryBytes, false);
     try {
       return command.waiting === undefined
         ? command.run(context, pending.argv)
         : readWaiting(context, pending, command);
     } catch (error) {
-      context.interrupted();
       pending.session.onGiveUp?.();
       if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
       return error instanceof ReplyTooLong ? unread.refusalFor(error) : undo().readThrew(error);
     } finally {
-      memory?.end();
+      memory.end();
     }
   }
 
   #run(reads: readonly Pending[]): void {
-    readTogether(this.#options.ops, () => this.#runEach(reads));
+    this.#options.ops.readTogether(() => this.#runEach(reads));
   }
 
   #runEach(reads: readonly Pending[]): void {
     const { time, ops, complete, toLog } = this.#options;
     const context = this.#context;
-    context.version = ops.applied.version;
-    context.logTimeMs = ops.applied.logTimeMs;
-    context.nowMs = time.nowMs();
+    context.beginEntry(ops.applied, time.nowMs());
     context.readWallUs = time.wallUs();
-    context.wall = ops.applied.wall;
     const timer = this.#timer;
     timer.start();
     for (let at = 0; at < reads.length; at++) {
@@ -387,10 +384,7 @@ export class Reads {
         continue;
       }
       if (this.#defer(pending)) continue;
-      context.db = pending.db;
-      context.deepestFirst = session.deepestFirst;
-      context.dueSeen = false;
-      context.noTouch = session.noTouch;
+      context.beginCommand(pending.db, true, session, this.#calls);
       const command = pending.command;
       const reply = session.pendingLog > 0 ? null : this.#answer(pending, command);
       session.readEnds();

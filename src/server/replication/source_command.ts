@@ -233,6 +233,6 @@ function problemOf(context: DataContext, argv: readonly Bytes[]): Bytes {
 /** Empties the databases that a full sync is loaded into. */
 function dropLoaded({ ops }: DataContext): void {
   for (let db = DATABASE_COUNT; db < 2 * DATABASE_COUNT; db++) {
-    if (ops.size(db) > 0) ops.flush(db);
+    if (ops.size(db) > 0) ops.deleteAll(db);
   }
 }

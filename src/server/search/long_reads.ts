@@ -16,7 +16,7 @@ import {
 import type { Budget, SearchView } from "../../commands/search/view.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";
-import { readTogether, type RedisOperations } from "../../storage/redis_operations.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
@@ -110,9 +110,8 @@ export class LongReads implements SearchView {
   inOneStep(context: DataContext, budget: Budget, command: () => Reply): Reply {
     // In the log, the indexes have yet to follow the earlier commands of the entry, and the keys
     // that have expired. As at the end of an entry, that counts for no limit.
-    const memory = context.ops.work?.memory;
-    if (memory === undefined) this.catalog.endEntry();
-    else memory.aside(Infinity, () => this.catalog.endEntry());
+    const memory = context.ops.work.memory;
+    memory.aside(Infinity, () => this.catalog.endEntry());
     this.#step = { context, budget };
     try {
       return command();
@@ -148,7 +147,7 @@ export class LongReads implements SearchView {
     this.#options.schedule(() => {
       this.#isScheduled = false;
       try {
-        readTogether(this.#options.ops, () => this.#runSlice());
+        this.#options.ops.readTogether(() => this.#runSlice());
       } catch (error) {
         this.#options.fatal(error);
       }

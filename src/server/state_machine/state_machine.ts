@@ -31,7 +31,11 @@ import type { Pending, Session } from "../clients/session.ts";
 import { type Applying, REPLY_LOST, TOO_MUCH, Undo, type UndoOptions } from "../writes/undo.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
-import { type LocalBlocking, WaitingCommands } from "../blocked_clients/waiting_commands.ts";
+import {
+  type LocalBlocking,
+  type Origin,
+  WaitingCommands,
+} from "../blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
 
 /** Receives the replies to commands that came through this node. */
@@ -72,8 +76,6 @@ export class StateMachine implements Applying {
   readonly #timer: CallTimer;
   readonly #waiters: Waiters;
   readonly #waiting: WaitingCommands;
-  /** The random numbers of the entry that is being applied. */
-  #prng = new Prng(0);
   readonly #metadata: Metadata;
   readonly #pieces: Pieces;
   #index = 0;
@@ -173,7 +175,7 @@ export class StateMachine implements Applying {
     this.#local.notifications.isHolding = false;
     this.undo.renew();
     // A node that catches up applies entries faster than it flushes, and each may take much.
-    this.#ops.flushBeyond?.(this.#context.memoryBytes);
+    this.#ops.flushBeyond(this.#context.memoryBytes);
   }
 
   applyOnce(entry: Entry): void {
@@ -196,7 +198,7 @@ export class StateMachine implements Applying {
       this.#context.exactNowMs = isOfNow ? batch.timeMs : logTimeMs;
       if (wallAheadMs !== undefined) wall = takeOffset(wall, wallAheadMs, logTimeMs);
       this.#digest = crc32(entry.data, digest);
-      this.#context.wall = wall;
+      this.#context.beginEntry({ version: applied.version, logTimeMs, wall });
       this.#context.isReplica = this.#metadata.source.isFollowing;
       this.#context.effects = this.#local.effects?.beginEntry(applied.version);
       this.#begin(batch, logTimeMs);
@@ -223,7 +225,7 @@ export class StateMachine implements Applying {
       configuration,
       version,
     });
-    if (this.undo.isCareful) this.undo.applied();
+    if (this.undo.hasFailedSteps) this.undo.applied();
   }
 
   get isSilent(): boolean {
@@ -237,7 +239,7 @@ export class StateMachine implements Applying {
     if (isSilent) {
       this.#countsBefore = { expiredKeys, expiredFields, expiredAtWrite, evictedKeys };
       this.#local.notifications.retract();
-      this.#context.interrupted();
+      this.#context.beginCommand(0);
     } else Object.assign(this, this.#countsBefore);
     this.#local.notifications.isSilent = isSilent;
   }
@@ -246,7 +248,7 @@ export class StateMachine implements Applying {
   #begins(): ErrorReply | undefined {
     this.#step++;
     if (this.#limit.isUsedUp) return TOO_MUCH;
-    if (!this.undo.isCareful) return undefined;
+    if (!this.undo.hasFailedSteps) return undefined;
     const failure = this.undo.failureOf(this.#index, this.#step);
     if (failure === TOO_MUCH) this.#limit.skip();
     return failure;
@@ -261,19 +263,13 @@ export class StateMachine implements Applying {
 
   /** The state is now a snapshot's: it may have data that blocked reads of this node wait for. */
   snapshotInstalled(): void {
-    const context = this.#context;
-    const { logTimeMs, wall, version } = this.#ops.applied;
-    context.logTimeMs = context.nowMs = logTimeMs;
-    context.wall = wall;
-    context.version = version;
+    this.#context.beginEntry(this.#ops.applied);
     this.#serveReads();
   }
 
   #begin(batch: Batch, logTimeMs: number): void {
     const context = this.#context;
-    context.logTimeMs = logTimeMs;
-    context.nowMs = logTimeMs;
-    this.#prng = new Prng(batch.seed);
+    context.entryPrng = new Prng(batch.seed);
     if (this.#ops.nextExpiryMs() <= logTimeMs && this.#begins() === undefined) {
       this.#running = null;
       const startMs = this.#local.monotonicMs();
@@ -302,80 +298,104 @@ export class StateMachine implements Applying {
     // There is a gap: the commands lost before are sent again, and these after them, in order.
     if (lastSequence <= seen || firstSequence > seen + 1) return origins;
     const skip = Math.max(0, seen + 1 - firstSequence);
-    if (node === this.#local.node && incarnation === this.#local.incarnation) {
-      this.#applyLocal(commands, firstSequence, skip);
-    } else {
-      for (let i = skip; i < commands.length; i++) {
-        prefetchKeys(this.#ops, commands, i);
-        this.#position++;
-        const failure = this.#begins();
-        const applied = this.#pieces.complete(node, commands[i]);
-        if (applied === undefined) continue;
-        this.#applyForeign(applied, node, incarnation, firstSequence + i, failure);
-      }
+    const isOwn = node === this.#local.node && incarnation === this.#local.incarnation;
+    if (isOwn) this.#timer.start();
+    for (let i = skip; i < commands.length; i++) {
+      prefetchKeys(this.#ops, commands, i);
+      this.#applyCommand(segment, i, isOwn);
     }
     const others = origins.filter((origin) => origin !== known);
     return [...others, { node, incarnation, sequence: lastSequence }];
   }
 
-  /** Applies commands of this node's clients. A client waits for each, unless it was given up. */
-  #applyLocal(commands: readonly BatchCommand[], firstSequence: number, skip: number): void {
-    const context = this.#context;
-    const timer = this.#timer;
-    timer.start();
-    const { node, incarnation } = this.#local;
-    const { changes: { recorder }, scripting: { outlets: { calls } } } = this.#metadata;
-    for (let i = skip; i < commands.length; i++) {
-      prefetchKeys(this.#ops, commands, i);
-      this.#position++;
-      const sequence = firstSequence + i;
-      const failure = this.#begins();
-      const pending = this.#pendingOf(sequence);
-      const applied = this.#pieces.complete(node, commands[i], pending?.argv);
-      if (applied === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
-      if (applied === undefined || applied.argv.length === 0) continue;
-      if (pending === undefined || failure !== undefined || this.#isElsewhere) {
-        this.#applyForeign(applied, node, incarnation, sequence, failure);
-        if (pending !== undefined) this.#giveUp(pending, failure ?? REPLY_LOST);
-        continue;
-      }
-      this.#local.ownMessages?.begin(pending.session);
-      context.db = applied.db;
-      const command = pending.command;
-      if (calls !== undefined) calls.caller = pending.session;
-      context.deepestFirst = pending.session.deepestFirst;
-      context.isLocal = command.path === "read";
-      context.callObserver = calls;
-      // Other nodes leave out reads, so these must not use the random numbers of the entry.
-      context.prng = context.isLocal ? context.readPrng : this.#prng;
-      if (recorder.listener !== undefined) this.#local.notifications.current = pending.session;
-      this.#running = pending;
-      if (command.path === "write") this.#limit.begin(applied.argv);
-      const reply = command.waiting === undefined
-        ? runIfAllowed(context, command, applied.argv)
-        : this.#runWaiting(pending, sequence, applied);
-      this.#ends();
-      this.#endCommand(command, applied.argv, pending.session);
-      if (reply !== undefined) {
-        if (command.path === "write") this.#digest = digestReply(this.#digest, reply);
-        this.#local.reply(pending, reply, timer.lap());
-      }
-      this.#local.ownMessages?.end();
-      if (recorder.listener !== undefined) this.#serveWoken();
-      // Reset even if there is no listener any more, so that no later command gets this session.
-      this.#local.notifications.current = undefined;
+  /** Applies a command of a segment. `isOwn`: it came through this run of this node. */
+  #applyCommand(segment: Segment, at: number, isOwn: boolean): void {
+    this.#position++;
+    const sequence = segment.firstSequence + at;
+    const failure = this.#begins();
+    const pending = isOwn ? this.#pendingOf(sequence) : undefined;
+    const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
+    if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
+    if (logged === undefined || logged.argv.length === 0) return;
+    const client = failure === undefined && !this.#mustRunWithoutClient ? pending : undefined;
+    const command = client?.command ?? resolveLogged(logged.argv);
+    // A read is logged only for its order, so it runs only where its client waits.
+    if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
+      this.#run(command, logged, segment, sequence, client, failure);
+    }
+    if (pending !== client) this.#giveUp(pending!, failure ?? REPLY_LOST);
+  }
+
+  /**
+   * Runs a command, in the same steps on every node. `client` is its request if a client of this
+   * node waits for the reply. With `failure`, that is the reply and the command does not run.
+   */
+  #run(
+    command: DataCommand,
+    logged: BatchCommand,
+    segment: Segment,
+    sequence: number,
+    client: Pending | undefined,
+    failure: ErrorReply | undefined,
+  ): void {
+    const local = this.#local;
+    const { recorder } = this.#metadata.changes;
+    const isWrite = command.path === "write";
+    const session = client?.session;
+    const calls = session && this.#metadata.scripting.outlets.calls;
+    if (session !== undefined) {
+      local.ownMessages?.begin(session);
+      if (calls !== undefined) calls.caller = session;
+      if (recorder.listener !== undefined) local.notifications.current = session;
+    }
+    this.#context.beginCommand(logged.db, !isWrite, session, calls);
+    this.#running = client ?? null;
+    if (isWrite) this.#limit.begin(logged.argv);
+    const reply = failure ??
+      (command.waiting === undefined
+        ? this.#runOrRefuse(command, logged.argv)
+        : this.#runWaiting(command, logged, {
+          node: segment.node,
+          incarnation: segment.incarnation,
+          sequence,
+        }, client));
+    this.#ends();
+    if (isWrite && reply !== undefined) this.#digest = digestReply(this.#digest, reply);
+    this.#endCommand(command, logged.argv, session);
+    if (client !== undefined) {
+      if (reply !== undefined) local.reply(client, reply, this.#timer.lap());
+      local.ownMessages?.end();
+    }
+    if (recorder.listener !== undefined) this.#serveWoken();
+    // Reset even if there is no listener any more, so that no later command gets this session.
+    if (client !== undefined) local.notifications.current = undefined;
+  }
+
+  /** A command that exceeds the memory limit before its first change needs no undo. */
+  #runOrRefuse(command: DataCommand, argv: readonly Bytes[]): Reply {
+    try {
+      return runIfAllowed(this.#context, command, argv);
+    } catch (error) {
+      const isEarly = error instanceof TooMuchMemory && this.#limit.hasKeptNothing &&
+        this.#context.version >= SINCE.refusalBeforeChanges;
+      // The client's node may have another object for the command, but all must decide alike.
+      const logged = isEarly ? resolveLogged(argv) : undefined;
+      if (logged instanceof ErrorReply || logged?.countsMemoryFirst !== true) throw error;
+      return this.#limit.memoryRefusal;
     }
   }
 
   /** The client's command of this number, in the step that begins. */
   #pendingOf(sequence: number): Pending | undefined {
-    const again = this.undo.isCareful ? this.undo.pendingOf(this.#index, this.#step) : undefined;
+    const again = this.undo.hasFailedSteps
+      ? this.undo.pendingOf(this.#index, this.#step)
+      : undefined;
     return again ?? this.#local.settle(sequence);
   }
 
   /** Whether a client's command is applied as on other nodes, since it threw in its own way. */
-  get #isElsewhere(): boolean {
-    return this.undo.isCareful && this.undo.runsAsElsewhere(this.#index, this.#step);
+  get #mustRunWithoutClient(): boolean {
+    return this.undo.hasFailedSteps && this.undo.mustRunWithoutClient(this.#index, this.#step);
   }
 
   /** Answers a command without a reply of its own: it threw, or its node's pieces were dropped. */
@@ -385,19 +405,22 @@ export class StateMachine implements Applying {
     this.#local.reply(pending, reply, 0);
   }
 
-  /** Runs a command of this node's client that may block; undefined if it does. */
-  #runWaiting(pending: Pending, sequence: number, applied: BatchCommand): Reply | undefined {
-    const { blocking, node, incarnation } = this.#local;
-    const command = pending.command;
-    if (command.path === "read") return this.#readWaiting(pending, command);
-    const origin = { node, incarnation, sequence };
-    const reply = this.#waiting.run(command, origin, applied);
+  /** Runs a command that may block; undefined if it does. */
+  #runWaiting(
+    command: DataCommand,
+    logged: BatchCommand,
+    origin: Origin,
+    client: Pending | undefined,
+  ): Reply | undefined {
+    if (command.path === "read") return this.#readWaiting(client!, command);
+    const reply = this.#waiting.run(command, origin, logged);
     this.#ends();
+    const { blocking } = this.#local;
     if (reply instanceof Waiting) {
-      blocking.waits(sequence, pending, reply);
+      if (client !== undefined) blocking.waits(origin.sequence, client, reply);
       return undefined;
     }
-    if (!pending.isAbandoned) blocking.answered(pending);
+    if (client !== undefined && !client.isAbandoned) blocking.answered(client);
     return reply;
   }
 
@@ -416,8 +439,7 @@ export class StateMachine implements Applying {
     context.effects?.endCommand(context);
     this.#local.notifications.current = undefined;
     if (this.#waiters.hasReady) {
-      context.isLocal = false;
-      context.prng = this.#prng;
+      context.beginCommand(0);
       this.#waiting.serve(
         (tryServe) => this.#attempt(tryServe),
         (reply) => this.#digest = digestReply(this.#digest, reply),
@@ -437,7 +459,7 @@ export class StateMachine implements Applying {
     try {
       return run();
     } catch (error) {
-      this.#context.interrupted();
+      this.#context.beginCommand(0, true);
       return this.undo.readThrew(error);
     }
   };
@@ -451,38 +473,6 @@ export class StateMachine implements Applying {
     const reply = run();
     this.#ends();
     return reply;
-  }
-
-  /**
-   * Applies a command that no client of this node waits for. Reads are left out, as they were
-   * logged only for their order.
-   */
-  #applyForeign(
-    applied: BatchCommand,
-    node: number,
-    incarnation: number,
-    sequence: number,
-    failure: ErrorReply | undefined,
-  ): void {
-    const { db, argv } = applied;
-    if (argv.length === 0) return;
-    const command = resolveLogged(argv);
-    if (command instanceof ErrorReply || command.path === "read") return;
-    this.#context.db = db;
-    this.#context.isLocal = false;
-    this.#context.callObserver = undefined;
-    this.#context.prng = this.#prng;
-    this.#running = null;
-    this.#limit.begin(argv);
-    const reply = failure !== undefined
-      ? failure
-      : command.waiting === undefined
-      ? runIfAllowed(this.#context, command, argv)
-      : this.#waiting.run(command, { node, incarnation, sequence }, applied);
-    this.#ends();
-    if (!(reply instanceof Waiting)) this.#digest = digestReply(this.#digest, reply);
-    this.#endCommand(command, argv);
-    if (this.#metadata.changes.recorder.listener !== undefined) this.#serveWoken();
   }
 
   #endCommand({ name }: DataCommand, argv: readonly Bytes[], session?: Session): void {

@@ -11,7 +11,7 @@ import type { WorkMeter } from "../../storage/meters/work_meter.ts";
  * Otherwise one command could keep all nodes busy for days or kill them, and again at each start.
  */
 export class WorkLimit {
-  readonly #work: WorkMeter | undefined;
+  readonly #work: WorkMeter;
   /** What the rest of the entry may spend. */
   #entryLeft = Infinity;
   /** What the running write may spend; Infinity while none runs. */
@@ -22,7 +22,7 @@ export class WorkLimit {
   /** What the running write may take in any case, since the entry itself is as large. */
   #ownBytes = 0;
 
-  constructor(work: WorkMeter | undefined) {
+  constructor(work: WorkMeter) {
     this.#work = work;
   }
 
@@ -30,9 +30,9 @@ export class WorkLimit {
   beginEntry(version: number, memoryBytes: number): void {
     this.#memoryBytes = memoryBytes;
     this.#keptBytes = 0;
-    this.#work?.memory.end();
-    this.#work?.memory.beginEntry();
-    const hasLimit = this.#work !== undefined && version >= SINCE.workLimits;
+    this.#work.memory.end();
+    this.#work.memory.beginEntry();
+    const hasLimit = version >= SINCE.workLimits;
     this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
     this.#setAllowed(Infinity);
   }
@@ -48,7 +48,7 @@ export class WorkLimit {
     let ownBytes = 2 * SMALL_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
-    this.#work?.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
+    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
   }
 
   /** The reply to the running write, which needs too much memory. */
@@ -57,13 +57,18 @@ export class WorkLimit {
     return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
   }
 
+  /** Whether the running write has counted no change yet. */
+  get hasKeptNothing(): boolean {
+    return this.#work.memory.kept === 0;
+  }
+
   /** The running command is done. */
   end(): void {
-    const memory = this.#work?.memory;
-    if (memory?.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
-    memory?.end();
+    const memory = this.#work.memory;
+    if (memory.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
+    memory.end();
     if (this.#allowed === Infinity) return;
-    this.#entryLeft -= this.#allowed - this.#work!.left;
+    this.#entryLeft -= this.#allowed - this.#work.left;
     this.#setAllowed(Infinity);
   }
 
@@ -73,11 +78,11 @@ export class WorkLimit {
   }
 
   get #next(): number {
-    return Math.min(this.#work!.unitsMax, this.#entryLeft);
+    return Math.min(this.#work.unitsMax, this.#entryLeft);
   }
 
   #setAllowed(units: number): void {
     this.#allowed = units;
-    if (this.#work !== undefined) this.#work.left = units;
+    this.#work.left = units;
   }
 }

@@ -77,7 +77,7 @@ interface Attempts extends Step {
  */
 export class Undo {
   /** Whether each step must be checked by `failureOf`. */
-  isCareful = false;
+  hasFailedSteps = false;
   /** The number of commands that failed this way since the start. */
   failures = 0;
   readonly #ops: RedisOperations;
@@ -109,7 +109,7 @@ export class Undo {
     refusal = refusalOf(error),
   ): void {
     const wasDone = this.#isReplaying || this.#applying.isSilent;
-    if (wasDone || this.#ops.goBack === undefined) throw error;
+    if (wasDone) throw error;
     const before = this.#isLast(step.index, step.step) ? this.#last : undefined;
     // What seems to be missing on the disk may be an error in memory: the next attempt shows.
     const mayPass = before === undefined && error instanceof DamagedStateError;
@@ -117,7 +117,7 @@ export class Undo {
     if (!mayPass && !isCertain && !isDefect(error)) throw error;
     const pending = step.pending ?? before?.pending;
     this.#last = { ...step, pending, count: (before?.count ?? 0) + 1 };
-    this.isCareful = true;
+    this.hasFailedSteps = true;
     // It would be the same at each attempt, and is so on every node.
     if (isCertain || this.#last.count === attemptsOf(pending)) {
       this.#fails(this.#last, error, refusal);
@@ -140,7 +140,7 @@ export class Undo {
   }
 
   /** Whether that command must run as on other nodes, since it threw twice in its own way. */
-  runsAsElsewhere(index: number, step: number): boolean {
+  mustRunWithoutClient(index: number, step: number): boolean {
     return this.#isLast(index, step) && this.#last!.count === 2;
   }
 
@@ -151,7 +151,7 @@ export class Undo {
     this.#applying.isSilent = false;
     const { index } = this.#ops.durable;
     for (const failed of this.#failed.keys()) if (failed <= index) this.#failed.delete(failed);
-    this.isCareful = this.#failed.size > 0;
+    this.hasFailedSteps = this.#failed.size > 0;
   }
 
   /** A read threw, on this node alone. Returns its reply. Throws what is no defect. */
@@ -166,7 +166,6 @@ export class Undo {
   renew(): void {
     if (!this.#isSuspect || this.#isReplaying) return;
     this.#isSuspect = false;
-    if (this.#ops.goBack === undefined) return;
     this.#goBack(this.#ops.applied.index);
     this.#applying.isSilent = false;
   }
@@ -206,7 +205,7 @@ export class Undo {
     const ops = this.#ops;
     this.#applying.isSilent = true;
     this.#isReplaying = true;
-    ops.goBack!();
+    ops.goBack();
     while (ops.applied.index < index) {
       const from = ops.applied.index + 1;
       const entries = this.#options.log.entries(from, index + 1, ENTRIES_BYTES) ?? [];
@@ -214,7 +213,7 @@ export class Undo {
       for (const entry of entries) this.#applying.applyOnce(entry);
     }
     // After this, the next command that throws leaves little to apply again.
-    ops.reload?.();
+    ops.reload();
     this.#isReplaying = false;
   }
 }

@@ -31,7 +31,6 @@ import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { LargeCommands } from "./large_commands.ts";
-import { LogShare } from "./log_share.ts";
 import { Outbox } from "./outbox.ts";
 import type { PeerLink } from "../cluster/peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
@@ -84,7 +83,6 @@ interface ForeignSegment {
 export class Writes {
   readonly outbox = new Outbox();
   readonly large: LargeCommands;
-  readonly share = new LogShare();
   readonly #options: WritesOptions;
   #foreign: ForeignSegment[] = [];
   #foreignBytes = 0;

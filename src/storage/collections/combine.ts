@@ -1,3 +1,4 @@
+import type { Bytes } from "../../base/bytes.ts";
 import { NameMap } from "../../base/name_map.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { WorkMeter } from "../meters/work_meter.ts";
@@ -45,7 +46,7 @@ export function combine(
   combination: Combination,
   { score = NO_SCORES, limit = Infinity }: CombineOptions = {},
 ): CombinedElement[] {
-  const work = inputs.find((input) => input.work !== undefined)?.work ?? new WorkMeter();
+  const work = meterOf(inputs);
   const result: CombinedElement[] = [];
   if (inputs.length === 0) return result;
   const elements = combination === "union"
@@ -58,11 +59,44 @@ export function combine(
   return result;
 }
 
+/** Counts the elements of a combination. Only a union holds names: those of all inputs but one. */
+export function countCombined(
+  inputs: readonly CombinedInput[],
+  combination: Combination,
+  limit = Infinity,
+): number {
+  const work = meterOf(inputs);
+  const hold = (name: Bytes) => work.memory.hold(ITEM_BYTES + name.length);
+  const elements = combination === "union"
+    ? unite(inputs.toSorted((a, b) => a.size - b.size), NO_SCORES, work, hold)
+    : lookUp(inputs, combination === "inter", NO_SCORES, work);
+  let count = 0;
+  for (const _ of elements) if (++count === limit) break;
+  return count;
+}
+
+/** The least that a stored combination counts as memory, as far as the inputs' sizes show it. */
+export function storedBytesMin(inputs: readonly CombinedInput[], combination: Combination): number {
+  if (combination !== "union" && inputs.length > 1) return 0;
+  // The result is collected first, and then stored.
+  return 2 * inputs.reduce((most, { countedBytes = 0 }) => Math.max(most, countedBytes), 0);
+}
+
+/** What storing these elements counts as memory. */
+export function storedBytes(elements: readonly { readonly name: Bytes }[]): number {
+  return elements.reduce((bytes, { name }) => bytes + ITEM_BYTES + name.length, 0);
+}
+
+function meterOf(inputs: readonly CombinedInput[]): WorkMeter {
+  return inputs.find((input) => input.work !== undefined)?.work ?? new WorkMeter();
+}
+
 /** Each name once. The score of an element changes until the iteration has ended. */
 function* unite(
   inputs: readonly CombinedInput[],
   rule: ScoreRule,
   work: WorkMeter,
+  onRemember?: (name: Bytes) => void,
 ): Iterable<CombinedElement> {
   const names = new NameMap<Found>();
   let offset = 0;
@@ -76,7 +110,10 @@ function* unite(
         continue;
       }
       const found = { name, insertion: offset + insertion, score: rule.first(at, score) };
-      if (at < inputs.length - 1) known.set(name, found);
+      if (at < inputs.length - 1) {
+        onRemember?.(name);
+        known.set(name, found);
+      }
       yield found;
     }
     offset += input.lastInsertion;

@@ -51,6 +51,8 @@ export interface CombinedInput {
   readonly lastInsertion: number;
   /** Counts the work of the combination. */
   readonly work?: WorkMeter;
+  /** The size of all elements as the memory meter counts it. */
+  readonly countedBytes?: number;
   elements(): Iterable<CombinedElement>;
   score(name: Bytes): number | undefined;
 }

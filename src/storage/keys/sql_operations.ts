@@ -247,10 +247,12 @@ export class SqlRedisOperations implements RedisOperations {
     if (!record.has(TREE)) return this.#copyString(record, toDb, toKey);
     const { type, expireAtMs, size } = record;
     const source = valueOf(keyspace, key, type);
+    const bytes = ITEM_BYTES + toKey.length + source.countedBytes;
+    if (this.applied.version >= SINCE.refusalBeforeChanges) this.work.memory.need(bytes);
     this.del(toDb, toKey);
     const target = this.#keyspace(toDb);
     this.work.spend(type === "string" ? size / 4 / 4096 : size / 8);
-    this.work.memory.keep(ITEM_BYTES + toKey.length + source.countedBytes);
+    this.work.memory.keep(bytes);
     // A long string takes its expiry without a further version.
     if (type === "string") target.putTree(toKey, type, "raw", expireAtMs);
     this.work.memory.aside(Infinity, () => source.copyTo(valueOf(target, toKey, type)));
@@ -330,7 +332,7 @@ export class SqlRedisOperations implements RedisOperations {
     return randomKeyOf(this, db, random, this.#state.keyspaces[db].created.lastId);
   }
 
-  flush(db: number): void {
+  deleteAll(db: number): void {
     const keyspace = this.#state.keyspaces[db];
     if (keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
     this.#state.emptyDatabase(db);

@@ -69,6 +69,16 @@ export class MemoryMeter {
     }
   }
 
+  /** Runs removals, which no limit refuses: they are the remedy for a key that is too large. */
+  freeing<T>(run: () => T): T {
+    const { kept, held, peak } = this;
+    const max = this.#max;
+    this.#max = Infinity;
+    const result = run();
+    [this.#max, this.kept, this.held, this.peak] = [max, kept, held, peak];
+    return result;
+  }
+
   /** Counts bytes until the command ends, or the call that a script has made. */
   hold(bytes: number): void {
     this.held += bytes;

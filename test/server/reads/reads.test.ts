@@ -10,11 +10,8 @@ import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_
 import { CHANGES } from "../../../src/server/reads/noops.ts";
 import { Reads } from "../../../src/server/reads/reads.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
-import {
-  type AppliedState,
-  NOTHING_APPLIED,
-  type RedisOperations,
-} from "../../../src/storage/redis_operations.ts";
+import { type AppliedState, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
+import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeClock, FakeLink, fakePrng, FakeSession, fakeTime, pendingOf } from "../fakes.ts";
 
 let link: FakeLink;
@@ -48,7 +45,8 @@ beforeEach(() => {
     return undefined;
   };
   clock = new FakeClock();
-  const ops = { applied } as Partial<RedisOperations> as RedisOperations;
+  const ops = new ModelRedisOperations();
+  Object.defineProperty(ops, "applied", { value: applied });
   time = fakeTime(clock, ops);
   reads = new Reads({
     memoryBytes: () => Infinity,

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { loadCatalog } from "../../../src/commands/acl/catalog.ts";
+import type { DataCommand } from "../../../src/commands/command.ts";
 import { commands } from "../../../src/commands/table.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
 import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
@@ -76,11 +77,16 @@ export class ApplyingNode {
     );
   }
 
-  /** Expects a reply to each of these commands of this node's clients, once. */
-  expect(firstSequence: number, argvs: readonly (readonly Bytes[])[]): void {
+  /** Expects a reply to each of these commands of this node's clients, once. `command`: an internal one. */
+  expect(firstSequence: number, argvs: readonly (readonly Bytes[])[], command?: DataCommand): void {
     for (const [i, argv] of argvs.entries()) {
       const sequence = firstSequence + i;
-      const pending = { ...pendingOf(new FakeSession(), argv), startMs: sequence };
+      const pending = {
+        ...pendingOf(new FakeSession(), command === undefined ? argv : ["DEL", ""]),
+        argv,
+        ...command && { command },
+        startMs: sequence,
+      };
       this.#waiting.set(sequence, pending);
     }
   }

@@ -70,7 +70,7 @@ function change(ops: SqlRedisOperations, prng: Prng): void {
     const from = `${type}:${prng.below(10)}`;
     if (prng.below(2)) ops.copy(db, from, prng.below(2), `${type}:${other}`);
     else ops.rename(db, from, db, `${type}:${other}`);
-  } else if (prng.below(20) === 0) ops.flush(db);
+  } else if (prng.below(20) === 0) ops.deleteAll(db);
   else ops.del(db, `${prng.below(5)}:${prng.below(10)}`);
 }
 

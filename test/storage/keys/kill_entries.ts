@@ -15,7 +15,7 @@ export function applyKillEntry(ops: RedisOperations, index: number): void {
     if (dice < 70) ops.set(db, key, `${index}`.repeat(1 + prng.below(20)), NO_EXPIRY);
     else if (dice < 90) ops.del(db, key);
     else if (dice < 99) ops.rename(db, key, 1 - db, `key${prng.below(2000)}`);
-    else if (index % 50 === 0) ops.flush(db);
+    else if (index % 50 === 0) ops.deleteAll(db);
   }
   const digest = prng.nextUint32();
   ops.setApplied({ ...NOTHING_APPLIED, index, term: 1, logTimeMs: index, digest });

@@ -78,8 +78,8 @@ test("usage.bytes: nothing after a flush, whatever was written, and then what co
     if (isWritten) ops.flushAll();
     expect(ops.usage.bytes(0)).toBe(1000 * (64 + 100) + 3890);
     expect(ops.usage.bytes(1)).toBe(64 + 1 + 1000 * 32 + 3890);
-    ops.flush(0);
-    ops.flush(1);
+    ops.deleteAll(0);
+    ops.deleteAll(1);
     expect([ops.usage.bytes(0), ops.usage.bytes(1)]).toEqual([0, 0]);
     ops.set(0, "k", "1", NO_EXPIRY);
     expect(ops.usage.bytes(0)).toBe(66);
@@ -236,7 +236,7 @@ test("the file shrinks after its keys are gone, by FLUSHDB or one by one, in sho
     ops.set(1, "stays", "v", NO_EXPIRY);
     applied();
     ops.flushAll();
-    if (byFlush) ops.flush(0);
+    if (byFlush) ops.deleteAll(0);
     else for (let i = 0; i < 3000; i++) ops.del(0, `k${i}`);
     applied();
     ops.flushAll();
@@ -460,7 +460,7 @@ test("a failed flush asks the reserve for no space for the keys of an emptied da
   };
   for (let i = 0; i < 20; i++) ops.set(0, `key:${i}`, "x".repeat(20_000), NO_EXPIRY);
   expect(flush()).toBeGreaterThan(400_000);
-  ops.flush(0);
+  ops.deleteAll(0);
   expect(flush()).toBeLessThan(20_000);
 });
 

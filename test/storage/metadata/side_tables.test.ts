@@ -78,7 +78,7 @@ test("each key that a command changes is one change; what changes nothing is non
   state.entry("del", (ops) => ops.del(0, "missing"));
   state.entry("rename", (ops) => ops.rename(0, "b", 1, "c\0ÿ"));
   state.entry("flushall", (ops) => {
-    for (let db = 0; db < 16; db++) ops.flush(db);
+    for (let db = 0; db < 16; db++) ops.deleteAll(db);
   });
   state.entry("swapdb", (ops) => ops.swap(0, 12));
   const expected = [

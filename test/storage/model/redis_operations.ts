@@ -2,6 +2,8 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { DATABASE_COUNT } from "../../../src/constants.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import type { Collections, CollectionType } from "../../../src/storage/collections/types.ts";
+import type { KeyUsage } from "../../../src/storage/keys/key_usage.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import { ModelBloom } from "./bloom.ts";
 import type { ModelCollection } from "./collection.ts";
 import { ModelHash } from "./hash.ts";
@@ -79,6 +81,25 @@ export class ModelRedisOperations implements RedisOperations {
   #databases = Array.from({ length: DATABASE_COUNT }, () => new ModelDatabase());
   #version = 0;
   #applied: AppliedState = NOTHING_APPLIED;
+  readonly work = new WorkMeter();
+  /** The model does not count how keys are used. */
+  readonly usage = {
+    use: { isReported: false, isKept: false, counting: [], takeReads: () => [] },
+    bytes: () => 0,
+    set() {},
+  } as unknown as KeyUsage;
+
+  prefetch(): void {}
+  reload(): void {}
+  flushBeyond(): void {}
+
+  readTogether(run: () => void): void {
+    run();
+  }
+
+  goBack(): void {
+    throw new Error("The model has no durable state to go back to");
+  }
 
   find(db: number, key: Bytes): KeyRecord | undefined {
     return this.#databases[db].keys.get(key)?.record;
@@ -256,7 +277,7 @@ export class ModelRedisOperations implements RedisOperations {
     return [...this.keys(db)][Math.floor(random * this.size(db))];
   }
 
-  flush(db: number): void {
+  deleteAll(db: number): void {
     const { turns, keys } = this.#databases[db];
     this.#databases[db] = new ModelDatabase();
     const isCounted = this.#applied.version >= 2 && keys.size > 0;

@@ -1,0 +1,123 @@
+import { beforeEach, expect, test } from "bun:test";
+import { tooMuchMemory } from "../../../src/commands/memory_limit.ts";
+import { SESSION_LOG_BYTES_MAX } from "../../../src/constants.ts";
+import { OK, type Reply } from "../../../src/resp/reply.ts";
+import type { Session } from "../../../src/server/clients/session.ts";
+import { FairShare } from "../../../src/server/admission/fair_share.ts";
+import { FakeSession } from "../fakes.ts";
+
+const MANY_WORDS = Array.from({ length: 5000 }, String);
+
+/** After `other` wrote `agoMs` before, a command takes `tookMs`. Returns the pause of its client. */
+function pauseMs(
+  { tookMs = 40, argv = MANY_WORDS, hasOtherVoters = true, agoMs = 10, reply = OK as Reply },
+): number {
+  let nowMs = 0;
+  const resume: Session[] = [];
+  const options = { clock: { monotonicMs: () => nowMs }, raft: { hasOtherVoters } };
+  const writes = new FairShare({ ...options, resume: (session) => resume.push(session) });
+  const [session, other] = [new FakeSession(1), new FakeSession(2)];
+  writes.seen(other);
+  writes.seen(session);
+  writes.tick(nowMs = agoMs);
+  writes.seen(session);
+  writes.took({ session, argv }, reply, tookMs);
+  expect(writes.holdsBack(other, { path: "write" })).toBe(false);
+  while (writes.holdsBack(session, { path: "write" })) writes.tick(nowMs += 10);
+  expect(resume).toEqual(nowMs > agoMs ? [session] : []);
+  return nowMs - agoMs;
+}
+
+test("a client pauses twice as long as its long write took, within a limit", () => {
+  expect([pauseMs({}), pauseMs({ tookMs: 5000 })]).toEqual([80, 250]);
+});
+
+test("nobody pauses for a short command, alone, or in a cluster of one node", () => {
+  const cases = [
+    { tookMs: 5 },
+    { argv: ["SET", "key", "value"] },
+    { agoMs: 2000 },
+    { hasOtherVoters: false },
+  ];
+  expect(cases.map(pauseMs)).toEqual([0, 0, 0, 0]);
+});
+
+test("a client pauses after a command that a limit has refused, also on a single node", () => {
+  const refused = { argv: ["EVAL"], hasOtherVoters: false, reply: tooMuchMemory(1), tookMs: 400 };
+  expect([pauseMs(refused), pauseMs({ ...refused, agoMs: 2000 })]).toEqual([800, 0]);
+});
+
+const NOW_MS = 1000;
+let share: FairShare;
+let clockMs = 0;
+let [many, few]: FakeSession[] = [];
+
+beforeEach(() => {
+  share = new FairShare({
+    clock: { monotonicMs: () => clockMs },
+    raft: { hasOtherVoters: false },
+    resume() {},
+  });
+  share.tick(NOW_MS);
+  [many, few] = [new FakeSession(1), new FakeSession(2)];
+  share.seen(many);
+});
+
+function apply(bytes: number, durationMs: number): void {
+  share.applying();
+  clockMs += durationMs;
+  share.applied(bytes);
+}
+
+/** Sends commands of 1000 bytes until one must wait. Returns their number. */
+function fill(session: FakeSession): number {
+  let count = 0;
+  for (; count < 2000 && !share.isTakenBy(session); count++) {
+    session.loggedBegins(false);
+    session.loggedTakes(1000, false);
+  }
+  return count;
+}
+
+test("a client alone has no share", () => {
+  apply(1_000_000, 200);
+  share.seen(many);
+  expect(fill(many)).toBe(2000);
+});
+
+test("beside others, a client has as much in the log as is applied in 5 ms", () => {
+  share.seen(few);
+  expect(fill(few)).toBe(Math.ceil(SESSION_LOG_BYTES_MAX / 1000));
+  apply(1_000_000, 100);
+  expect(fill(many)).toBe(50);
+  // The others were active a moment ago, and then not any more.
+  share.tick(NOW_MS + 900);
+  expect(share.isTakenBy(many)).toBe(true);
+  share.tick(NOW_MS + 1100);
+  expect(share.isTakenBy(many)).toBe(false);
+});
+
+test("it goes on when half of that is answered", () => {
+  share.seen(few);
+  apply(1_000_000, 100);
+  fill(many);
+  for (let answered = 0; answered < 25; answered++) {
+    expect(many.mayProceed).toBe(false);
+    many.loggedEnds();
+  }
+  expect(many.mayProceed).toBe(false);
+  many.loggedEnds();
+  expect(many.mayProceed).toBe(true);
+  expect(fill(many)).toBe(26);
+});
+
+test("the share grows again with quick entries, and has a least size", () => {
+  share.seen(few);
+  apply(100, 500);
+  expect(fill(many)).toBe(17);
+  // Small entries tell nothing.
+  apply(100, 0.1);
+  expect(share.isTakenBy(many)).toBe(true);
+  for (let i = 0; i < 10; i++) apply(SESSION_LOG_BYTES_MAX, 1);
+  expect(fill(many)).toBe(Math.ceil(SESSION_LOG_BYTES_MAX / 1000) - 17);
+});

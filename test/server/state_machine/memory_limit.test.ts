@@ -1,0 +1,104 @@
+// command-memory-limit in the state machine, on the node of the client and on another one.
+import { afterAll, afterEach, beforeEach, expect, spyOn, test } from "bun:test";
+import type { Bytes } from "../../../src/base/bytes.ts";
+import { SETTINGS_NAME } from "../../../src/commands/config/change.ts";
+import { COMMAND_MEMORY_IN_EFFECT, tooMuchMemory } from "../../../src/commands/memory_limit.ts";
+import type { Reply } from "../../../src/resp/reply.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
+import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
+
+const LIMIT_BYTES = 200_000;
+const REFUSED = tooMuchMemory(LIMIT_BYTES);
+const SIZE = 5000;
+let nodes: ApplyingNode[];
+let sequences: number[];
+
+/** Applies a command on both nodes. Returns the reply, if it came through the first. */
+function apply(argv: readonly Bytes[], node = 1): Reply | undefined {
+  const firstSequence = ++sequences[node];
+  if (node === 1) nodes[0].expect(firstSequence, [argv]);
+  const segment = { node, incarnation: 1, firstSequence, commands: [{ db: 0, argv }] };
+  for (const each of nodes) each.apply(1, segment);
+  expect(nodes[1].storage.ops.applied.digest).toBe(nodes[0].storage.ops.applied.digest);
+  return nodes[0].replies.get(firstSequence);
+}
+
+function setVersion(version: number): void {
+  for (const { storage: { ops } } of nodes) {
+    ops.setApplied({ ...ops.applied, version });
+    ops.reload();
+  }
+}
+
+beforeEach(() => {
+  nodes = [new ApplyingNode(1), new ApplyingNode(2)];
+  sequences = [0, 0, 0, 0];
+  setVersion(STATE_VERSION_NEWEST);
+  const names = Array.from({ length: SIZE }, (_, i) => `m${10_000 + i}`);
+  apply(["SADD", "set", ...names]);
+  apply(["SADD", "half", ...names.slice(0, 2000)]);
+  apply(["RPUSH", "list", ...names]);
+  apply(["ZADD", "zset", ...names.flatMap((name) => ["0", name])]);
+  apply(["HSET", "hash", ...names.slice(0, 500).flatMap((name) => [name, "v".repeat(1000)])]);
+  apply(["SET", "target", "old"]);
+  apply([SETTINGS_NAME, COMMAND_MEMORY_IN_EFFECT, String(LIMIT_BYTES)], 3);
+});
+afterEach(() => Promise.all(nodes.map(({ storage }) => storage.close())));
+afterAll(removeAll);
+
+const inScript = (command: string) =>
+  apply([
+    "EVAL",
+    "local r = redis.call(unpack(ARGV)) return tonumber(r) or #r",
+    "0",
+    ...command.split(" "),
+  ]);
+
+test("a command whose size is known is refused without replaying the log", () => {
+  const replays = nodes.map(({ storage }) => spyOn(storage.ops, "goBack"));
+  const before = nodes.map(({ storage }) => storage.ops.changeCount);
+  for (
+    const command of [
+      "SUNIONSTORE target set",
+      "SINTERSTORE target set half",
+      "ZUNIONSTORE target 1 zset",
+      "ZINTERSTORE target 2 zset half",
+      "ZRANGESTORE target zset 0 1999",
+      "SORT half ALPHA STORE target",
+      "COPY hash target REPLACE",
+      "MOVE hash 1",
+      "LPOP list 4000",
+      "SPOP set 4000",
+      "ZPOPMIN zset 4000",
+    ]
+  ) expect([command, apply(command.split(" "))]).toEqual([command, REFUSED]);
+  expect(replays.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
+  expect(nodes.map(({ storage }) => storage.ops.changeCount)).toEqual(before);
+});
+
+test("a script that reaches the limit is still undone as a whole", () => {
+  const script = "redis.call('LPOP', 'list') redis.pcall('SUNIONSTORE', 'target', 'set')";
+  expect(apply(["EVAL", script, "0"])).toEqual(REFUSED);
+  expect(inScript("LLEN list")).toBe(SIZE);
+});
+
+test.each([
+  ["ZREMRANGEBYRANK zset 10 4009", 4000],
+  ["ZREMRANGEBYLEX zset [m10010 (m14010", 4000],
+  ["ZREMRANGEBYSCORE zset -inf 0", SIZE],
+  ["HKEYS hash", 500],
+  ["HRANDFIELD hash 500", 500],
+  ["SINTERCARD 2 set set", SIZE],
+  ["SUNIONCARD 2 set half", SIZE],
+  ["ZINTERCARD 2 zset set", SIZE],
+])("%s is charged for what it holds, and for more in earlier logs", (command, count) => {
+  setVersion(SINCE.chargedForWhatItHolds - 1);
+  expect(inScript(command)).toEqual(REFUSED);
+  setVersion(STATE_VERSION_NEWEST);
+  expect(inScript(command)).toBe(count);
+});
+
+test("a long range is removed from its first member to its last", () => {
+  expect(apply(["ZREMRANGEBYRANK", "zset", "1", "-2"])).toBe(SIZE - 2);
+  expect(apply(["ZRANGE", "zset", "0", "-1"])).toEqual(["m10000", "m14999"]);
+});
