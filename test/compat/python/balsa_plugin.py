@@ -7,8 +7,8 @@ import types
 
 import pytest
 
-# RedisVL's embedding models come from packages that these tests cannot import.
-MODEL_ERRORS = ("sentence-transformers", "sentence_transformers")
+# Optional packages of RedisVL: its embedding models, and its translator of SQL.
+OPTIONAL = ("sentence-transformers", "sentence_transformers", "sql-redis is required")
 outcomes = {}
 
 
@@ -37,8 +37,8 @@ def pytest_runtest_makereport(item, call):
     report = yield
     if report.failed:
         reason = call.excinfo.exconly() if call.excinfo else str(report.longrepr)
-        needs_model = any(name in reason for name in MODEL_ERRORS)
-        outcome = {"result": "model" if needs_model else "failed", "reason": reason[:300]}
+        lacks_package = any(name in reason for name in OPTIONAL)
+        outcome = {"result": "unavailable" if lacks_package else "failed", "reason": reason[:300]}
         if outcomes.get(item.nodeid, {}).get("result") in (None, "passed"):
             outcomes[item.nodeid] = outcome
     elif report.skipped or report.when == "call":

@@ -14,8 +14,8 @@ interface Library {
 }
 
 interface Outcome {
-  /** "model": the test needs an embedding model, and does not count. */
-  readonly result: "passed" | "failed" | "skipped" | "model";
+  /** "unavailable": the test needs an embedding model or sql-redis, and does not count. */
+  readonly result: "passed" | "failed" | "skipped" | "unavailable";
   readonly reason: string;
 }
 
@@ -59,11 +59,13 @@ async function outcomesOf(
   tree: string,
   tests: string | undefined,
 ): Promise<Record<string, Outcome>> {
-  const server = await startBalsa({ http: false });
+  // Otherwise redis-py's tests take the node for one of a Redis Cluster, and wait for five more.
+  const server = await startBalsa({ http: false, args: ["--cluster-enabled", "no"] });
   const file = join(scratchDirectory(), "outcomes.json");
   const words = [
-    ...["-m", "pytest", "-p", "balsa_plugin", "-p", "no:cacheprovider", "-q", "--tb=line", "-rN"],
-    ...["--disable-warnings", "--timeout=120", ...args(`redis://127.0.0.1:${server.port}`)],
+    ...["-m", "pytest", "-p", "balsa_plugin", "-p", "no:cacheprovider", "--tb=no", "-rN"],
+    ...["-o", "addopts=", "-o", "log_cli=false", "-q", "--disable-warnings"],
+    ...["--timeout=120", ...args(`redis://127.0.0.1:${server.port}`)],
     ...tests === undefined ? [] : ["-k", tests],
   ];
   const env = {
@@ -92,7 +94,8 @@ function report({ name }: Library, outcomes: Record<string, Outcome>): boolean {
   const [passed, failed] = [having("passed"), having("failed")];
   console.log(
     `${name}: ${passed.length} of ${passed.length + failed.length} pass; ` +
-      `${having("skipped").length} skip themselves, ${having("model").length} need a model`,
+      `${having("skipped").length} skip themselves, ` +
+      `${having("unavailable").length} need a package that is not installed`,
   );
   const causeOf = (test: string) => KNOWN_FAILURES.find(([, tests]) => tests.test(test))?.[0];
   const byCause = Map.groupBy(failed, causeOf);
