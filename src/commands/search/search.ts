@@ -14,7 +14,7 @@ import { geoQuery, rangeQuery } from "./query/conditions.ts";
 import { scorerOf, search, type SearchRequest, type SortKey } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { parseQuery } from "./query/parse_query.ts";
-import { joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
+import { ifIndexed, joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
 import { Outdated, type Task, type TaskContext } from "./task.ts";
@@ -74,10 +74,10 @@ class SearchOptions extends CommonOptions {
       this.filters.push(() => ({ kind: "keys", keys }));
     } else if (args.accept("FILTER")) {
       const [name, ...bounds] = words("FILTER", 3);
-      this.filters.push((index) => rangeQuery(index.field(name), bounds));
+      this.filters.push((index) => ifIndexed(rangeQuery(index.field(name), bounds)));
     } else if (args.accept("GEOFILTER")) {
       const [name, ...circle] = words("GEOFILTER", 5);
-      this.filters.push((index) => geoQuery(index.field(name), circle));
+      this.filters.push((index) => ifIndexed(geoQuery(index.field(name), circle)));
     } else throw UNSUPPORTED.includes(args.peek()) ? unsupported(args.peek()) : args.unknown();
   }
 }

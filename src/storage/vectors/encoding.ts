@@ -11,6 +11,7 @@ import { Prng } from "../../base/prng.ts";
 export const NORM_BYTES = 4;
 /** Shorter vectors are compared as fast as codes, and have none. */
 export const CODED_DIMENSIONS_MIN = 65;
+const F32_MAX = 3.4028234663852886e38;
 /** Stored codes depend on it, so it must never change. */
 const ROTATION_SEED = 0x76656374;
 
@@ -19,17 +20,32 @@ export function floatsOf(bytes: Bytes): Float32Array {
   return new Float32Array(new Uint8Array(toBuffer(bytes)).buffer);
 }
 
-/** The Euclidean length. It is not finite if a component is not. */
+/** The Euclidean length as Redis's vector sets compute it. It is not finite if its square is no f32. */
 export function normOf(vector: Float32Array): number {
+  return Math.fround(Math.sqrt(Math.fround(squaredNormOf(vector))));
+}
+
+/** Like `normOf`, but finite for each vector of finite components. */
+export function wideNormOf(vector: Float32Array): number {
+  const norm = normOf(vector);
+  return norm === Infinity ? Math.sqrt(squaredNormOf(vector)) : norm;
+}
+
+function squaredNormOf(vector: Float32Array): number {
   let sum = 0;
   for (let at = 0; at < vector.length; at++) sum += vector[at] * vector[at];
-  return Math.fround(Math.sqrt(Math.fround(sum)));
+  return sum;
+}
+
+/** The norm that is stored with a vector or its code. */
+function storedNormOf(vector: Float32Array): number {
+  return Math.min(wideNormOf(vector), F32_MAX);
 }
 
 /** The stored form of a vector. */
 export function encodeVector(vector: Float32Array): Bytes {
   const floats = new Float32Array(1 + vector.length);
-  floats[0] = normOf(vector);
+  floats[0] = storedNormOf(vector);
   floats.set(vector, 1);
   return fromUint8Array(new Uint8Array(floats.buffer));
 }
@@ -45,7 +61,7 @@ export function encodeCode(vector: Float32Array): Bytes {
   rotated.set(vector);
   rotate(rotated);
   const code = new Uint8Array(NORM_BYTES + rotated.length / 8);
-  new DataView(code.buffer).setFloat32(0, normOf(vector), true);
+  new DataView(code.buffer).setFloat32(0, storedNormOf(vector), true);
   for (let at = 0; at < rotated.length; at++) {
     code[NORM_BYTES + (at >> 3)] |= Number(rotated[at] > 0) << (at & 7);
   }

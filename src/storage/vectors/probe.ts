@@ -1,6 +1,6 @@
 import { type Bytes, fromUint8Array, writeBytes } from "../../base/bytes.ts";
 import type { PackedPage } from "../pages/page.ts";
-import { codeBits, encodeCode, encodeVector, NORM_BYTES, normOf } from "./encoding.ts";
+import { codeBits, encodeCode, encodeVector, NORM_BYTES, wideNormOf } from "./encoding.ts";
 import { type Kernels, kernels } from "./kernels.ts";
 
 /** The squared Euclidean distance, 1 minus the inner product, or 1 minus the cosine. */
@@ -16,6 +16,8 @@ export type LeafVisitor = (page: PackedPage, from: number, to: number) => void;
 const DEVIATIONS = 2;
 /** A cosine distance up to this may be only an error of rounding. */
 const ROUNDING_MAX = 1e-4;
+/** Between these products of two norms, a cosine neither underflows nor overflows in f32. */
+const [SCALE_MIN, SCALE_MAX] = [1e-30, 1e30];
 
 /** Measures the distances from one vector to stored vectors of the same length. */
 export class Probe {
@@ -30,7 +32,7 @@ export class Probe {
   constructor(vector: Float32Array, metric: Metric) {
     this.#vector = vector;
     this.#encoded = encodeVector(vector);
-    this.#norm = normOf(vector);
+    this.#norm = wideNormOf(vector);
     this.#metric = metric;
   }
 
@@ -99,16 +101,36 @@ export class Probe {
     const { view, dot, squaredDistance, queryAt } = this.#kernels;
     const { length } = this.#vector;
     if (this.#metric === "L2") {
-      return squaredDistance(queryAt + NORM_BYTES, at + NORM_BYTES, length);
+      const distance = squaredDistance(queryAt + NORM_BYTES, at + NORM_BYTES, length);
+      return distance < Infinity ? distance : this.#preciseDistanceAt(at);
     }
     const product = dot(queryAt + NORM_BYTES, at + NORM_BYTES, length);
-    const scale = this.#metric === "IP" ? 1 : this.#norm * view.getFloat32(at, true);
-    const distance = Math.fround(1 - Math.fround(product / (scale || 1)));
-    if (this.#metric === "IP") return distance;
-    if (distance > ROUNDING_MAX) return Math.min(2, distance);
-    // With squared norms that are summed as the product is, equal vectors have a distance of 0.
-    const squared = (of: number) => dot(of + NORM_BYTES, of + NORM_BYTES, length);
-    return Math.max(0, Math.fround(1 - product / Math.sqrt(squared(queryAt) * squared(at))) || 0);
+    if (this.#metric === "IP") {
+      return Number.isFinite(product) ? Math.fround(1 - product) : this.#preciseDistanceAt(at);
+    }
+    const scale = this.#norm * view.getFloat32(at, true);
+    const distance = Math.fround(1 - Math.fround(product / scale));
+    const isReliable = distance > ROUNDING_MAX && scale > SCALE_MIN && scale < SCALE_MAX;
+    return isReliable ? Math.min(2, distance) : this.#preciseDistanceAt(at);
+  }
+
+  /** Computes with doubles, which is slower. Equal vectors have a cosine distance of exactly 0. */
+  #preciseDistanceAt(at: number): number {
+    const { view } = this.#kernels;
+    const vector = this.#vector;
+    let [product, squares, storedSquares, differences] = [0, 0, 0, 0];
+    for (let index = 0; index < vector.length; index++) {
+      const own = vector[index];
+      const stored = view.getFloat32(at + NORM_BYTES + 4 * index, true);
+      product += own * stored;
+      squares += own * own;
+      storedSquares += stored * stored;
+      differences += (own - stored) * (own - stored);
+    }
+    if (this.#metric === "L2") return differences;
+    if (this.#metric === "IP") return 1 - product;
+    const cosine = Math.fround(product / (Math.sqrt(squares * storedSquares) || 1));
+    return Math.fround(1 - cosine);
   }
 }
 

@@ -97,7 +97,8 @@ function report({ name }: Library, outcomes: Record<string, Outcome>): boolean {
       `${having("skipped").length} skip themselves, ` +
       `${having("unavailable").length} need a package that is not installed`,
   );
-  const causeOf = (test: string) => KNOWN_FAILURES.find(([, tests]) => tests.test(test))?.[0];
+  const causeOf = (test: string) =>
+    KNOWN_FAILURES.find(([, pattern]) => pattern.test(`${test}: ${outcomes[test].reason}`))?.[0];
   const byCause = Map.groupBy(failed, causeOf);
   for (const [cause, tests] of byCause) if (cause) console.log(`  ${tests.length}: ${cause}`);
   for (const test of byCause.get(undefined) ?? []) {

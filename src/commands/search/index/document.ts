@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
-import { normOf } from "../../../storage/vectors/encoding.ts";
+import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { LATITUDE_MAX, LONGITUDE_MAX, scoreOf } from "../../geo/geohash.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import type { Definition, Field, TagField, VectorField } from "./schema.ts";
@@ -146,7 +146,7 @@ function vectorOf(
   if (Array.isArray(value) && value.length === dimensions) {
     vector = Float32Array.from(value, (item) => round(Number(numberOf(item) ?? NaN)));
   }
-  if (vector !== undefined && Number.isFinite(normOf(vector))) return vector;
+  if (vector !== undefined && Number.isFinite(wideNormOf(vector))) return vector;
   throw new IndexingError(
     `Invalid vector for ${name}: expected ${dimensions} finite ${components} values`,
   );

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type Stemmer } from "../../../base/stemmer.ts";
 import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
-import { normOf } from "../../../storage/vectors/encoding.ts";
+import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import { SearchError, shown, unsupported } from "../arguments.ts";
@@ -14,6 +14,7 @@ import { affixPattern, caseless, fuzzyPattern, spellingsOf, wildcardPattern } fr
 import { FIRST_DIALECT, LATER_DIALECTS, type Precedence } from "./precedence.ts";
 import {
   ALL,
+  ifIndexed,
   joined,
   NOTHING,
   type Query,
@@ -180,18 +181,21 @@ class QueryParser {
       fields.push(this.#index.field(unescape(reader.require(FIELD_NAME))));
     } while (reader.accept("|"));
     const [field] = fields;
-    for (const { name, flags } of fields) {
-      if (flags.includes("NOINDEX")) throw new SearchError(`Field ${shown(name)} has NOINDEX`);
-    }
-    if (fields.every(isSearchedText)) {
+    if (fields.every((each) => each.type === "TEXT")) {
       reader.expect(":");
       if (reader.seesMatch(/[{[]/y)) {
         throw reader.syntaxError(`${shown(field.name)} is a TEXT field: write @name:word`);
       }
-      const common = fields.filter((each) => outer.includes(each));
+      const common = outer.filter((each) => fields.includes(each) && isSearchedText(each));
       return this.#expression(common, depth + 1, this.#precedence.field);
     }
     if (fields.length > 1) throw new SearchError("Only TEXT fields can be searched together");
+    return ifIndexed(this.#condition(field));
+  }
+
+  /** What follows the name of a field other than TEXT. */
+  #condition(field: Field): Query {
+    const reader = this.#reader;
     const operator = field.type === "NUMERIC" ? reader.match(/[=!<>]=|[<>]/y) : undefined;
     if (operator !== undefined) return comparison(field, operator, this.#value());
     reader.expect(":");
@@ -380,7 +384,9 @@ export function probeOf({ dimensions, metric, components }: VectorField, blob: B
     );
   }
   const vector = decode(blob);
-  if (!Number.isFinite(normOf(vector))) throw new SearchError("The query vector must be finite");
+  if (!Number.isFinite(wideNormOf(vector))) {
+    throw new SearchError("The query vector must be finite");
+  }
   return new Probe(vector, metric);
 }
 
@@ -398,9 +404,12 @@ function joinedParts(kind: "and" | "or", parts: readonly (Query | undefined)[]):
   return present.length === 0 ? undefined : joined(kind, present);
 }
 
+/** Libraries look for the words "Use `FLAG` in field creation". */
 function requireFlag({ name, flags }: Field, flag: string, what: string): void {
   if (!flags.includes(flag)) {
-    throw new SearchError(`${what} requires field ${shown(name)} to be defined with ${flag}`);
+    throw new SearchError(
+      `Use \`${flag}\` in field creation to search ${shown(name)} with ${what}`,
+    );
   }
 }
 

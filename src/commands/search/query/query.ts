@@ -83,3 +83,9 @@ export function* fieldsOf(query: Query): Generator<Field> {
     else if ("field" in part) yield part.field;
   }
 }
+
+/** A condition on a field with NOINDEX matches nothing. */
+export function ifIndexed(condition: Query): Query {
+  const isUnindexed = [...fieldsOf(condition)].some(({ flags }) => flags.includes("NOINDEX"));
+  return isUnindexed ? NOTHING : condition;
+}

@@ -107,21 +107,29 @@ export class Scorer {
     }
   }
 
+  /** A stem counts as a further term, so the form in the query scores higher than the others. */
   #ofWord(candidate: Candidate, query: WordQuery): number {
+    const { pattern } = query;
+    const isStemmed = pattern.kind === "stemmed";
     const frequencies = new Map<Bytes, number>();
+    let inflected = 0;
     for (const field of query.fields) {
       for (const words of candidate.wordsFor(query, field)) {
         for (const word of words) {
           if (!candidate.isWord(query, field, word)) continue;
-          const term = query.pattern.kind === "stemmed" ? query.pattern.stem : word;
-          frequencies.set(term, (frequencies.get(term) ?? 0) + field.weight);
+          const isInflected = isStemmed && word !== pattern.stem && !field.flags.includes("NOSTEM");
+          if (isInflected) inflected += field.weight;
+          if (isInflected && word !== pattern.term) continue;
+          frequencies.set(word, (frequencies.get(word) ?? 0) + field.weight);
         }
       }
     }
-    let sum = 0;
-    for (const [term, frequency] of frequencies) {
-      const rarity = this.#rarity(term, query.pattern.kind === "stemmed");
-      sum += this.#ofTerm(candidate, frequency, rarity);
+    let sum = isStemmed && inflected > 0
+      ? this.#ofTerm(candidate, inflected, this.#rarity(pattern.stem, true))
+      : 0;
+    for (const [word, frequency] of frequencies) {
+      const score = this.#ofTerm(candidate, frequency, this.#rarity(word, false));
+      sum = this.#name === "DISMAX" ? Math.max(sum, score) : sum + score;
     }
     return sum;
   }
@@ -145,8 +153,7 @@ export class Scorer {
     let count = 0;
     for (const field of this.#index.definition.fields) {
       if (field.type !== "TEXT") continue;
-      count += this.#index.count(postings(termList(field), term));
-      if (isStem) count += this.#index.count(postings(stemList(field), term));
+      count += this.#index.count(postings(isStem ? stemList(field) : termList(field), term));
     }
     count = Math.min(count, this.#documents);
     rarity = this.#isStandard
