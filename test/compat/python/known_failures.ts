@@ -12,4 +12,6 @@ export const KNOWN_FAILURES: readonly (readonly [cause: string, failure: RegExp]
   ["cursors of FT.HYBRID", /WITHCURSOR in FT\.HYBRID/],
   ["INFO has no section for search", /::test_info_exposes_search_info:/],
   ["SUMMARIZE cuts fragments at other words", /::test_summarize: AssertionError/],
+  // Its random vectors have squared distances beyond the range of FLOAT32.
+  ["an order that ignores very large distances", /_with_load_apply_and_params: AssertionError/],
 ];
