@@ -148,6 +148,7 @@ function isDefaultUser([name, ...rules]: readonly string[], password: string): b
 function addressOf(words: readonly string[]): { value: string; difference?: string } {
   const addresses = words.map((word) => word.replace(/^-/, ""))
     .map((word) => word === "*" ? ANY_IPV4 : word === "::*" ? ANY : word);
+  if (addresses.includes(ANY) && addresses.includes(ANY_IPV4)) return { value: "*" };
   const wildcard = addresses.find((each) => each === ANY) ??
     addresses.find((each) => each === ANY_IPV4);
   if (wildcard !== undefined) return { value: wildcard };

@@ -8,20 +8,22 @@ import { flagHelp, parseCommandLine } from "./flags.ts";
 import { clientHost } from "./peer_address.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
+import { isLoading } from "./serve/loading.ts";
 import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
-import { dataDirectoryIn } from "./serve/volume.ts";
+import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 
 const FLAGS = { data: SERVE_FLAGS.data, config: SERVE_FLAGS.config };
 const TIMEOUT_MS = 10_000;
 
-/** `balsa healthcheck`. Returns 0 if the node on this machine answers clients, and else 1. */
+/** `balsa healthcheck`. Returns 0 if the node on this machine answers clients, or makes progress in loading its data, and else 1. */
 export async function healthcheck(args: readonly string[]): Promise<number> {
   const { help, positionals } = parseCommandLine(FLAGS, { args });
   if (help) {
     console.log(
       "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
-        "clients. Needs no password. Finds the ports\nin the node's data directory, or else in " +
+        "clients, or is still\nimporting or converting its data.\n" +
+        "Needs no password. Finds the ports\nin the node's data directory, or else in " +
         `the settings of balsa serve.\n\n${flagHelp(FLAGS)}`,
     );
     return 0;
@@ -29,7 +31,11 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) {
     throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
   }
-  const listeners = findListeners(args);
+  const { data, listeners } = findNode(args);
+  if ([dataDirectoryIn(data), importDirectoryIn(data)].some(isLoading)) {
+    console.log("alive, but not ready: loading data");
+    return 0;
+  }
   const late = new Promise<never>((_, reject) =>
     setTimeout(() => reject(new Error("no answer")), TIMEOUT_MS)
   );
@@ -43,14 +49,14 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
   }
 }
 
-function findListeners(args: readonly string[]): Listeners {
+function findNode(args: readonly string[]): { data: string; listeners: Listeners } {
   const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
     args,
     environment: process.env,
     readFile: (path) => readFileSync(path),
   });
   const httpPort = settings["http-port"];
-  return recordedListeners(dataDirectoryIn(settings.data)) ?? {
+  const listeners = recordedListeners(dataDirectoryIn(settings.data)) ?? {
     host: settings.host,
     port: settings.port || undefined,
     httpPort: httpPort === "auto" ? undefined : httpPort || undefined,
@@ -58,6 +64,7 @@ function findListeners(args: readonly string[]): Listeners {
     certFile: settings["tls-cert-file"],
     keyFile: settings["tls-key-file"],
   };
+  return { data: settings.data, listeners };
 }
 
 /** Tries TLS last, because the node's certificate may not be valid for a client. */

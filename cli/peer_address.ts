@@ -31,7 +31,7 @@ export function bareHost(host: string): string {
 /** Where a client finds a server that listens at `host`: on this machine if that means all. */
 export function clientHost(host: string): string {
   const bare = bareHost(host);
-  if (bare === "0.0.0.0") return "127.0.0.1";
+  if (bare === "0.0.0.0" || bare === "*") return "127.0.0.1";
   return bare === "::" ? "::1" : bare;
 }
 

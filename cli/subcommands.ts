@@ -105,6 +105,12 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "run deterministic cluster simulations with fault injection",
     run: async (args) => (await import("./sim.ts")).sim(args),
   },
+  "image-command": {
+    run: async (args) => {
+      const { meansRedisServer } = await import("./serve/image_command.ts");
+      return (await import("./serve/serve.ts")).serve(args, meansRedisServer(args), true);
+    },
+  },
   "read-backup-for-node": {
     run: async () => (await import("../src/node/restores/reader.ts")).readForNode(),
   },

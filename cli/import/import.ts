@@ -95,7 +95,7 @@ export class Import {
     try {
       const failure = await importIntoServer({
         source,
-        selection: new Selection(this.#settings, this.#tally),
+        selection: this.#selection(),
         tally: this.#tally,
         progress: this.#progress,
         address: isDry ? undefined : this.#address,
@@ -111,7 +111,7 @@ export class Import {
 
   async #readIntoDirectory(source: Source, data: string, driver: Driver): Promise<number> {
     const { makeData } = await import("./new_data.ts");
-    const selection = new Selection(this.#settings, this.#tally);
+    const selection = this.#selection();
     const failure = await makeData(
       data,
       driver,
@@ -131,7 +131,7 @@ export class Import {
     const remove = () => rmSync(directory, { recursive: true, force: true });
     process.once("exit", remove);
     try {
-      const selection = new Selection(this.#settings, this.#tally);
+      const selection = this.#selection();
       const path = await convertAof({
         files: source.files,
         directory,
@@ -168,6 +168,12 @@ export class Import {
     this.#progress.clear();
     if (this.#scratch === undefined) console.error(`balsa: ${failure}; ${outcome}`);
     return 1;
+  }
+
+  /** A starting node has all that it needs if it has all keys. */
+  #selection(): Selection {
+    const warn = this.#scratch === undefined ? undefined : (line: string) => this.#print(line);
+    return new Selection(this.#settings, this.#tally, warn);
   }
 
   #print(line: string): void {

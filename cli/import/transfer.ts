@@ -15,8 +15,15 @@ export class Selection {
   readonly #db: number | undefined;
   readonly #pattern: Bytes | undefined;
   readonly #tally: Tally;
+  readonly #warn: ((line: string) => void) | undefined;
 
-  constructor({ db, match }: Settings<typeof IMPORT_FLAGS>, tally: Tally) {
+  /** With `warn`, a module's records beside the keys are reported to it, and not counted. */
+  constructor(
+    { db, match }: Settings<typeof IMPORT_FLAGS>,
+    tally: Tally,
+    warn?: (line: string) => void,
+  ) {
+    this.#warn = warn;
     this.#db = db;
     this.#pattern = match === undefined ? undefined : rawValue("match", match);
     this.#tally = tally;
@@ -37,6 +44,14 @@ export class Selection {
       case "module": {
         const { key, db, name } = item;
         if (!this.#has(db, key)) return false;
+        if (key === undefined && this.#warn !== undefined) {
+          this.#warn(
+            `warning: skipping data other than keys of the ${
+              foreignType(name)
+            }: create any search indexes again with FT.CREATE`,
+          );
+          return false;
+        }
         const what = key === undefined ? "data other than keys" : keyName(key, db);
         this.#tally.omit("module", what, `of the ${foreignType(name)}`);
         return false;

@@ -264,7 +264,7 @@ function refuseOpenDoor(settings: Settings<typeof SERVE_FLAGS>): void {
     throw new UsageError(
       `--host ${settings.host} is reachable from other machines and there is no password: ` +
         "set --password (or BALSA_PASSWORD). To allow anyone in, set BALSA_INSECURE=true " +
-        "(or pass --insecure)",
+        "(or pass --insecure). With Redis's names: --requirepass, or ALLOW_EMPTY_PASSWORD=yes",
     );
   }
   if (settings.token === "" && settings["http-port"] !== 0) {

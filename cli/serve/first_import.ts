@@ -7,7 +7,8 @@ import { Import } from "../import/import.ts";
 import { ofRedisFiles } from "../import/source.ts";
 import { recordImport } from "./redis_files.ts";
 import { syncDirectory } from "./rewrite_file.ts";
-import type { RedisFiles } from "./volume.ts";
+import { whileLoading } from "./loading.ts";
+import { importDirectoryIn, type RedisFiles } from "./volume.ts";
 
 /**
  * Creates the node's data directory from Redis's files. It appears complete or not at all, so the
@@ -27,7 +28,7 @@ export async function importAtFirstStart(
         "one node on it without --join and --bootstrap-expect, and join empty nodes to that one",
     );
   }
-  const work = `${dataDirectory}.importing`;
+  const work = importDirectoryIn(volume);
   rmSync(work, { recursive: true, force: true });
   mkdirSync(work, { mode: 0o700 });
   try {
@@ -35,7 +36,10 @@ export async function importAtFirstStart(
     const { settings } = parseCommandLine(IMPORT_FLAGS, { args: [`--data=${data}`] });
     const run = new Import(settings, undefined, work);
     const source = ofRedisFiles(files.log, files.dump);
-    await (source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver));
+    await whileLoading(
+      work,
+      () => source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver),
+    );
     if (run.failure !== undefined) {
       const file = files.log ?? files.dump;
       throw new Error(

@@ -6,6 +6,8 @@ import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
 import { listenerLines, READY_TEXT, REDIS_READY_TEXT } from "./banner.ts";
+import { allAddresses } from "./all_addresses.ts";
+import { whileLoading } from "./loading.ts";
 import { serveConfig } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
@@ -17,7 +19,7 @@ import { stopRequested } from "./stop_signals.ts";
 import { recordListeners } from "./listeners_file.ts";
 import { redisArguments } from "./redis_arguments.ts";
 import { dumpPlace, reportUnloaded } from "./redis_files.ts";
-import { examineVolume, type Volume } from "./volume.ts";
+import { examineVolume, hasNodeData, type Volume } from "./volume.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
 import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
 import { versionText } from "../version.ts";
@@ -28,9 +30,14 @@ const READY_POLL_MS = 100;
 
 /**
  * `balsa serve`: runs a node until it is stopped. Returns the exit code. `isRedisServer`: the
- * program was called by that name, and takes its defaults.
+ * program was called by that name, and takes its defaults. `isVolume`: the data directory may
+ * have unrelated files.
  */
-export async function serve(args: readonly string[], isRedisServer = false): Promise<number> {
+export async function serve(
+  args: readonly string[],
+  isRedisServer = false,
+  isVolume = isRedisServer,
+): Promise<number> {
   if (isRedisServer && /^(-v|--version)$/.test(args[0] ?? "")) {
     console.log(`Redis server v=${REDIS_VERSION} ${versionText()}`);
     return 0;
@@ -40,7 +47,7 @@ export async function serve(args: readonly string[], isRedisServer = false): Pro
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
   const unknown = unknownVariables(process.env).map(describeUnknown);
   try {
-    return await serveWith(args, unknown, isRedisServer);
+    return await serveWith(args, unknown, isRedisServer, isVolume);
   } catch (error) {
     // A misspelt variable may be the reason for the error.
     if (error instanceof UsageError) {
@@ -57,6 +64,7 @@ async function serveWith(
   args: readonly string[],
   unknown: readonly string[],
   isRedisServer: boolean,
+  isVolume: boolean,
 ): Promise<number> {
   const line = redisArguments(args, isRedisServer);
   const { settings, positionals, help, differences } = parseCommandLine(
@@ -84,10 +92,14 @@ async function serveWith(
     allowsEmptyPassword(process.env);
   const inherited = settings.password === undefined ? redisPassword(process.env) : undefined;
   const password = settings.password ?? inherited?.password;
-  const volume = examineVolume(settings.data, settings, isRedisServer || line.file !== undefined);
+  const volume = examineVolume(settings.data, settings, isVolume || line.file !== undefined);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
-  const host = isSocketOnly && !settings["http-port"] ? SERVE_FLAGS.host.default : settings.host;
+  const host = isSocketOnly && !settings["http-port"]
+    ? SERVE_FLAGS.host.default
+    : settings.host === "*"
+    ? await allAddresses()
+    : settings.host;
   const withoutEffect = settingsWithoutEffect(settings);
   const config: ServeConfig = {
     ...serveConfig({ ...settings, host, insecure, password, data: volume.dataDirectory }),
@@ -197,9 +209,14 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
       });
       await (await import("./first_import.ts")).importAtFirstStart(config, toImport, volume.files);
     } else reportUnloaded(volume, logger);
-    let server = await startServer(config, logger);
+    const begin = () => startServer(config, logger);
+    // Data of an earlier release are converted before the node listens.
+    let server = await (hasNodeData(config.dataDirectory)
+      ? whileLoading(config.dataDirectory, begin)
+      : begin());
     const removeRecord = recordListeners(config, server);
-    limitGarbage(config.cacheBytes, () => server.slabBytes);
+    limitGarbage(config.cacheBytes, () =>
+      server.slabBytes);
     process.on("SIGHUP", () => {
       logger.info("received SIGHUP");
       server.reloadCertificates();

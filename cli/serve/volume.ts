@@ -25,6 +25,16 @@ export interface Volume {
   readonly toImport?: RedisFiles;
 }
 
+/** Whether a node has used this data directory. */
+export function hasNodeData(path: string): boolean {
+  return isFile(join(path, MARKER));
+}
+
+/** The directory in which a first start with `--data path` imports Redis's files. */
+export function importDirectoryIn(path: string): string {
+  return join(path, `${INNER}.importing`);
+}
+
 /** The data directory of a node that has run with `--data path`. */
 export function dataDirectoryIn(path: string): string {
   const isInner = !isFile(join(path, MARKER)) && isFile(join(path, INNER, MARKER));

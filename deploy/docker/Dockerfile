@@ -11,10 +11,12 @@ FROM debian:13-slim
 COPY --from=build /src/dist/balsa /usr/local/bin/balsa
 COPY deploy/docker/entrypoint.sh /usr/local/bin/docker-entrypoint.sh
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin balsa \
+  && groupadd --system --gid 999 redis \
+  && useradd --system --uid 999 --gid redis --shell /usr/sbin/nologin redis \
   && install -d -o balsa -g balsa -m 1777 /data \
   && for name in redis-server redis-cli valkey-server valkey-cli; do \
     ln -s balsa /usr/local/bin/$name; done
-ENV BALSA_DATA=/data BALSA_HOST=0.0.0.0
+ENV BALSA_DATA=/data BALSA_HOST=*
 VOLUME /data
 WORKDIR /data
 EXPOSE 6379 8080 16379
@@ -23,4 +25,3 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["balsa", "health
 STOPSIGNAL SIGTERM
 # It drops root's rights: the node runs as the owner of the volume's data, or as balsa.
 ENTRYPOINT ["docker-entrypoint.sh"]
-CMD ["serve"]

@@ -116,7 +116,7 @@ test("lines as people write them", () => {
     port: 7000,
     password: "a b!",
     timeout: 5000,
-    host: "::",
+    host: "*",
     join: ["a:1", "b:2"],
     "http-port": 0,
   });

@@ -1,0 +1,49 @@
+import { readFileSync } from "node:fs";
+import process from "node:process";
+import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
+import { readConfigFile } from "../config_file.ts";
+import { environmentName, withAliases } from "../flags.ts";
+import { parseTokens } from "../parse_tokens.ts";
+import { isOfService } from "../service_variables.ts";
+import { UsageError } from "../usage_error.ts";
+import { SERVE_FLAGS } from "./flags.ts";
+import { PARAMETER_FLAGS } from "./parameter_flags.ts";
+import { redisArguments } from "./redis_arguments.ts";
+
+const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
+const REDIS_NAMES: ReadonlySet<string> = new Set(
+  ["user", ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name])]
+    .filter((name) => name !== "command-memory-limit" && name !== "db"),
+);
+
+/**
+ * Whether a container's command without a program means `redis-server`, as in the redis image: it
+ * does unless a flag, a line of its file or a variable is one that only Balsa has.
+ */
+export function meansRedisServer(args: readonly string[]): boolean {
+  if (/^(-v|--version)$/.test(args[0] ?? "")) return true;
+  if (Object.keys(FLAGS).map(environmentName).some(isSetByUser)) return false;
+  try {
+    const { args: flags, file } = redisArguments(args, false);
+    if (file?.endsWith(".json")) return false;
+    const { values } = parseTokens(FLAGS, file === undefined ? flags : flags.slice(1));
+    const inFile = file === undefined || file === "-"
+      ? {}
+      : readConfigFile(FLAGS, file, (path) => readFileSync(path), () => {});
+    // A port for peers must not open the ports that this command turns off.
+    if (values.get("port") === "0" && values.has("unixsocket")) values.delete("peer-port");
+    return [...values.keys(), ...Object.keys(inFile)].every((name) => REDIS_NAMES.has(name));
+  } catch (error) {
+    // The start reports it.
+    if (error instanceof UsageError) return true;
+    throw error;
+  }
+}
+
+/** Whether a variable has another value than the image gives it. */
+function isSetByUser(name: string): boolean {
+  const value = process.env[name];
+  if (!value || isOfService(name, value)) return false;
+  if (name === "BALSA_DATA") return value !== "/data" && value !== process.cwd();
+  return name !== "BALSA_HOST" || value !== "*";
+}
