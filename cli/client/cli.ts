@@ -16,10 +16,10 @@ import { rawArguments, rawValue } from "./raw_arguments.ts";
 import { ConnectionError } from "./resp_client.ts";
 import { runLine } from "./run_line.ts";
 import { serverAddress } from "./server_address.ts";
-import { splitArguments } from "./split_arguments.ts";
 import { UsageError } from "../usage_error.ts";
 import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts";
 import { streamAsUtf8 } from "../../src/base/decode_text.ts";
+import { splitInline } from "../../src/resp/inline.ts";
 
 /** redis-cli exits with 0 after an error reply, unless it is given -e. */
 const REDIS_CLI_FLAGS = {
@@ -145,7 +145,7 @@ function outputFormat(settings: CliSettings): OutputFormat {
 
 function unquoted(word: Bytes): Bytes {
   if (!/^["']/.test(word)) return word;
-  const args = splitArguments(word);
+  const args = splitInline(word);
   if (args?.length !== 1) throw new UsageError("--quoted-input: the quotes do not match");
   return args[0];
 }

@@ -1,14 +1,14 @@
 import type { Bytes } from "../../src/base/bytes.ts";
+import { splitInline } from "../../src/resp/inline.ts";
 import { commandHelp } from "./command_help.ts";
 import type { CliSession } from "./session.ts";
-import { splitArguments } from "./split_arguments.ts";
 
 /** The outcome of a line. `left`: the line asks to quit. */
 export type LineOutcome = "done" | "failed" | "left";
 
 /** Runs one line as redis-cli does, from the prompt or a pipe. Throws ConnectionError. */
 export async function runLine(session: CliSession, line: Bytes): Promise<LineOutcome> {
-  const args = splitArguments(line);
+  const args = splitInline(line);
   if (args === undefined) return refuse(session, "Invalid argument(s)");
   switch (args[0]?.toLowerCase()) {
     case undefined:

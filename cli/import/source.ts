@@ -8,7 +8,7 @@ import { maxOf, pushAll } from "../../src/base/arrays.ts";
 import { fromUint8Array, utf8Decode } from "../../src/base/bytes.ts";
 import { isAof } from "../../src/commands/rdb/aof_file_reader.ts";
 import { RdbFileError, RdbFileReader } from "../../src/commands/rdb/file_reader.ts";
-import { splitArguments } from "../client/split_arguments.ts";
+import { splitInline } from "../../src/resp/inline.ts";
 import { UsageError } from "../usage_error.ts";
 import { peek, refuseOthers, unpacked } from "./packed.ts";
 
@@ -208,7 +208,7 @@ function filesOf(manifest: string): string[] {
 }
 
 function lineOf(line: string, manifest: string): ManifestLine {
-  const words = splitArguments(line) ?? [];
+  const words = splitInline(line) ?? [];
   const fields = new Map(words.flatMap((word, i) => i % 2 === 0 ? [[word, words[i + 1]]] : []));
   const file = fields.get("file");
   // The files are in the manifest's directory.

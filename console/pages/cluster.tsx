@@ -142,6 +142,7 @@ function Picture(
   const top = Math.min(...positions.map(({ y }) => y)) - 45;
   const height = Math.max(...positions.map(({ y }) => y)) + 65 - top;
   const own = positions.find(({ member }) => member.id === nodeId);
+  const others = positions.filter(({ member }) => member.id !== nodeId && member.isConnected);
   const summary = isStale
     ? "The state is unknown"
     : leader === 0
@@ -154,6 +155,20 @@ function Picture(
       role="img"
       aria-label={`${summary}${isStale ? "" : `, term ${term}`}`}
     >
+      {!isStale && others.flatMap((a, i) =>
+        others.slice(i + 1).map((b) => (
+          <line
+            key={`${a.member.id} ${b.member.id}`}
+            x1={a.x}
+            y1={a.y}
+            x2={b.x}
+            y2={b.y}
+            class="unseen"
+          >
+            <title>This node does not see the connections between other nodes.</title>
+          </line>
+        ))
+      )}
       {positions.map(({ member, x, y }) =>
         own !== undefined && !isStale && member.id !== nodeId && (
           <line

@@ -36,6 +36,7 @@ async function bundle(): Promise<readonly string[]> {
     minify: { whitespace: true, syntax: true },
     naming: { entry: "[name].[ext]", chunk: "[name]-[hash].[ext]" },
     external: [EXTERNAL, "bun:*"],
+    define: { BALSA_IS_BUILT: "true" },
     metafile: true,
     plugins: [{
       name: "json as text",

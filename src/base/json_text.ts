@@ -10,6 +10,7 @@ const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 const STRICT_BLANKS = /[ \t\r\n]+/y;
 const LOOSE_BLANKS = /\s+/y;
 const COMMENT = /\/\/[^\r\n]*|#[^\r\n]*|\/\*[^]*?\*\//y;
+const BLANKS_AND_COMMENTS = new RegExp(`(?:\\s|${COMMENT.source})*`, "y");
 const CONSTANTS = new Map<string, unknown>([["true", true], ["false", false], ["null", null]]);
 /** Quotes that people or their editors write instead of ". */
 const OTHER_QUOTE = /^[\u2018-\u201f\u00ab\u00bb'`]/;
@@ -20,6 +21,27 @@ const OTHER_QUOTE = /^[\u2018-\u201f\u00ab\u00bb'`]/;
  */
 export function parseJsonText(text: string): unknown {
   return new JsonTextReader(text, true).read();
+}
+
+/** A key of an object and the position of its value. */
+export interface JsonMember {
+  readonly name: string;
+  readonly nameAt: number;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Returns the members of the outermost object, in order. Throws as `parseJsonText` does. */
+export function membersOf(text: string): readonly JsonMember[] {
+  const reader = new JsonTextReader(text, true);
+  reader.read();
+  return reader.members;
+}
+
+/** The index of the first character from `at` on that is no blank and in no comment. */
+export function skipBlanks(text: string, at: number): number {
+  BLANKS_AND_COMMENTS.lastIndex = at;
+  return at + BLANKS_AND_COMMENTS.exec(text)![0].length;
 }
 
 /** Describes the error and its position in a text that JSON.parse refuses. */
@@ -55,6 +77,7 @@ export function closingQuote(text: string, start: number): number {
 }
 
 class JsonTextReader {
+  readonly members: JsonMember[] = [];
   readonly #text: string;
   readonly #isLoose: boolean;
   #at = 0;
@@ -103,12 +126,15 @@ class JsonTextReader {
     const entries: [string, unknown][] = [];
     this.#items("}", () => {
       if (this.#text[this.#at] !== '"') throw this.#wrong('put the name in double quotes ("…")');
+      const nameAt = this.#at;
       const name = this.#string();
       this.#skip();
       if (this.#text[this.#at] !== ":") throw this.#wrong("a colon is missing after the name");
       this.#at++;
       this.#skip();
+      const start = this.#at;
       entries.push([name, this.#value()]);
+      if (this.#depth === 1) this.members.push({ name, nameAt, start, end: this.#at });
     });
     return Object.fromEntries(entries);
   }

@@ -38,7 +38,7 @@ import type { HttpResponse } from "./http/protocol/response.ts";
 import { HttpResponses } from "./http/response.ts";
 import { Senders } from "./http/senders.ts";
 import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
-import { OutputTurns } from "./output_turns.ts";
+import { OutputScheduler } from "./output_scheduler.ts";
 
 export interface HttpOptions {
   /** Tokens with full access. Without any, only ACL users can authenticate. */
@@ -64,7 +64,7 @@ export interface HttpOptions {
    * The scheduler for long output, shared with the node's other listeners. When absent, a new one
    * is created.
    */
-  readonly turns?: OutputTurns;
+  readonly scheduler?: OutputScheduler;
   /** Restores of single keys; absent where they cannot run. */
   readonly restores?: KeyRestores;
   /** Serves /console; absent without a console. */
@@ -94,7 +94,11 @@ export class HttpApp {
 
   constructor(executor: HttpExecutor, options: HttpOptions) {
     const { hono, counts } = this;
-    const responses = new HttpResponses(executor, counts, options.turns ?? new OutputTurns());
+    const responses = new HttpResponses(
+      executor,
+      counts,
+      options.scheduler ?? new OutputScheduler(),
+    );
     const authorizer = new Authorizer(options, executor.users);
     this.#cors = new CorsPolicy(options.corsOrigin);
     const hostNames = options.hostNames ?? [];

@@ -4,7 +4,7 @@ import type { Protocol } from "../resp/encoder.ts";
 import { ReplySlices } from "../resp/reply_slices.ts";
 import type { HeldReply } from "../server/clients/unread_replies.ts";
 import { LONG_OUTPUT_BYTES, writeParts } from "./socket_writes.ts";
-import type { Outflow, OutputTurns } from "./output_turns.ts";
+import type { Outflow, OutputScheduler } from "./output_scheduler.ts";
 import type { ClientSocket } from "./stream_server.ts";
 
 /** A long reply that is being written. */
@@ -28,7 +28,7 @@ export class OutputQueue implements Outflow {
    */
   replyBytes = 0;
   readonly #socket: ClientSocket;
-  readonly #turns: OutputTurns;
+  readonly #scheduler: OutputScheduler;
   readonly #hasSpace: () => void;
   #parts: (Bytes | LongReply)[] = [];
   /** The number of written bytes of the first part, if it is a text. */
@@ -39,11 +39,11 @@ export class OutputQueue implements Outflow {
   /** `hasSpace` is called after a write when the socket accepts more data. */
   constructor(
     socket: ClientSocket,
-    turns: OutputTurns,
+    scheduler: OutputScheduler,
     hasSpace: () => void,
   ) {
     this.#socket = socket;
-    this.#turns = turns;
+    this.#scheduler = scheduler;
     this.#hasSpace = hasSpace;
   }
 
@@ -83,7 +83,7 @@ export class OutputQueue implements Outflow {
   pump(): void {
     if (this.#isWaiting || this.#parts.length === 0 || this.#socket.writableNeedDrain) return;
     this.#isWaiting = true;
-    this.#turns.add(this);
+    this.#scheduler.add(this);
   }
 
   writeSlice(): boolean {

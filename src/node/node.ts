@@ -6,7 +6,7 @@ import type { Logger } from "../base/log.ts";
 import { ConfigStore } from "../commands/config/store.ts";
 import { TICK_MS } from "../constants.ts";
 import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
-import { OutputTurns } from "../listeners/output_turns.ts";
+import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
@@ -96,7 +96,7 @@ export class Node implements RunningServer {
   #timer: ReturnType<typeof setInterval> | undefined;
   #sessionIds = 0;
   /** Clients with long replies take turns. */
-  readonly #turns = new OutputTurns();
+  readonly #scheduler = new OutputScheduler();
   readonly #loopDelayMs = new Histogram(TIME_BOUNDS_MS);
   #tickedMs = Infinity;
   /** The longest delay of a tick since the last row of the history. */
@@ -296,7 +296,7 @@ export class Node implements RunningServer {
       sqliteVersion: this.#driver.version,
       startedMs: this.#startedMs,
       loopDelayMs: this.#loopDelayMs,
-      turns: this.#turns,
+      scheduler: this.#scheduler,
       history: this.#history,
       peers: () => this.#peerCommands,
       configuration: configurationOf(this.#core, this.#storage.metadata.users, this.#settings),
@@ -333,7 +333,7 @@ export class Node implements RunningServer {
       limits: this.#limits,
       connections: this.#respConnections,
       nextSessionId: () => ++this.#sessionIds,
-      turns: this.#turns,
+      scheduler: this.#scheduler,
     });
   }
 

@@ -1,3 +1,5 @@
+import { testSwitch } from "../base/test_switch.ts";
+
 import process from "node:process";
 
 /** The points where tests can crash the process: around writes and the steps that need them. */
@@ -32,7 +34,7 @@ export const CRASH_POINTS = [
 export type CrashPoint = typeof CRASH_POINTS[number];
 
 /** BALSA_TEST_CRASH is the name of a point, or "NAME:N" for the Nth time that it is reached. */
-const [CRASH_AT, times = "1"] = (process.env.BALSA_TEST_CRASH ?? "").split(":");
+const [CRASH_AT, times = "1"] = (testSwitch("CRASH") ?? "").split(":");
 let passesLeft = Number(times);
 
 /** Kills the process if BALSA_TEST_CRASH names this point. It is for tests of recovery. */

@@ -200,7 +200,12 @@ export class World {
       data: disk?.data ?? join(scratchDirectory(), "data"),
       runtime: this.#options.runtimes[0],
       args: [...joining, ...args, "--request-timeout", `${REQUEST_TIMEOUT_MS}ms`],
-      env: { BALSA_TEST_LOG_BYTES: String(LOG_BYTES), BALSA_CLUSTER_SECRET: "chaos" },
+      // The executable has no test switches, and would be replaced by the source.
+      env: {
+        ...!this.#options.runtimes.includes("binary") &&
+          { BALSA_TEST_LOG_BYTES: String(LOG_BYTES) },
+        BALSA_CLUSTER_SECRET: "chaos",
+      },
     });
     this.#addresses.set(node, address);
     const machine = { node, number, disk };

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { balsaCommand, DEFAULT_RUNTIME, type Runtime } from "../system/harness.ts";
+import { balsaCommand, DEFAULT_RUNTIME, type Runtime, withSwitches } from "../system/harness.ts";
 
 export interface Ended {
   /** Null: a signal ended the process. */
@@ -34,7 +34,7 @@ export function startBalsa(
   runtime: Runtime = DEFAULT_RUNTIME,
 ): BalsaProcess {
   const { PATH } = process.env;
-  const [program, ...before] = balsaCommand(runtime)!;
+  const [program, ...before] = withSwitches(balsaCommand(runtime)!, environment);
   const child = spawn(program, [...before, ...args], { env: { PATH, ...environment } });
   let stdout = "";
   let stderr = "";

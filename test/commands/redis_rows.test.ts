@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { compareRows } from "./compare.ts";
 import { RedisReference } from "./redis_reference.ts";
 
-const directory = fileURLToPath(new URL("./rows/", import.meta.url).href);
+const directory = fileURLToPath(new URL("./compared/", import.meta.url).href);
 
 describe("replies equal those of redis-server", () => {
   let reference: RedisReference;

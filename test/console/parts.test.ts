@@ -41,7 +41,7 @@ test("replies", () => {
 
 test("lines are split as redis-cli does", () => {
   const cases: [string, string[] | undefined][] = [
-    ['set "a b" \'c "d"\' e"f', ["set", "a b", 'c "d"', 'e"f']],
+    ['set "a b" \'c "d"\' e"f"', ["set", "a b", 'c "d"', "ef"]],
     ['set k "\\x00\\n\\""', ["set", "k", '\x00\n"']],
     ["get ''", ["get", ""]],
     [encode("set à voilà "), ["set", encode("à"), encode("voilà")]],

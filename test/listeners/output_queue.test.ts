@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from "bun:test";
 import type { Socket } from "node:net";
 import { OUTPUT_CHUNK_BYTES } from "../../src/constants.ts";
 import { OutputQueue } from "../../src/listeners/output_queue.ts";
-import { OutputTurns } from "../../src/listeners/output_turns.ts";
+import { OutputScheduler } from "../../src/listeners/output_scheduler.ts";
 import { encodeReply, type Protocol } from "../../src/resp/encoder.ts";
 import { encodedBytes } from "../../src/resp/reply_slices.ts";
 import { UnreadReplies } from "../../src/server/clients/unread_replies.ts";
@@ -35,8 +35,8 @@ let unread: UnreadReplies;
 
 beforeEach(() => unread = new UnreadReplies());
 
-function makeQueue(socket: SlowSocket, turns = new OutputTurns(), hasSpace = () => {}) {
-  return new OutputQueue(socket as unknown as Socket, turns, hasSpace);
+function makeQueue(socket: SlowSocket, scheduler = new OutputScheduler(), hasSpace = () => {}) {
+  return new OutputQueue(socket as unknown as Socket, scheduler, hasSpace);
 }
 
 function pushLong(queue: OutputQueue, protocol: Protocol = 2): number {
@@ -98,8 +98,8 @@ test("a queue that is cleared writes no more", async () => {
   expect([queue.bytes, unread.bytes]).toEqual([0, 0]);
 });
 
-test("OutputTurns writes for all clients in turn, and lets others run in between", async () => {
-  const turns = new OutputTurns();
+test("OutputScheduler writes for all clients in turn, and lets others run in between", async () => {
+  const scheduler = new OutputScheduler();
   const order: number[] = [];
   let others = 0;
   const other = setInterval(() => others++, 0);
@@ -110,7 +110,7 @@ test("OutputTurns writes for all clients in turn, and lets others run in between
       // Takes as long as writing a large slice.
       for (const end = performance.now() + 2; performance.now() < end;);
     };
-    const queue = makeQueue(socket, turns);
+    const queue = makeQueue(socket, scheduler);
     pushLong(queue);
     return queue;
   });

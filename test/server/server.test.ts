@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { ConfigStore } from "../../src/commands/config/store.ts";
 import type { NodeView } from "../../src/commands/local_context.ts";
 import { BatchSession } from "../../src/listeners/http/batch_session.ts";
-import { OutputTurns } from "../../src/listeners/output_turns.ts";
+import { OutputScheduler } from "../../src/listeners/output_scheduler.ts";
 import { RespSession } from "../../src/listeners/resp/session.ts";
 import type { RaftCore, RaftStatus } from "../../src/raft/types.ts";
 import { Limits } from "../../src/server/limits.ts";
@@ -94,7 +94,7 @@ beforeEach(() => {
     server,
     socket,
     OPTIONS,
-    { limits: new Limits(new ConfigStore({})), turns: new OutputTurns() },
+    { limits: new Limits(new ConfigStore({})), scheduler: new OutputScheduler() },
   );
   server.sessions.set(1, session);
 });

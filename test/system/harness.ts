@@ -269,6 +269,18 @@ export interface Launched {
   waitFor(pattern: RegExp): Promise<void>;
 }
 
+/** The executable has no test switches, so a process that needs one runs from the source. */
+export function withSwitches(
+  words: readonly string[],
+  env: Readonly<Record<string, string | undefined>>,
+): readonly string[] {
+  if (!(env.BALSA_TEST_CRASH || env.BALSA_TEST_LOG_BYTES || env.BALSA_TEST_BUN_SQLITE)) {
+    return words;
+  }
+  const [binary] = balsaCommand("binary") ?? [];
+  return words.flatMap((word) => word === binary ? balsaCommand("bun")! : [word]);
+}
+
 /** Starts a child process, which ends with this process. */
 export function launch(
   words: readonly string[],
@@ -276,9 +288,11 @@ export function launch(
   env: Readonly<Record<string, string>> | undefined,
   input?: string,
 ): Launched {
-  const child = spawn(words[0], words.slice(1), {
+  const all = { ...process.env, ...env };
+  const [program, ...args] = withSwitches(words, all);
+  const child = spawn(program, args, {
     cwd: ROOT,
-    env: { ...process.env, ...env },
+    env: all,
     stdio: [input === undefined ? "ignore" : "pipe", "pipe", "pipe"],
   });
   children.add(child);

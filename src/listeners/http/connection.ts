@@ -5,7 +5,7 @@ import type { HttpRequest } from "./protocol/request_body.ts";
 import { type IncomingRequest, RequestReader } from "./protocol/request_reader.ts";
 import { HttpResponse } from "./protocol/response.ts";
 import { HttpSyntaxError } from "./protocol/syntax_error.ts";
-import type { OutputTurns } from "../output_turns.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
 import { HttpOutput } from "./output.ts";
 import { errorJson } from "./reply.ts";
 import type { ClientSocket } from "../stream_server.ts";
@@ -18,7 +18,7 @@ export interface HttpSurroundings {
   readonly answer: HttpHandler;
   /** The current time in the format of the Date header. */
   readonly date: () => string;
-  readonly turns: OutputTurns;
+  readonly scheduler: OutputScheduler;
   /** Whether the server is stopping. Then each connection closes after its current response. */
   readonly isStopping: () => boolean;
 }
@@ -55,7 +55,7 @@ export class HttpConnection {
       if (isAwaited) socket.write("HTTP/1.1 100 Continue\r\n\r\n");
       this.#readOn();
     });
-    this.#output = new HttpOutput(socket, surroundings.turns);
+    this.#output = new HttpOutput(socket, surroundings.scheduler);
   }
 
   get waitsFor(): Waiting {

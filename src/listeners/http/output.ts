@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
 import { type BodyStream, encodeHead, type HttpResponse } from "./protocol/response.ts";
-import type { OutputTurns } from "../output_turns.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
 import { LONG_OUTPUT_BYTES, writeParts, writeShort } from "../socket_writes.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { ClientSocket } from "../stream_server.ts";
@@ -27,9 +27,9 @@ export class HttpOutput {
   /** Called when the current response has been sent. */
   #onSent: (() => void) | undefined;
 
-  constructor(socket: ClientSocket, turns: OutputTurns) {
+  constructor(socket: ClientSocket, scheduler: OutputScheduler) {
     this.#socket = socket;
-    this.#queue = new OutputQueue(socket, turns, () => this.#proceed());
+    this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
   }
 
   /** Whether there is output that the client has not received. */

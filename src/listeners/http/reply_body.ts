@@ -7,7 +7,7 @@ import type { ReplyFormat } from "./request_options.ts";
 import { replyJson } from "./reply.ts";
 import { JsonSlices } from "./json_slices.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
-import type { OutputTurns } from "../output_turns.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
 
 /** Replies with more bytes in total are streamed. */
 const STREAMED_BYTES_MIN = 256 * 1024;
@@ -37,7 +37,7 @@ export interface ReplyBodyOptions {
   readonly format: ReplyFormat;
   /** Whether the replies belong to a pipeline, and so form an array. */
   readonly isBatch: boolean;
-  readonly turns: OutputTurns;
+  readonly scheduler: OutputScheduler;
   /** Counts the memory of the replies until they are sent or dropped. */
   readonly unread: UnreadReplies | undefined;
   /** Called with the size of each slice. */
@@ -50,7 +50,7 @@ export interface ReplyBodyOptions {
  */
 export function replyBody(
   replies: readonly Reply[],
-  { format, isBatch, turns, unread, sent }: ReplyBodyOptions,
+  { format, isBatch, scheduler, unread, sent }: ReplyBodyOptions,
 ): BodyStream {
   let held = replies.map((reply) => unread?.take(reply, memoryBytes(reply)));
   const kept = replies.map((reply, at) => held[at]?.reply ?? reply);
@@ -75,7 +75,7 @@ export function replyBody(
   return {
     next: () =>
       new Promise((resolve, reject) => {
-        turns.add({
+        scheduler.add({
           writeSlice: () => {
             try {
               resolve(nextSlice());

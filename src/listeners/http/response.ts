@@ -6,7 +6,7 @@ import type { HttpCounts } from "./counts.ts";
 import type { ReplyFormat } from "./request_options.ts";
 import { errorJson, replyBytes } from "./reply.ts";
 import type { HttpExecutor, HttpStatus, NodeState, Position, Refusal } from "./types.ts";
-import type { OutputTurns } from "../output_turns.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
 import { areLong, isLong, replyBody } from "./reply_body.ts";
 import { syncToken } from "./sync_token.ts";
 
@@ -31,18 +31,18 @@ function replyLines(
 export class HttpResponses {
   readonly #executor: Pick<HttpExecutor, "state" | "unread">;
   readonly #counts: HttpCounts;
-  readonly #turns: OutputTurns;
+  readonly #scheduler: OutputScheduler;
   /** The last lines for JSON: they stay the same until the next write. */
   #last = { lines: "", index: -1, position: 0, node: 0, role: "", clusterId: "" };
 
   constructor(
     executor: Pick<HttpExecutor, "state" | "unread">,
     counts: HttpCounts,
-    turns: OutputTurns,
+    scheduler: OutputScheduler,
   ) {
     this.#executor = executor;
     this.#counts = counts;
-    this.#turns = turns;
+    this.#scheduler = scheduler;
   }
 
   /** Returns the header lines of a response, with the position given or the node's current one. */
@@ -117,7 +117,7 @@ export class HttpResponses {
       this.#counts.bytesOut += bytes;
     };
     const { unread } = this.#executor;
-    const body = replyBody(replies, { format, isBatch, turns: this.#turns, unread, sent });
+    const body = replyBody(replies, { format, isBatch, scheduler: this.#scheduler, unread, sent });
     return new HttpResponse(200, lines, body);
   }
 }

@@ -16,7 +16,7 @@ import {
   type TlsMaterial,
 } from "../stream_server.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
-import { OutputTurns } from "../output_turns.ts";
+import { OutputScheduler } from "../output_scheduler.ts";
 import {
   HttpConnection,
   type HttpHandler,
@@ -34,7 +34,7 @@ export interface HttpServerOptions {
   readonly port: number;
   readonly answer: HttpHandler;
   /** The scheduler for long output, shared with the RESP listener. */
-  readonly turns?: OutputTurns;
+  readonly scheduler?: OutputScheduler;
   readonly timeouts?: Partial<HttpTimeouts>;
   /** Shared by HTTP and HTTPS; no limits if absent. */
   readonly connections?: ConnectionLimits;
@@ -73,7 +73,7 @@ export class HttpServer {
     this.#surroundings = {
       answer: options.answer,
       date: () => this.#date,
-      turns: options.turns ?? new OutputTurns(),
+      scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
     };
     this.#net = createStreamServer({

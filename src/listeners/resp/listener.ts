@@ -17,7 +17,7 @@ import {
   type TlsMaterial,
 } from "../stream_server.ts";
 import type { ConnectionLimits } from "../connection_limit.ts";
-import { OutputTurns } from "../output_turns.ts";
+import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
 
 export interface RespListenerOptions {
@@ -30,7 +30,7 @@ export interface RespListenerOptions {
   readonly connections: ConnectionLimits;
   readonly nextSessionId: () => number;
   /** The scheduler for long output, shared by all listeners of the node. */
-  readonly turns: OutputTurns;
+  readonly scheduler: OutputScheduler;
   /** Listens on this Unix socket instead of a port. */
   readonly path?: string;
   /** Serves only the commands of Redis Sentinel. */

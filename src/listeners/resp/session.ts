@@ -20,7 +20,7 @@ import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
-import type { OutputTurns } from "../output_turns.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
 import type { ClientSocket } from "../stream_server.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
@@ -37,7 +37,7 @@ const STALLED_MS = 10_000;
 /** What the sessions of one listener share. */
 interface ListenerOptions {
   readonly limits: Limits;
-  readonly turns: OutputTurns;
+  readonly scheduler: OutputScheduler;
   readonly isSentinel?: boolean;
 }
 
@@ -75,14 +75,14 @@ export class RespSession extends Session {
     server: Server,
     socket: ClientSocket,
     options: SessionOptions,
-    { limits, turns, isSentinel = false }: ListenerOptions,
+    { limits, scheduler, isSentinel = false }: ListenerOptions,
   ) {
     super(options);
     this.isSentinel = isSentinel;
     this.#server = server;
     this.#socket = socket;
     this.#limits = limits;
-    this.#queue = new OutputQueue(socket, turns, () => this.#proceed());
+    this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
   }
 
   get isProbingMode(): boolean {

@@ -11,7 +11,7 @@ import { ConsoleFiles } from "../../listeners/console/files.ts";
 import { HttpApp } from "../../listeners/http_app.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpServer } from "../../listeners/http/server.ts";
-import type { OutputTurns } from "../../listeners/output_turns.ts";
+import type { OutputScheduler } from "../../listeners/output_scheduler.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { ServeConfig } from "../../server/config.ts";
@@ -35,7 +35,7 @@ export interface HttpGatewayOptions {
   readonly sqliteVersion: string;
   readonly startedMs: number;
   readonly loopDelayMs: Histogram;
-  readonly turns: OutputTurns;
+  readonly scheduler: OutputScheduler;
   readonly history: History;
   readonly peers: ConsoleServices["peers"];
   readonly configuration: ConsoleServices["configuration"];
@@ -95,7 +95,7 @@ export class HttpGateway {
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
-      turns: options.turns,
+      scheduler: options.scheduler,
       restores,
       console: config.hasConsole
         ? {
@@ -106,11 +106,11 @@ export class HttpGateway {
         }
         : undefined,
     });
-    const { turns, connections } = options;
+    const { scheduler, connections } = options;
     const servers: HttpServer[] = [];
     for (const { port, tls } of ports) {
       servers.push(
-        await HttpServer.listen({ host, port, tls, turns, connections, answer: app.answer }),
+        await HttpServer.listen({ host, port, tls, scheduler, connections, answer: app.answer }),
       );
     }
     return new HttpGateway(servers, app, [restores, earlierValues]);

@@ -1,6 +1,6 @@
-import process from "node:process";
 import { toBuffer } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
+import { testSwitch } from "../../base/test_switch.ts";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { RaftStatus, SnapshotMeta } from "../../raft/types.ts";
@@ -24,7 +24,7 @@ export interface LogUsers {
 }
 
 /** Tests set a smaller size. */
-const SOFT_MAX = Number(process.env.BALSA_TEST_LOG_BYTES ?? LOG_BYTES_SOFT_MAX);
+const SOFT_MAX = Number(testSwitch("LOG_BYTES") ?? LOG_BYTES_SOFT_MAX);
 /** Share of the file system. With entries that followers lack, the log may take four times this. */
 const VOLUME_SHARE = 1 / 16;
 /** On an exhausted disk, compaction starts at this share of the usual minimum size. */

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
 import process from "node:process";
 import type { Bytes } from "../../base/bytes.ts";
+import { testSwitch } from "../../base/test_switch.ts";
 import { nodeVersionProblem } from "../../runtime/node_version.ts";
 import { isSqliteNewEnough, SQLITE_VERSION_MIN } from "../../runtime/sqlite_version.ts";
 import { openBun } from "./bun.ts";
@@ -83,7 +84,7 @@ async function loadBun(): Promise<SqliteDriver> {
   memory.close();
   return {
     name: "bun:sqlite",
-    version: process.env.BALSA_TEST_BUN_SQLITE ?? probe.version,
+    version: testSwitch("BUN_SQLITE") ?? probe.version,
     textKeepsNul: probe.text.length === 3,
     open: (path, options) => openBun(Database, path, options),
   };

@@ -30,7 +30,7 @@ export interface LogWorkerData {
   readonly rows: SharedArrayBuffer;
 }
 
-/** DiskState for the rows of an append: as many entries as may be uncommitted, of a usual size. */
+/** Space for the rows of an append: as many entries as may be uncommitted, of a usual size. */
 const SHARED_BYTES = 4.25 * 1024 * 1024;
 
 /** Runs the jobs on a worker with its own connection. The worker starts with the first job. */

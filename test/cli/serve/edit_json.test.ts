@@ -41,7 +41,7 @@ describe("editJson", () => {
 
   test("refuses a value that is not an object", () => {
     for (const text of ["", "[]", "{", '{"a"', '{"a": ', '{"a": {', "{a: 1}", '{"a": 1']) {
-      expect(() => edit(text, { a: 1 })).toThrow("it ");
+      expect(() => edit(text, { a: 1 })).toThrow(/no JSON object|^line 1, column/);
     }
   });
 });

@@ -3,7 +3,7 @@ import { utf8Encode } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { replyJson, valueJson } from "../../../src/listeners/http/reply.ts";
 import { JsonSlices } from "../../../src/listeners/http/json_slices.ts";
-import { OutputTurns } from "../../../src/listeners/output_turns.ts";
+import { OutputScheduler } from "../../../src/listeners/output_scheduler.ts";
 import { areLong, replyBody } from "../../../src/listeners/http/reply_body.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import {
@@ -84,7 +84,7 @@ test("replyBody writes a pipeline's answer in each form", async () => {
     const body = replyBody(replies, {
       format,
       isBatch: true,
-      turns: new OutputTurns(),
+      scheduler: new OutputScheduler(),
       unread,
       sent: (bytes) => sentBytes += bytes,
     });

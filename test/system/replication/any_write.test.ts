@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { commands } from "../../../src/commands/table.ts";
-import { argvOf, parseRows, ROW_FILES } from "../../commands/newer/rows.ts";
+import { argvOf, parseRows, ROW_FILES } from "../../commands/recorded/rows.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { caughtUp, contentsOf, infoOf } from "./contents.ts";
@@ -13,7 +13,7 @@ import { REDIS_8 } from "./peers.ts";
 import { makeCommands } from "../../compat/differential.ts";
 import { GROUPS } from "../../compat/generator.ts";
 
-const ROWS = fileURLToPath(new URL("../../commands/rows/", import.meta.url).href);
+const ROWS = fileURLToPath(new URL("../../commands/compared/", import.meta.url).href);
 const FILES = [...ROW_FILES, ...readdirSync(ROWS).map((name) => join(ROWS, name))];
 const REQUESTS: readonly (readonly [name: string, requests: string[][]])[] = [
   ...FILES.map((path) => {

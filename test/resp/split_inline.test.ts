@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { splitArguments } from "../../../cli/client/split_arguments.ts";
+import { splitInline } from "../../src/resp/inline.ts";
 
 const ROWS: [string, string[] | undefined][] = [
   ["", []],
@@ -21,8 +21,8 @@ const ROWS: [string, string[] | undefined][] = [
   [`"a\\`, undefined],
 ];
 
-describe("splitArguments", () => {
+describe("splitInline", () => {
   for (const [line, args] of ROWS) {
-    test(JSON.stringify(line), () => expect(splitArguments(line)).toEqual(args));
+    test(JSON.stringify(line), () => expect(splitInline(line)).toEqual(args));
   }
 });

@@ -13,7 +13,7 @@ export interface Outflow {
  * Writes the long output of all clients slice by slice, in turns, and returns to the event loop in
  * between. Otherwise a fast client with a long reply would block all others.
  */
-export class OutputTurns {
+export class OutputScheduler {
   #waiting: Outflow[] = [];
   #isScheduled = false;
   /** The duration of the last turn. */
