@@ -154,6 +154,8 @@ export class NodeCore {
   tick(): void {
     const { server } = this;
     if (server === undefined) return;
+    const { failure } = this.#options.storage.stateSync;
+    if (failure !== undefined) return this.#options.fatal(failure);
     const nowMs = this.#options.outside.clock.monotonicMs();
     this.#checkFreeSpace(server, nowMs);
     server.group.clusterSpace.tick(nowMs);

@@ -7,6 +7,7 @@ import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import type { Disk } from "../storage/disk_interface.ts";
+import { FileSync } from "../storage/file_sync.ts";
 import { isDiskFull } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
@@ -50,6 +51,8 @@ export interface NodeStorage {
   readonly reserve: DiskReserve;
   /** Resolves once everything committed in state.db survives a power loss, not only a crash. */
   syncState(): Promise<void>;
+  /** Has the error of `syncState`, which must stop the node whatever its caller does. */
+  readonly stateSync: Pick<FileSync, "failure">;
   /**
    * Puts the current snapshot in place of state.db; `ops` then shows its data. The log must already
    * be at the snapshot's position. An error is final: the next start installs the snapshot.
@@ -227,7 +230,8 @@ function assemble(
     run: outside.writeRdb,
   });
   // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL over.
-  const syncState = () => syncIfThere(disk, `${statePath}-wal`);
+  const stateSync = new FileSync(disk, `${statePath}-wal`);
+  const syncState = () => stateSync.sync();
   const file = outside.stateFile({ driver, path: statePath, disk, clock });
   const check = () => outside.checkState({ statePath, driver: driver.name });
   const maker = new SnapshotMaker({ file, clock, sync: syncState, check });
@@ -238,6 +242,7 @@ function assemble(
     directory,
     disk,
     syncState,
+    stateSync,
     async installSnapshot() {
       await rdb.stop();
       await ops.replace(() => {
@@ -265,14 +270,4 @@ function assemble(
       directory.close();
     },
   };
-}
-
-async function syncIfThere(disk: Disk, path: string): Promise<void> {
-  if (disk.size(path) === undefined) return;
-  const fd = disk.open(path, "r+");
-  try {
-    await disk.syncInBackground(fd);
-  } finally {
-    disk.close(fd);
-  }
 }

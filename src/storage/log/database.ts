@@ -70,7 +70,7 @@ export class LogDatabase {
       this.meta = new LogMeta(sql);
       this.rows = new LogRows(sql, this.meta.format.salt);
       this.pageBytes = Number(readPragma(sql, "page_size"));
-      if (access === "shareable") this.#setLocked(true);
+      if (access === "shareable") this.#lock();
     } catch (error) {
       sql.close();
       throw explained(path, error);
@@ -96,7 +96,11 @@ export class LogDatabase {
 
   /** Lets other connections into a shareable database. */
   share(): void {
-    if (this.#isLocked) this.#setLocked(false);
+    if (!this.#isLocked) return;
+    setPragma(this.#sql, "locking_mode", "normal", "normal");
+    // The locks change only at the next access.
+    this.#statement("SELECT 1 FROM sqlite_schema LIMIT 1").get();
+    this.#isLocked = false;
   }
 
   /** Runs `write` in one transaction, which is rolled back after an error. */
@@ -146,12 +150,20 @@ export class LogDatabase {
     this.#sql.close();
   }
 
-  #setLocked(isLocked: boolean): void {
-    const mode = isLocked ? "exclusive" : "normal";
-    setPragma(this.#sql, "locking_mode", mode, mode);
-    // The locks change only at the next access.
-    this.#statement("SELECT 1 FROM sqlite_schema LIMIT 1").get();
-    this.#isLocked = isLocked;
+  /**
+   * Takes the exclusive lock now. SQLite would wait until the first write, which then fails if a
+   * reader has connected. With a reader that is already there, the database stays shared.
+   */
+  #lock(): void {
+    setPragma(this.#sql, "locking_mode", "exclusive", "exclusive");
+    this.#isLocked = true;
+    try {
+      this.#statement("BEGIN IMMEDIATE").run();
+      this.#statement("ROLLBACK").run();
+    } catch (error) {
+      if (!(error instanceof SqliteError) || error.code !== "SQLITE_BUSY") throw error;
+      this.share();
+    }
   }
 
   #statement(text: string): SqlStatement {

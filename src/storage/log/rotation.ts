@@ -9,6 +9,7 @@ import type { LogCommits } from "./commits.ts";
 import { LogDatabase, readingFile, unlessFull } from "./database.ts";
 import { LOG_FORMAT_VERSION, type Sealed } from "./meta.ts";
 import type { LogRow } from "./rows.ts";
+import { checkWal } from "./wal_damage.ts";
 
 /** With this many databases in use, the active one grows beyond its size. */
 export const DATABASES_MAX = 16;
@@ -62,6 +63,10 @@ export class LogRotation {
     this.#options = options;
     this.#databaseBytes = options.databaseBytes;
     const { path, disk } = options;
+    // This comes first, as SQLite deletes a -wal file when it closes its database.
+    for (let number = 0; number < DATABASES_MAX; number++) {
+      checkWal(disk, `${databasePath(path, number)}-wal`);
+    }
     try {
       const isNew = disk.size(path) === undefined;
       this.active = this.#open(0, crypto.getRandomValues(new Uint32Array(1))[0]);
@@ -206,7 +211,7 @@ export class LogRotation {
       if (turn.number > this.active.meta.turn.number) this.active = database;
     }
     this.#activate(this.active);
-    // SQLite silently ignores the rest of a -wal file after a damaged page.
+    // Damage in the last commits of a -wal file looks like a torn write to `checkWal`.
     for (const { last } of this.#sealed) this.holding(last);
     // The contents of a -wal file that a crash has left are unknown, so it gets a checkpoint.
     const walBytes = this.#options.disk.size(`${this.active.path}-wal`) ?? 0;

@@ -186,7 +186,7 @@ describe("a log is refused", () => {
     "with an emptied file": [(files) => writeFileSync(files[2], ""), /log-2\.db: .* is empty/],
     "with a damaged -wal file of a sealed database": [
       (files) => flipByte(`${files[1]}-wal`, 700_000),
-      /log-1\.db: entries \d\.\.the end: they are missing/,
+      /log-1\.db-wal: offset \d+: it is damaged/,
     ],
     "with a database of another log": [(files) => {
       const other = join(directory.path, "other.db");
