@@ -44,6 +44,9 @@ export function becomeLeader(state: RaftState): void {
  */
 const ROUND_TRIPS_PER_TRANSFER = 5;
 
+/** How long a read round waits for the prompt voters before it asks the others. */
+const PROMPT_WAIT_MS = 5;
+
 /** Sends heartbeats when due, steps down without a quorum, and ends a transfer that timed out. */
 export function tickLeader(state: RaftState, leading: Leadership, isStall: boolean): void {
   const { nowMs, options, baseTimeoutMs } = state;
@@ -63,6 +66,7 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
     }
   }
   for (const peer of leading.peers) peer.widen();
+  if (nowMs >= leading.askAllAtMs) askAllVoters(state, leading);
   if (nowMs - leading.heartbeatSentMs < options.heartbeatMs) return;
   leading.heartbeatSentMs = nowMs;
   leading.beginRound(nowMs);
@@ -79,11 +83,24 @@ export function flushLeader(state: RaftState, leading: Leadership): void {
     leading.beginRound(state.nowMs);
     leading.rounds.assign(state.log.commit);
     for (const peer of leading.peers) {
-      if (leading.isVoter(peer)) sendHeartbeat(state, leading, peer);
+      if (!leading.isVoter(peer)) continue;
+      if (peer.isPrompt) sendHeartbeat(state, leading, peer);
+      else leading.askAllAtMs = Math.min(leading.askAllAtMs, state.nowMs + PROMPT_WAIT_MS);
     }
     roundsAnswered(state, leading);
   }
   replicate(state, leading);
+}
+
+/** Sends an open round, and the next ones until one is confirmed, to all voters. */
+export function askAllVoters(state: RaftState, leading: Leadership): void {
+  const isOpen = leading.askAllAtMs !== Infinity;
+  leading.askAllAtMs = Infinity;
+  for (const peer of leading.peers) {
+    peer.isPrompt = true;
+    const isLeftOut = leading.isVoter(peer) && peer.roundAsked < leading.rounds.last;
+    if (isOpen && isLeftOut) sendHeartbeat(state, leading, peer);
+  }
 }
 
 function roundsAnswered(state: RaftState, leading: Leadership): void {

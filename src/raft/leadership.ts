@@ -30,6 +30,8 @@ export class Leadership {
   graceUntilMs = 0;
   readonly rounds = new ReadRounds();
   #roundConfirmed = 0;
+  /** When the voters that a read round left out are asked too. Infinity: no such round is open. */
+  askAllAtMs = Infinity;
 
   transferTarget: NodeId = 0;
   transferStartMs = 0;
@@ -59,6 +61,8 @@ export class Leadership {
       if (id === this.self.id) continue;
       const peer = known.get(id) ??
         new Progress(id, lastIndex + 1, nowMs, this.#options);
+      // The prompt voters may be no quorum of this configuration.
+      peer.isPrompt = true;
       known.set(id, peer);
       this.peers.push(peer);
     }
@@ -114,6 +118,8 @@ export class Leadership {
     const round = Math.min(this.#quorum("roundAcked"), this.rounds.last);
     if (round <= this.#roundConfirmed) return false;
     this.#roundConfirmed = round;
+    for (const peer of this.peers) peer.isPrompt = peer.roundAcked >= round;
+    if (round === this.rounds.last) this.askAllAtMs = Infinity;
     return true;
   }
 

@@ -27,6 +27,10 @@ export class Progress {
   commitSent = 0;
   /** The largest round that this node answered. */
   roundAcked = 0;
+  /** The largest round that this node was sent a heartbeat for. */
+  roundAsked = 0;
+  /** Whether this node was in the quorum that confirmed the latest round. */
+  isPrompt = true;
   /** Until then another node sends the entries to this one. */
   fedUntilMs = -Infinity;
   /** When this node was last heard from, in milliseconds. */

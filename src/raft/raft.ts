@@ -21,6 +21,7 @@ import {
 } from "./follower.ts";
 import {
   advanceCommit,
+  askAllVoters,
   changeOnLeader,
   fedReported,
   flushLeader,
@@ -284,7 +285,9 @@ export class Raft implements RaftCore {
   }
 
   reportUnreachable(id: NodeId): void {
-    const peer = this.#state.leading?.peer(id);
+    const { leading } = this.#state;
+    const peer = leading?.peer(id);
+    if (leading !== undefined && peer?.isPrompt) askAllVoters(this.#state, leading);
     if (peer?.state === "replicate") peer.becomeProbe(peer.match + 1);
     if (this.#state.role === "follower" && id === this.#state.leader) this.#state.leaderLost();
   }

@@ -83,6 +83,7 @@ export function heartbeatTo(state: RaftState, leading: Leadership, peer: Progres
 }
 
 export function sendHeartbeat(state: RaftState, leading: Leadership, peer: Progress): void {
+  peer.roundAsked = leading.rounds.last;
   state.sendNow(heartbeatTo(state, leading, peer));
 }
 
