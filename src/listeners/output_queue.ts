@@ -5,7 +5,7 @@ import { ReplySlices } from "../resp/reply_slices.ts";
 import type { HeldReply } from "../server/clients/unread_replies.ts";
 import { LONG_OUTPUT_BYTES, writeParts } from "./socket_writes.ts";
 import type { Outflow, OutputScheduler } from "./output_scheduler.ts";
-import type { ClientSocket } from "./stream_server.ts";
+import type { StreamSocket } from "../sockets/types.ts";
 
 /** A long reply that is being written. */
 interface LongReply {
@@ -27,7 +27,7 @@ export class OutputQueue implements Outflow {
    * its end.
    */
   replyBytes = 0;
-  readonly #socket: ClientSocket;
+  readonly #socket: StreamSocket;
   readonly #scheduler: OutputScheduler;
   readonly #hasSpace: () => void;
   #parts: (Bytes | LongReply)[] = [];
@@ -38,7 +38,7 @@ export class OutputQueue implements Outflow {
 
   /** `hasSpace` is called after a write when the socket accepts more data. */
   constructor(
-    socket: ClientSocket,
+    socket: StreamSocket,
     scheduler: OutputScheduler,
     hasSpace: () => void,
   ) {

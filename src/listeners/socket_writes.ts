@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import { type Bytes, sliceBytes, writeBytes } from "../base/bytes.ts";
 import { encodeReply, type Protocol, writeReply } from "../resp/encoder.ts";
 import type { Reply } from "../resp/reply.ts";
-import type { ClientSocket } from "./stream_server.ts";
+import type { StreamSocket } from "../sockets/types.ts";
 
 /** From this length on, output is copied to `memory` instead of joined to one string. */
 export const LONG_OUTPUT_BYTES = 4096;
@@ -23,7 +23,7 @@ export function textOf(part: OutputPart): Bytes {
 
 /** Writes parts of this many `bytes` in all. Those of long output are copied only once. */
 export function writeParts(
-  socket: ClientSocket,
+  socket: StreamSocket,
   parts: readonly OutputPart[],
   bytes: number,
 ): void {
@@ -42,12 +42,12 @@ export function writeParts(
   });
 }
 
-export function writeShort(socket: ClientSocket, text: Bytes): void {
+export function writeShort(socket: StreamSocket, text: Bytes): void {
   socket.write(text, "latin1");
 }
 
 /** Writes the bytes [start, end) of a buffer, which may change afterwards. */
-export function writeCopy(socket: ClientSocket, buffer: Buffer, start: number, end: number): void {
+export function writeCopy(socket: StreamSocket, buffer: Buffer, start: number, end: number): void {
   if (socket.writeCopy !== undefined) return socket.writeCopy(buffer, start, end);
   const bytes = end - start;
   if (bytes < LONG_OUTPUT_BYTES) return writeShort(socket, sliceBytes(buffer, start, end));
@@ -56,7 +56,7 @@ export function writeCopy(socket: ClientSocket, buffer: Buffer, start: number, e
 
 /** Writes long output, which `fill` puts at the start of a buffer. */
 function writeFilled(
-  socket: ClientSocket,
+  socket: StreamSocket,
   bytes: number,
   fill: (out: Buffer) => void,
 ): void {

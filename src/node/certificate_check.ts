@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { contentOf, partsOf } from "../base/der_parts.ts";
-import type { TlsMaterial } from "../listeners/stream_server.ts";
+import type { TlsMaterial } from "../sockets/types.ts";
 
 /** A reason why the other end of a connection would reject a certificate. */
 export interface Defect {

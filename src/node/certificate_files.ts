@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
-import type { TlsMaterial } from "../listeners/stream_server.ts";
+import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemBlocks } from "../runtime/text_file.ts";
 import { checkLoads, type Defect, defectsOf } from "./certificate_check.ts";

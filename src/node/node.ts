@@ -40,7 +40,7 @@ import { HeavyEntry } from "./heavy_entry.ts";
 import { configurationOf } from "./gateway/configuration.ts";
 import { executeOn, readiness } from "./gateway/executor.ts";
 import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
-import type { TlsMaterial } from "../listeners/stream_server.ts";
+import type { TlsMaterial } from "../sockets/types.ts";
 import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
 import type { Net } from "../transport/net.ts";

@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
-import { connect, createServer, type Socket } from "node:net";
-import { listenBacklog } from "../runtime/descriptors.ts";
+import { connectTcp, listenTcp } from "../sockets/tcp.ts";
+import type { ListenOptions } from "../sockets/types.ts";
 import type { HostPort } from "./address.ts";
 
 /** The TLS that a connection speaks. */
@@ -14,7 +14,7 @@ export interface TlsChannel {
 /** Whether TLS between nodes is used where possible, or is required. */
 export type TlsNeed = "optional" | "required";
 
-/** One end of a byte stream between two nodes: the part of a TCP socket that Balsa uses. */
+/** One end of a byte stream between two nodes: the part of a StreamSocket that peers use. */
 export interface PeerSocket {
   readonly remoteAddress?: string;
   readonly remotePort?: number;
@@ -22,7 +22,6 @@ export interface PeerSocket {
   readonly writableLength: number;
   /** Absent without TLS. */
   readonly channel?: TlsChannel;
-  setNoDelay(on: boolean): unknown;
   on(event: "data", listener: (chunk: Buffer) => void): unknown;
   on(event: "error", listener: (error: Error) => void): unknown;
   on(event: "close", listener: () => void): unknown;
@@ -60,31 +59,18 @@ export interface Net {
 export const UNKNOWN_PEERS_MAX = 256;
 /** The first byte of a TLS connection. Without TLS it is 0: the first frames are short. */
 export const TLS_FIRST_BYTE = 0x16;
-/** With keepalive, TCP detects a dead peer even if nothing is sent to it. */
-export const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 };
+/** The idle time before the first TCP keepalive probe. */
+export const KEEP_ALIVE_MS = 30_000;
 
 export const SYSTEM_NET: Net = {
-  connect: ({ host, port }) => connect({ host, port, ...KEEP_ALIVE }),
-  listen: listenTcp,
+  connect: ({ host, port }) => connectTcp(host, port, KEEP_ALIVE_MS),
+  listen: (at, accept, failed) => listenTcp(peerPortOptions(at, failed), accept),
 };
 
-/** Listens for TCP connections, as `Net.listen` does. */
-export function listenTcp(
+/** The options of a peer port. */
+export function peerPortOptions(
   { host, port }: HostPort,
-  accept: (socket: Socket) => void,
   failed: (error: Error) => void,
-): Promise<PeerListener> {
-  const server = createServer(KEEP_ALIVE, accept);
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen({ host, port, backlog: listenBacklog() }, () => {
-      server.off("error", reject);
-      server.on("error", failed);
-      const address = server.address();
-      resolve({
-        port: typeof address === "object" && address !== null ? address.port : 0,
-        close: () => server.close(),
-      });
-    });
-  });
+): ListenOptions {
+  return { host, port, failed, keepAliveMs: KEEP_ALIVE_MS, allowHalfOpen: false };
 }

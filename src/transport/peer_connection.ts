@@ -104,7 +104,6 @@ export class PeerConnection {
     this.remoteAddress = originOf(socket);
     const tooLong = () => this.close(TOO_SLOW);
     this.#timer = options.clock.after(HANDSHAKE_TIMEOUT_MS, tooLong);
-    socket.setNoDelay(true);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("error", (error: Error) => this.close(error.message));
     socket.on("close", () => this.close(""));

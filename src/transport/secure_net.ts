@@ -1,19 +1,16 @@
 import type { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
-import {
-  connect,
-  createServer,
-  type Server as TlsServer,
-  type TlsOptions,
-  type TLSSocket,
-} from "node:tls";
-import { SYSTEM_CLOCK, type Timer } from "../base/clock.ts";
+import type { Server as TlsServer } from "node:tls";
+import type { Timer } from "../base/clock.ts";
+import { listenWithNode } from "../sockets/node.ts";
+import { closeAfter } from "../sockets/tcp.ts";
+import { connectTls, createTlsServer } from "../sockets/tls.ts";
 import { type HostPort, originOf } from "./address.ts";
 import {
-  KEEP_ALIVE,
-  listenTcp,
+  KEEP_ALIVE_MS,
   type Net,
+  peerPortOptions,
   type PeerSocket,
   SYSTEM_NET,
   TLS_FIRST_BYTE,
@@ -51,25 +48,25 @@ export function secureNet(
       isClear ? SYSTEM_NET.connect(to) : connectSecurely(to, certificate()),
     listen: (at, accept, failed, refused = () => {}) => {
       const detector = new TlsDetector(certificate, accept, refused);
-      return listenTcp(at, (socket) => detector.open(socket, unknownPeersMax), failed);
+      return listenWithNode(
+        peerPortOptions(at, failed),
+        (socket) => detector.open(socket, unknownPeersMax),
+      );
     },
   };
 }
 
-function optionsOf({ cert, key, ca }: PeerCertificate) {
-  return { cert, key, ca, minVersion: "TLSv1.2", rejectUnauthorized: true } as const;
-}
-
-function connectSecurely({ host, port }: HostPort, certificate: PeerCertificate): PeerSocket {
-  const socket = connect({
+function connectSecurely({ host, port }: HostPort, { cert, key, ca }: PeerCertificate): PeerSocket {
+  const socket = connectTls({
     host,
     port,
-    ...optionsOf(certificate),
+    cert,
+    key,
+    ca,
     // Nodes move to other addresses, so host names are not checked. The cluster secret rules out a
     // man in the middle, as its proof covers the certificate: see handshake.ts.
     checkServerIdentity: () => undefined,
-  });
-  socket.setKeepAlive(true, KEEP_ALIVE.keepAliveInitialDelay);
+  }, KEEP_ALIVE_MS);
   const channel = {
     isReached: false,
     fingerprint: () => socket.getPeerCertificate().fingerprint256 ?? "",
@@ -102,7 +99,7 @@ class TlsDetector {
     const from = originOf(socket);
     socket.on("error", () => {});
     if (this.#setups.size >= setupsMax) return void socket.destroy();
-    this.#setups.set(from, SYSTEM_CLOCK.after(SETUP_TIMEOUT_MS, () => socket.destroy()));
+    this.#setups.set(from, closeAfter(socket, SETUP_TIMEOUT_MS));
     socket.once("close", () => this.#settle(from));
     socket.once("data", (chunk: Buffer) => {
       if (chunk[0] === TLS_FIRST_BYTE) {
@@ -137,13 +134,12 @@ class TlsDetector {
     if (this.#tls !== undefined && this.#used === certificate) return this.#tls;
     const { fingerprint256 } = new X509Certificate(certificate.cert);
     const channel = { isReached: true, fingerprint: () => fingerprint256 };
-    const options: TlsOptions = { ...optionsOf(certificate), requestCert: true };
-    const server = createServer(options, (socket: TLSSocket) => {
-      this.#settle(originOf(socket));
-      this.#accept(Object.assign(socket, { channel }));
-    });
-    server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
-      this.#refused(originOf(socket), `TLS failed: ${error.message}`);
+    const server = createTlsServer({ ...certificate, authClients: "yes" }, KEEP_ALIVE_MS, {
+      begin: () => (socket) => {
+        this.#settle(originOf(socket));
+        this.#accept(Object.assign(socket, { channel }));
+      },
+      failed: (socket, error) => this.#refused(originOf(socket), `TLS failed: ${error.message}`),
     });
     this.#used = certificate;
     this.#tls = server;

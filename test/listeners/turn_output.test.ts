@@ -4,7 +4,7 @@ import process from "node:process";
 import { Prng } from "../../src/base/prng.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../src/constants.ts";
 import { TurnOutput } from "../../src/listeners/resp/turn_output.ts";
-import type { ClientSocket } from "../../src/listeners/stream_server.ts";
+import type { StreamSocket } from "../../src/sockets/types.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
 import { PushReply } from "../../src/resp/reply.ts";
 
@@ -15,7 +15,7 @@ function slowClient() {
   const received = () =>
     written.map((data) => typeof data === "string" ? data : Buffer.from(data).toString("latin1"));
   const output = new TurnOutput();
-  return { output, socket: socket as unknown as ClientSocket, written, received, expected: "" };
+  return { output, socket: socket as unknown as StreamSocket, written, received, expected: "" };
 }
 
 test("each client gets its own replies in order, however they mix and fill the memory", () => {

@@ -10,7 +10,6 @@ test("a peer is heard as soon as something of a frame has come, however long the
   const socket: Partial<PeerSocket> = {
     remoteAddress: "127.0.0.1",
     remotePort: 1,
-    setNoDelay() {},
     on(event: string, listener: unknown) {
       if (event === "data") receive = listener as (chunk: Buffer) => void;
     },

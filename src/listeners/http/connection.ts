@@ -8,7 +8,7 @@ import { HttpSyntaxError } from "./protocol/syntax_error.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { HttpOutput } from "./output.ts";
 import { errorJson } from "./reply.ts";
-import type { ClientSocket } from "../stream_server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -30,7 +30,7 @@ export type Waiting = "request" | "head" | "answer" | "reader" | "end";
 export class HttpConnection {
   /** The number of timeout checks since the connection made progress. The server increases it. */
   looks = 0;
-  readonly #socket: ClientSocket;
+  readonly #socket: StreamSocket;
   readonly #surroundings: HttpSurroundings;
   readonly #reader: RequestReader;
   readonly #output: HttpOutput;
@@ -48,7 +48,7 @@ export class HttpConnection {
   /** … and whether the client has received everything up to that end. */
   #isClosed = false;
 
-  constructor(socket: ClientSocket, surroundings: HttpSurroundings) {
+  constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
     this.#socket = socket;
     this.#surroundings = surroundings;
     this.#reader = new RequestReader((isAwaited) => {

@@ -4,7 +4,7 @@ import { type BodyStream, encodeHead, type HttpResponse } from "./protocol/respo
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { LONG_OUTPUT_BYTES, writeParts, writeShort } from "../socket_writes.ts";
 import { OutputQueue } from "../output_queue.ts";
-import type { ClientSocket } from "../stream_server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
 
 /** How a response is written. */
 export interface AnswerForm {
@@ -18,7 +18,7 @@ export interface AnswerForm {
 
 /** Writes the responses of a connection, as fast as the client reads. */
 export class HttpOutput {
-  readonly #socket: ClientSocket;
+  readonly #socket: StreamSocket;
   readonly #queue: OutputQueue;
   #stream: BodyStream | undefined;
   #inChunks = false;
@@ -27,7 +27,7 @@ export class HttpOutput {
   /** Called when the current response has been sent. */
   #onSent: (() => void) | undefined;
 
-  constructor(socket: ClientSocket, scheduler: OutputScheduler) {
+  constructor(socket: StreamSocket, scheduler: OutputScheduler) {
     this.#socket = socket;
     this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
   }

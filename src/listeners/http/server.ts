@@ -6,15 +6,8 @@ import {
   HTTP_LINGER_MS,
   HTTP_UNREAD_TIMEOUT_MS,
 } from "../../constants.ts";
-import { listenBacklog } from "../../runtime/descriptors.ts";
-import { ListenError } from "../../runtime/listen_error.ts";
-import {
-  type ClientSocket,
-  createStreamServer,
-  renewCertificate,
-  type StreamServer,
-  type TlsMaterial,
-} from "../stream_server.ts";
+import { type ClientPort, openClientPort } from "../client_port.ts";
+import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import {
@@ -59,7 +52,8 @@ const TOO_MANY = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/
 export class HttpServer {
   readonly #options: HttpServerOptions;
   readonly #timeouts: HttpTimeouts;
-  readonly #net: StreamServer;
+  /** Set by `listen`. */
+  #net!: ClientPort;
   readonly #connections = new Set<HttpConnection>();
   readonly #surroundings: HttpSurroundings;
   readonly #checkMs: number;
@@ -76,12 +70,6 @@ export class HttpServer {
       scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
     };
-    this.#net = createStreamServer({
-      limits: options.connections ?? noConnectionLimits(),
-      accept: (socket) => this.#accept(socket),
-      refusal: () => TOO_MANY,
-      evict: () => this.#evict(),
-    }, options.tls);
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
     this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs);
   }
@@ -93,7 +81,7 @@ export class HttpServer {
       await server.#listen();
     } catch (error) {
       clearInterval(server.#timer);
-      throw new ListenError(options.host, options.port, error);
+      throw error;
     }
     return server;
   }
@@ -104,13 +92,12 @@ export class HttpServer {
 
   /** New connections get this certificate. */
   renew(tls: TlsMaterial): void {
-    renewCertificate(this.#net, tls);
+    this.#net.renew?.(tls);
   }
 
   /** The port that the server listens on. */
   get port(): number {
-    const address = this.#net.address();
-    return typeof address === "object" && address !== null ? address.port : this.#options.port;
+    return this.#net.port;
   }
 
   /**
@@ -130,20 +117,17 @@ export class HttpServer {
     clearInterval(this.#timer);
   }
 
-  #listen(): Promise<void> {
-    const { host, port } = this.#options;
-    return new Promise((resolve, reject) => {
-      this.#net.once("error", reject);
-      this.#net.listen({ host, port, backlog: listenBacklog() }, () => {
-        this.#net.off("error", reject);
-        // A connection could not be accepted. The others are not affected.
-        this.#net.on("error", () => {});
-        resolve();
-      });
+  async #listen(): Promise<void> {
+    const { host, port, tls, connections = noConnectionLimits() } = this.#options;
+    this.#net = await openClientPort({ host, port, tls, failed: () => {} }, {
+      limits: connections,
+      accept: (socket) => this.#accept(socket),
+      refusal: () => TOO_MANY,
+      evict: () => this.#evict(),
     });
   }
 
-  #accept(socket: ClientSocket): void {
+  #accept(socket: StreamSocket): void {
     const connection = new HttpConnection(socket, this.#surroundings);
     socket.on("data", (chunk: Buffer) => connection.receive(chunk));
     socket.on("drain", () => connection.drained());

@@ -2,20 +2,13 @@ import type { Buffer } from "node:buffer";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { MAXCLIENTS_REACHED } from "../../resp/errors.ts";
-import { listenBacklog } from "../../runtime/descriptors.ts";
-import { hostPort, ListenError } from "../../runtime/listen_error.ts";
+import { hostPort } from "../../runtime/listen_error.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
 import { readLevelOf } from "../../server/reads/read_level.ts";
 import type { Server } from "../../server/server.ts";
-import {
-  type ClientSocket,
-  createStreamServer,
-  refuse,
-  renewCertificate,
-  type StreamServer,
-  type TlsMaterial,
-} from "../stream_server.ts";
+import { type ClientPort, openClientPort, refuse } from "../client_port.ts";
+import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import type { ConnectionLimits } from "../connection_limit.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
@@ -45,20 +38,19 @@ const IDLE_SWEEP_MS = 1000;
 export class RespListener {
   readonly host: string;
   readonly port: number;
-  readonly #net: StreamServer;
+  readonly #net: ClientPort;
   readonly #sessions: Set<RespSession>;
   readonly #sweep: ReturnType<typeof setInterval>;
 
   private constructor(
-    net: StreamServer,
+    net: ClientPort,
     o: RespListenerOptions,
     all: Set<RespSession>,
   ) {
-    const address = net.address();
     this.#net = net;
     this.#sessions = all;
     this.host = o.host;
-    this.port = typeof address === "object" && address !== null ? address.port : o.port;
+    this.port = net.port;
     this.#sweep = setInterval(() => {
       this.#closeIdle(o.limits.idleTimeoutMs);
       for (const session of all) session.checkUnread(SYSTEM_CLOCK.monotonicMs());
@@ -67,44 +59,29 @@ export class RespListener {
   }
 
   /** Starts listening. Rejects with a ListenError. */
-  static listen(
+  static async listen(
     current: () => Server | undefined,
     options: RespListenerOptions,
   ): Promise<RespListener> {
     const sessions = new Set<RespSession>();
-    const net = createStreamServer(
-      {
-        limits: options.connections,
-        accept: (socket) => accept(current(), options, sessions, socket),
-        refusal() {
-          const server = current();
-          if (server !== undefined) server.metrics.connectionsRejected++;
-          return `-${MAXCLIENTS_REACHED}\r\n`;
-        },
+    const { host, port, path, tls, logger } = options;
+    const failed = (error: Error): void =>
+      logger.error("RESP listener failed", { error: error.message });
+    const net = await openClientPort({ host, port, path, tls, failed }, {
+      limits: options.connections,
+      accept: (socket) => accept(current(), options, sessions, socket),
+      refusal() {
+        const server = current();
+        if (server !== undefined) server.metrics.connectionsRejected++;
+        return `-${MAXCLIENTS_REACHED}\r\n`;
       },
-      options.tls,
-    );
-    const { host, port, path } = options;
-    return new Promise((resolve, reject) => {
-      const fail = (error: Error) => reject(new ListenError(path ?? host, port, error));
-      net.once("error", fail);
-      net.listen(
-        { ...(path === undefined ? { host, port } : { path }), backlog: listenBacklog() },
-        () => {
-          net.off("error", fail);
-          net.on(
-            "error",
-            (error) => options.logger.error("RESP listener failed", { error: error.message }),
-          );
-          resolve(new RespListener(net, options, sessions));
-        },
-      );
     });
+    return new RespListener(net, options, sessions);
   }
 
   /** New connections get this certificate. */
   renew(tls: TlsMaterial): void {
-    renewCertificate(this.#net, tls);
+    this.#net.renew?.(tls);
   }
 
   /** Stops accepting connections. */
@@ -132,7 +109,7 @@ function accept(
   server: Server | undefined,
   options: RespListenerOptions,
   sessions: Set<RespSession>,
-  socket: ClientSocket,
+  socket: StreamSocket,
 ): void {
   const { limits } = options;
   if (server === undefined) return refuse(socket, `-${NOT_STARTED.text}\r\n`);

@@ -21,7 +21,7 @@ import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replie
 import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
-import type { ClientSocket } from "../stream_server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 
@@ -45,7 +45,7 @@ interface ListenerOptions {
 export class RespSession extends Session {
   readonly isSentinel: boolean;
   readonly #server: Server;
-  readonly #socket: ClientSocket;
+  readonly #socket: StreamSocket;
   readonly #limits: Limits;
   readonly #decoder = new RequestDecoder();
   readonly #probe = new ModeProbe();
@@ -73,7 +73,7 @@ export class RespSession extends Session {
 
   constructor(
     server: Server,
-    socket: ClientSocket,
+    socket: StreamSocket,
     options: SessionOptions,
     { limits, scheduler, isSentinel = false }: ListenerOptions,
   ) {

@@ -11,7 +11,7 @@ import {
   writeCopy,
   writeParts,
 } from "../socket_writes.ts";
-import type { ClientSocket } from "../stream_server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
 
 /** Only the pages that are used take memory. */
 const SHARED_BYTES = 1024 * 1024;
@@ -74,7 +74,7 @@ export class TurnOutput {
   }
 
   /** Writes everything, and keeps nothing. */
-  writeTo(socket: ClientSocket): void {
+  writeTo(socket: StreamSocket): void {
     const { bytes } = this;
     if (this.#parts !== undefined) return writeParts(socket, this.#takeParts(), bytes);
     const start = this.#start;

@@ -1,4 +1,4 @@
-import type { TlsMaterial } from "../../listeners/stream_server.ts";
+import type { TlsMaterial } from "../../sockets/types.ts";
 import { hostname } from "node:os";
 import { utf8Encode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";

@@ -243,8 +243,6 @@ export class SimSocket implements PeerSocket {
     process.sockets.add(this);
   }
 
-  setNoDelay(): void {}
-
   on(event: "data", listener: (chunk: Buffer) => void): unknown;
   on(event: "error", listener: (error: Error) => void): unknown;
   on(event: "close", listener: () => void): unknown;

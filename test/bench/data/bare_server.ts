@@ -1,7 +1,8 @@
 import { fsyncSync, openSync, writeSync } from "node:fs";
 import { noConnectionLimits } from "../../../src/listeners/connection_limit.ts";
 import { join } from "node:path";
-import { type ClientSocket, createStreamServer } from "../../../src/listeners/stream_server.ts";
+import { openClientPort } from "../../../src/listeners/client_port.ts";
+import type { StreamSocket } from "../../../src/sockets/types.ts";
 import { openLogConnection } from "../../../src/storage/log/database.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
@@ -27,7 +28,7 @@ const VALUE = `$64\r\n${"x".repeat(64)}\r\n`;
 
 const batch = new Uint8Array(FILE_BYTES);
 let batchBytes = 0;
-let replies: (readonly [ClientSocket, string])[] = [];
+let replies: (readonly [StreamSocket, string])[] = [];
 let isScheduled = false;
 
 function openFile(): (bytes: Uint8Array) => void {
@@ -69,7 +70,7 @@ function endTurn(): void {
   replies = [];
 }
 
-function accept(socket: ClientSocket): void {
+function accept(socket: StreamSocket): void {
   let name: string | undefined;
   let linesPerRequest = 0;
   let lines = 0;
@@ -93,5 +94,9 @@ function accept(socket: ClientSocket): void {
   });
 }
 
-createStreamServer({ limits: noConnectionLimits(), accept, refusal: () => "" }, undefined)
-  .listen({ host: "127.0.0.1", port: Number(port) }, () => console.log("listening"));
+await openClientPort({ host: "127.0.0.1", port: Number(port), failed: console.error }, {
+  limits: noConnectionLimits(),
+  accept,
+  refusal: () => "",
+});
+console.log("listening");

@@ -1,37 +1,34 @@
 import { describe, expect, test } from "bun:test";
 import { connect, type Socket } from "node:net";
-import { BunServer } from "../../src/listeners/bun_server.ts";
-import {
-  type ClientSocket,
-  createNodeServer,
-  type StreamServer,
-} from "../../src/listeners/stream_server.ts";
+import { listenWithBun } from "../../src/sockets/bun.ts";
+import { listenWithNode } from "../../src/sockets/node.ts";
+import type { StreamSocket } from "../../src/sockets/types.ts";
 
 // The same must hold for Bun's sockets and for those of node:net.
 
-type Make = (accept: (socket: ClientSocket) => void) => StreamServer;
-const KINDS: readonly (readonly [string, Make])[] = [
-  ["Bun", (accept) => new BunServer(accept, 1000)],
-  ["node:net", createNodeServer],
-];
+type Make = typeof listenWithBun;
+const KINDS: readonly (readonly [string, Make])[] = [["Bun", listenWithBun], [
+  "node:net",
+  listenWithNode,
+]];
+const OPTIONS = { host: "127.0.0.1", port: 0, keepAliveMs: 1000, allowHalfOpen: true, failed() {} };
 const LONG = 8_000_000;
 
 /** Listens on a free port, and connects a client whose two sides close one by one. */
-async function meet(make: Make) {
-  let accepted = (_: ClientSocket) => {};
-  const socket = new Promise<ClientSocket>((resolve) => accepted = resolve);
-  const server = make((socket) => {
+async function meet(make: Make, allowHalfOpen = true) {
+  let accepted = (_: StreamSocket) => {};
+  const socket = new Promise<StreamSocket>((resolve) => accepted = resolve);
+  const server = await make({ ...OPTIONS, allowHalfOpen }, (socket) => {
     socket.on("error", () => {});
     accepted(socket);
   });
-  await new Promise<void>((resolve) => server.listen({ host: "127.0.0.1", port: 0 }, resolve));
-  const { port } = server.address() as { port: number };
+  const { port } = server;
   const client = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
   client.on("error", () => {});
   return { server, port, client, socket: await socket };
 }
 
-const event = (of: Pick<Socket, "on"> | ClientSocket, name: string) =>
+const event = (of: Pick<Socket, "on"> | StreamSocket, name: string) =>
   new Promise<unknown>((resolve) => (of as Socket).on(name, resolve));
 
 for (const [name, make] of KINDS) {
@@ -107,15 +104,41 @@ for (const [name, make] of KINDS) {
       expect(isOver).toBe(true);
     });
 
+    test("unless it may be half open, a connection closes when the other side ends", async () => {
+      const { server, client, socket } = await meet(make, false);
+      socket.on("data", () => {});
+      const closed = event(socket, "close");
+      client.end();
+      await closed;
+      await new Promise<void>((resolve) => server.close(resolve));
+    });
+
     test("a port that is taken is an error", async () => {
       const { server, port, client, socket } = await meet(make);
-      const other = make(() => {});
-      const failed = event(other as unknown as Socket, "error") as Promise<{ code: string }>;
-      other.listen({ host: "127.0.0.1", port }, () => {});
-      expect((await failed).code).toBe("EADDRINUSE");
+      await expect(make({ ...OPTIONS, port }, () => {})).rejects.toMatchObject({
+        code: "EADDRINUSE",
+      });
       socket.destroy();
       client.destroy();
       server.close();
     });
   });
 }
+
+test.each([true, false])(
+  "an exception in a listener, with catchesExceptions %p",
+  (catchesExceptions) => {
+    const script = `
+    import { connectTcp, listenTcp } from "${import.meta.resolve("../../src/sockets/tcp.ts")}";
+    process.on("uncaughtException", () => process.exit(7));
+    const { port } = await listenTcp(${
+      JSON.stringify({ ...OPTIONS, catchesExceptions })
+    }, (socket) => {
+      socket.on("data", () => { throw new Error("broken invariant"); });
+      socket.on("error", () => process.exit(0));
+    });
+    connectTcp("127.0.0.1", port, 1000).write("x");`;
+    const { exitCode } = Bun.spawnSync([process.execPath, "-e", script], { timeout: 20_000 });
+    expect(exitCode).toBe(catchesExceptions ? 0 : 7);
+  },
+);

@@ -1,10 +1,10 @@
 import { Buffer } from "node:buffer";
 import type { LatinBuffer } from "../base/bytes.ts";
-import type { ClientSocket, ListenOptions, StreamServer } from "./stream_server.ts";
+import type { ListenOptions, SocketListener, StreamSocket } from "./types.ts";
 
 /** The parts of Bun's API that this file uses. */
 interface BunSocket {
-  data: BunClient;
+  data: BunConnection;
   readonly remoteAddress: string;
   readonly remotePort: number;
   readonly localAddress: string;
@@ -35,15 +35,15 @@ const shortOutput = Buffer.allocUnsafeSlow(SHORT_OUTPUT_BYTES) as LatinBuffer;
 
 type Listener = (value?: unknown) => void;
 
-/** A client's connection, like a net.Socket, but without a stream around it. */
-class BunClient implements ClientSocket {
+/** A connection, like a net.Socket, but without a stream around it. */
+class BunConnection implements StreamSocket {
   readonly #socket: BunSocket;
   /** What the socket has not taken yet. */
   #waiting: Uint8Array[] = [];
   writableLength = 0;
   #listeners: Record<string, Listener[] | undefined> = {};
   onData: (chunk: Buffer) => void = () => {};
-  /** Whether this side is to be closed, and whether the client has closed its own. */
+  /** Whether this side is to be closed, and whether the other end has closed its own. */
   #isEnding = false;
   #hasEnded = false;
   #isClosed = false;
@@ -136,7 +136,7 @@ class BunClient implements ClientSocket {
     this.#emit("finish");
   }
 
-  /** The client has closed its side. */
+  /** The other end has closed its side. */
   ended(): void {
     this.#hasEnded = true;
     this.#emit("end");
@@ -173,82 +173,51 @@ class BunClient implements ClientSocket {
   }
 }
 
-/**
- * A server of TCP connections on Bun's own sockets. Those of node:net are streams around them,
- * which take a tenth more processor time for a short request, and more memory for each client.
- */
-export class BunServer implements StreamServer {
-  readonly #accept: (socket: ClientSocket) => void;
-  readonly #keepAliveMs: number;
+/** Listens with Bun's own sockets. Rejects with the system's error if it cannot. */
+export function listenWithBun(
+  options: ListenOptions,
+  accept: (socket: StreamSocket) => void,
+): Promise<SocketListener> {
+  return new Promise((resolve) => resolve(new BunServer(options, accept)));
+}
+
+class BunServer implements SocketListener {
+  readonly port: number;
   #listener: BunListener | undefined;
   #connections = 0;
   #onClosed: (() => void) | undefined;
-  #onError: (error: Error) => void = () => {};
 
-  constructor(accept: (socket: ClientSocket) => void, keepAliveMs: number) {
-    this.#accept = accept;
-    this.#keepAliveMs = keepAliveMs;
-  }
-
-  static get isHere(): boolean {
-    return bunApi() !== undefined;
-  }
-
-  on(_event: "error", listener: (error: Error) => void): void {
-    this.#onError = listener;
-  }
-  once(event: "error", listener: (error: Error) => void): void {
-    this.on(event, listener);
-  }
-  off(): void {
-    this.#onError = () => {};
-  }
-
-  address(): { readonly port: number } | null {
-    const { port } = this.#listener ?? {};
-    return port === undefined ? null : { port };
-  }
-
-  listen({ host, port, path }: ListenOptions, onListening: () => void): void {
-    const address = path === undefined ? { hostname: host, port } : { unix: path };
-    const isLocal = path !== undefined;
-    try {
-      this.#listener = bunApi()!.listen({
-        ...address,
-        allowHalfOpen: true,
-        socket: {
-          open: (socket: BunSocket) => this.#opened(socket, isLocal),
-          data: ({ data }: BunSocket, chunk: Buffer) => data.onData(chunk),
-          drain: ({ data }: BunSocket) => data.drained(),
-          end: ({ data }: BunSocket) => data.ended(),
-          error: ({ data }: BunSocket, error: unknown) => data?.failed(error),
-          close: ({ data }: BunSocket) => this.#closed(data),
+  constructor(options: ListenOptions, accept: (socket: StreamSocket) => void) {
+    const { host, port, path, keepAliveMs, allowHalfOpen, catchesExceptions } = options;
+    const caught = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
+    this.#listener = (globalThis as unknown as { Bun: BunApi }).Bun.listen({
+      ...(path === undefined ? { hostname: host, port } : { unix: path }),
+      allowHalfOpen,
+      socket: {
+        open: (socket: BunSocket) => {
+          if (path === undefined) {
+            socket.setNoDelay(true);
+            socket.setKeepAlive(true, keepAliveMs);
+          }
+          this.#connections++;
+          accept(socket.data = new BunConnection(socket));
         },
-      });
-    } catch (error) {
-      queueMicrotask(() => this.#onError(error as Error));
-      return;
-    }
-    queueMicrotask(onListening);
+        data: ({ data }: BunSocket, chunk: Buffer) => data.onData(chunk),
+        drain: ({ data }: BunSocket) => data.drained(),
+        end: ({ data }: BunSocket) => data.ended(),
+        error: catchesExceptions ? caught : undefined,
+        close: ({ data }: BunSocket) => this.#closed(data),
+      },
+    });
+    this.port = this.#listener.port ?? port;
   }
 
-  #opened(socket: BunSocket, isLocal: boolean): void {
-    if (!isLocal) {
-      socket.setNoDelay(true);
-      socket.setKeepAlive(true, this.#keepAliveMs);
-    }
-    this.#connections++;
-    const client = socket.data = new BunClient(socket);
-    this.#accept(client);
-  }
-
-  #closed(client: BunClient): void {
-    client.closed();
+  #closed(connection: BunConnection): void {
+    connection.closed();
     this.#connections--;
     this.#reportIfClosed();
   }
 
-  /** Stops accepting connections. `onClosed` is called when the last connection is closed. */
   close(onClosed?: () => void): void {
     this.#onClosed = onClosed;
     this.#listener?.stop(false);
@@ -262,8 +231,4 @@ export class BunServer implements StreamServer {
     this.#onClosed = undefined;
     onClosed?.();
   }
-}
-
-function bunApi(): BunApi | undefined {
-  return (globalThis as { Bun?: BunApi }).Bun;
 }

@@ -1,0 +1,106 @@
+import { ListenError } from "../runtime/listen_error.ts";
+import { bind } from "../sockets/node.ts";
+import { closeAfter, listenTcp } from "../sockets/tcp.ts";
+import { createTlsServer } from "../sockets/tls.ts";
+import type { ListenOptions, SocketListener, StreamSocket, TlsMaterial } from "../sockets/types.ts";
+import type { ConnectionLimits } from "./connection_limit.ts";
+
+/** The idle time before the first TCP keepalive probe. */
+const KEEP_ALIVE_MS = 300_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
+/** How long a refused client has to finish its TLS handshake and read the error. */
+const REFUSED_TIMEOUT_MS = 2000;
+
+/** What a listener does with new connections. */
+export interface Admission {
+  readonly limits: ConnectionLimits;
+  accept(socket: StreamSocket): void;
+  /** Called for each connection over the limit. Returns the bytes that it is sent. */
+  refusal(): string;
+  /** Closes an idle connection in favour of a new one. Returns false if there is none. */
+  evict?(): boolean;
+}
+
+/** Where clients connect. With a certificate, they speak TLS. */
+export interface ClientPortOptions
+  extends Pick<ListenOptions, "host" | "port" | "path" | "failed"> {
+  readonly tls?: TlsMaterial;
+}
+
+/** A listening port or Unix socket for clients. */
+export interface ClientPort extends SocketListener {
+  /** Only with TLS: new connections get this certificate; those that are open continue. */
+  renew?(tls: TlsMaterial): void;
+}
+
+/** Listens for clients. Rejects with a ListenError. */
+export async function openClientPort(
+  { tls, ...at }: ClientPortOptions,
+  admission: Admission,
+): Promise<ClientPort> {
+  const options = {
+    ...at,
+    keepAliveMs: KEEP_ALIVE_MS,
+    allowHalfOpen: true,
+    catchesExceptions: true,
+  };
+  try {
+    if (tls !== undefined) return await listenSecurely(options, admission, tls);
+    return await listenTcp(options, (socket) => {
+      const verdict = admit(admission, socket);
+      if (verdict === "served") return admission.accept(socket);
+      refuse(socket, admission.refusal());
+      if (verdict === "dropped") socket.destroy();
+    });
+  } catch (error) {
+    throw new ListenError(at.path ?? at.host, at.port, error);
+  }
+}
+
+/** Counts a new connection. One that is "dropped" is not counted, and must be closed at once. */
+function admit(admission: Admission, socket: StreamSocket): "served" | "refused" | "dropped" {
+  const { served, refused } = admission.limits;
+  if (!served.isFull || admission.evict?.()) {
+    served.add(socket);
+    return "served";
+  }
+  if (refused.isFull) return "dropped";
+  refused.add(socket);
+  closeAfter(socket, REFUSED_TIMEOUT_MS);
+  return "refused";
+}
+
+/** Sends an error, and closes the connection soon even if the client does not. */
+export function refuse(socket: StreamSocket, error: string): void {
+  socket.on("error", () => {});
+  // Unread input would reset the connection, and the client could lose the error.
+  socket.on("data", () => {});
+  closeAfter(socket, REFUSED_TIMEOUT_MS);
+  socket.write(error, "latin1");
+  socket.end();
+}
+
+async function listenSecurely(
+  options: ListenOptions,
+  admission: Admission,
+  tls: TlsMaterial,
+): Promise<ClientPort> {
+  // Failed handshakes are not logged, as a port scanner would fill the log.
+  const server = createTlsServer(tls, KEEP_ALIVE_MS, {
+    begin(socket) {
+      const verdict = admit(admission, socket);
+      const error = verdict === "served" ? undefined : admission.refusal();
+      if (verdict === "dropped") return undefined;
+      const timer = closeAfter(socket, HANDSHAKE_TIMEOUT_MS);
+      return (secure) => {
+        timer.cancel();
+        if (error === undefined) admission.accept(secure);
+        else refuse(secure, error);
+      };
+    },
+  });
+  return {
+    ...await bind(server, options),
+    renew: ({ cert, key, ca }) => server.setSecureContext({ cert, key, ca }),
+  };
+}

@@ -1,0 +1,60 @@
+import type { Buffer } from "node:buffer";
+
+/** One end of a connection: the part of a net.Socket that Balsa uses. */
+export interface StreamSocket {
+  readonly remoteAddress?: string;
+  readonly remotePort?: number;
+  readonly localAddress?: string;
+  readonly localPort?: number;
+  /** The bytes that are not sent yet. */
+  readonly writableLength: number;
+  /** Whether to wait for `drain` before more is written. */
+  readonly writableNeedDrain: boolean;
+  /** Writes bytes, or text with a byte a character. */
+  write(data: string | Uint8Array, encoding?: "latin1"): unknown;
+  /** Only on Bun: writes the bytes [start, end) of a buffer, which may change afterwards. */
+  writeCopy?(buffer: Buffer, start: number, end: number): void;
+  setKeepAlive(isOn: boolean, delayMs: number): unknown;
+  end(): unknown;
+  pause(): unknown;
+  resume(): unknown;
+  destroy(): unknown;
+  on(event: "data", listener: (chunk: Buffer) => void): unknown;
+  on(event: "drain" | "end" | "finish" | "close", listener: () => void): unknown;
+  on(event: "error", listener: (error: Error) => void): unknown;
+}
+
+/** Where and how to listen. */
+export interface ListenOptions {
+  readonly host: string;
+  /** 0 picks a free port. */
+  readonly port: number;
+  /** Listens on this Unix socket instead of a port. */
+  readonly path?: string;
+  /** The idle time before the first TCP keepalive probe. */
+  readonly keepAliveMs: number;
+  /** Whether a connection stays open for writes after the other side has ended its own. */
+  readonly allowHalfOpen: boolean;
+  /** On Bun: an exception in an event listener is an `error` of its socket, instead of uncaught. */
+  readonly catchesExceptions?: boolean;
+  /** Called when a connection could not be accepted. The others are not affected. */
+  readonly failed: (error: Error) => void;
+}
+
+/** A listening socket. */
+export interface SocketListener {
+  /** The port in use. */
+  readonly port: number;
+  /** Stops accepting connections. `onClosed` is called when the last connection is closed. */
+  close(onClosed?: () => void): void;
+}
+
+/** A certificate with its key, and which clients need one of their own. */
+export interface TlsMaterial {
+  /** PEM. */
+  readonly cert: Buffer;
+  readonly key: Buffer;
+  /** The authorities that sign certificates of clients. */
+  readonly ca?: Buffer;
+  readonly authClients: "no" | "optional" | "yes";
+}
