@@ -268,7 +268,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
  * node.
  */
 async function reportReady(server: RunningServer): Promise<void> {
-  if (server.apart !== undefined) console.log(`balsa is ${server.apart}`);
+  if (server.whyNotJoined !== undefined) console.log(`balsa is ${server.whyNotJoined}`);
   while (!await server.answers()) {
     await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
   }

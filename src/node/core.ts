@@ -2,25 +2,21 @@ import { assert } from "../base/assert.ts";
 import { randomFraction, randomUint32 } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
 import { OptionalServices } from "../base/optional_services.ts";
-import type { ClusterStatus } from "../commands/server/cluster_view.ts";
+import type { NodeView } from "../commands/local_context.ts";
+import type { ClusterStatus, ClusterView } from "../commands/server/cluster_view.ts";
 import { LOG_BYTES_HARD_MAX, RAFT_DEFAULTS } from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
 import type { ServeConfig } from "../server/config.ts";
-import {
-  DiskGuard,
-  diskReserveBytes,
-  type DiskState,
-  isShort,
-} from "../server/cluster/disk_guard.ts";
+import { DiskGuard, diskReserveBytes } from "../server/disk/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
 import { DivergenceError } from "../server/cluster/digest_check.ts";
 import { LogClock } from "../server/cluster/log_clock.ts";
+import { Loop } from "../server/loop.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import { SignsOfLife } from "../server/cluster/signs_of_life.ts";
-import type { ServerOptions } from "../server/options.ts";
-import { Server } from "../server/server.ts";
+import type { LoopOptions } from "../server/options.ts";
 import { describe } from "./backups/copies.ts";
 import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
@@ -31,9 +27,6 @@ import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
 
-/** A leader whose disk stays full this long asks a voter with free disk space to take over. */
-const FULL_DISK_HANDOVER_MS = 500;
-const FULL_DISK_HANDOVER_RETRY_MS = 2000;
 const BACKUPS = "backups";
 
 export interface NodeCoreOptions {
@@ -62,24 +55,26 @@ export interface NodeCoreOptions {
   readonly consolePorts?: () => ConsolePorts | undefined;
 }
 
-/** A node without its listeners: storage, Raft core, server, and its part in the cluster. */
+/** What the loop needs of the node's settings and listeners. */
+export interface RunOptions
+  extends Pick<LoopOptions, "config" | "limits" | "observer" | "sourceSetup"> {
+  /** Makes the view for local commands, before the loop runs. */
+  view(loop: Loop): NodeView;
+}
+
+/** A node without its listeners: storage, Raft core, main loop, and its part in the cluster. */
 export class NodeCore {
   readonly cluster: ClusterNode;
   readonly services: OptionalServices;
   /** Undefined without --backup-to. */
   readonly backup: BackupWriter | undefined;
-  server: Server | undefined;
+  #loop: Loop | undefined;
   #health: HealthMonitor | undefined;
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
   readonly #guard: DiskGuard;
   /** Undefined without --prefer-leader. */
   readonly #preferred: PreferredLeader | undefined;
-  /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
-  #handOverAtMs = Infinity;
-  #isLogFull = false;
-  /** The state of the disk at the last tick. */
-  #diskState: DiskState = "ample";
   #isStopped = false;
 
   constructor(options: NodeCoreOptions) {
@@ -88,12 +83,10 @@ export class NodeCore {
     const { disk, directory } = storage;
     this.#preferred = options.config.preferLeader ? new PreferredLeader(logger) : undefined;
     this.#guard = new DiskGuard({
-      disk,
-      path: directory.path,
-      reserve: storage.reserve,
-      unflushedBytes: () => storage.ops.memory.dirtyBytes,
-      growthBytes: () => storage.ops.growthBytes,
-      loggedBytes: () => storage.log.endBytes,
+      storage,
+      clock: outside.clock,
+      logger,
+      onShrunk: () => this.group?.stateWritten(),
       isTidy: () => this.#housekeeper.isTidy,
     });
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
@@ -121,23 +114,41 @@ export class NodeCore {
       logger,
       purger,
       users: {
-        status: () => this.server!.driver.raft.status(),
+        status: () => this.group!.raft.status(),
         snapshotHold: () => Math.min(this.cluster.snapshotHold(), backupHold()),
-        diskState: () => this.#guard.diskState,
+        diskState: () => this.#guard.measured,
       },
       fatal,
-      onStep: () => this.server?.stateWritten(),
+      onStep: () => this.group?.stateWritten(),
       onIdle: () => outside.rest?.(),
     });
   }
 
-  /** Creates the server of a node that has an identity. `view` is called before the server runs. */
-  run(view: ServerOptions["view"]): void {
+  /** Starts the loop of a node that has an identity. */
+  run(options: RunOptions): void {
     this.#guard.tick(this.#options.outside.clock.monotonicMs());
-    const server = this.#makeServer(view);
-    this.server = server;
-    this.#health = this.#makeHealth(server);
-    this.cluster.attach(server);
+    const loop = this.#makeLoop(options, () => view);
+    const view: NodeView = options.view(loop);
+    this.#loop = loop;
+    this.#health = this.#makeHealth(loop);
+    this.cluster.attach(loop.group);
+  }
+
+  /** This and the next three are undefined until the node runs. */
+  get server(): Loop["server"] | undefined {
+    return this.#loop?.server;
+  }
+
+  get group(): Loop["group"] | undefined {
+    return this.#loop?.group;
+  }
+
+  get connections(): Loop["connections"] | undefined {
+    return this.#loop?.connections;
+  }
+
+  get clusterView(): ClusterView | undefined {
+    return this.group && this.cluster.view(this.group);
   }
 
   /** Where the backups go; undefined without them. */
@@ -152,22 +163,19 @@ export class NodeCore {
 
   /** Runs the periodic work. Call it every TICK_MS. */
   tick(): void {
-    const { server } = this;
-    if (server === undefined) return;
+    if (this.#loop === undefined) return;
+    const { group } = this.#loop;
     const { failure } = this.#options.storage.stateSync;
     if (failure !== undefined) return this.#options.fatal(failure);
     const nowMs = this.#options.outside.clock.monotonicMs();
-    this.#checkFreeSpace(server, nowMs);
-    server.group.clusterSpace.tick(nowMs);
-    server.tick();
+    this.#guard.tick(nowMs);
+    this.#loop.tick();
     this.cluster.tick(nowMs);
     this.#housekeeper.tick(nowMs);
-    this.services.run(BACKUPS, () => this.backup?.tick(nowMs, server.leadership));
+    this.services.run(BACKUPS, () => this.backup?.tick(nowMs, group.leadership));
     if (this.services.isStopped(BACKUPS)) this.backup?.stop();
     this.#health?.tick(nowMs);
-    this.#handOverWhenFull(server, nowMs);
-    this.#reportWhenFull(server);
-    this.#preferred?.tick(nowMs, server, this.cluster.view(server));
+    this.#preferred?.tick(nowMs, group, this.cluster.view(group));
   }
 
   stop(): void {
@@ -185,8 +193,8 @@ export class NodeCore {
       cluster: () => storage.log.identity!.clusterId,
       log: storage.log,
       applied: () => storage.ops.applied,
-      logTimeMs: () => this.server!.time.nowMs(),
-      confirmedMs: () => this.server!.driver.raft.status().confirmedMs,
+      logTimeMs: () => this.group!.time.nowMs(),
+      confirmedMs: () => this.group!.raft.status().confirmedMs,
       snapshot: async () => {
         const reader = await this.cluster.snapshots.fresh();
         return { reader, copy: describe(storage, reader, clock.wallMs()) };
@@ -201,12 +209,14 @@ export class NodeCore {
     return isTooLong ? Infinity : this.backup?.hold() ?? Infinity;
   }
 
-  #makeHealth(server: Server): HealthMonitor {
+  #makeHealth({ group, server: { admission } }: Loop): HealthMonitor {
     const { storage, certificate = () => undefined, consolePorts } = this.#options;
     return new HealthMonitor({
-      server,
+      group,
+      replicaLimit: admission.replicaLimit,
+      peers: this.cluster.router,
       services: this.services,
-      status: () => this.cluster.view(server).status(),
+      status: () => this.cluster.view(group).status(),
       backup: () => this.backup?.status,
       onBackupIndex: (index) => this.backup?.leaderReported(index),
       disk: () => ({
@@ -219,11 +229,11 @@ export class NodeCore {
       outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
       certificate,
       consolePorts,
-      apart: () => this.cluster.apart,
+      whyNotJoined: () => this.cluster.whyNotJoined,
     });
   }
 
-  #makeServer(view: ServerOptions["view"]): Server {
+  #makeLoop(options: RunOptions, node: () => NodeView): Loop {
     const { config, logger, storage, outside, fatal } = this.#options;
     const { log, ops, metadata } = storage;
     const { clock, entropy } = outside;
@@ -238,15 +248,16 @@ export class NodeCore {
       random: () => randomFraction(entropy),
       ...this.#options.raft,
     });
-    const { link, snapshots } = this.cluster;
+    const { link, router, snapshots, clientPorts } = this.cluster;
     // A long command does not count as lag, as the peers hear from this node meanwhile.
-    const onSent = (nowMs: number) => this.server?.driver.lag.running(nowMs);
+    const onSent = (nowMs: number) => this.group?.driver.lag.running(nowMs);
     const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => {
       signs.give();
       this.#options.onWork?.();
     };
-    return new Server({
+    return new Loop({
+      ...options,
       raft,
       log,
       ops,
@@ -257,7 +268,11 @@ export class NodeCore {
       seed: randomUint32(entropy),
       link,
       snapshots,
-      view,
+      node,
+      peers: router,
+      clientPorts: clientPorts.byNode,
+      rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },
+      repliesBytes: config.repliesBytes,
       schedule: (turn, sliceMs) =>
         outside.schedule(() => {
           // A turn that is still due when the node has stopped would find its storage closed.
@@ -273,52 +288,7 @@ export class NodeCore {
         fatal(error);
       },
       unwritten: () => ops.unwritten,
-      diskState: () => {
-        // Fast writes fill a disk within a few ticks. Each request asks, so the clock is not read.
-        if (this.#guard.isOutdated) this.#guard.tick(clock.monotonicMs());
-        const { diskState } = this.#guard;
-        return ops.diskFull && !isShort(diskState) ? "low" : diskState;
-      },
-      diskSpace: this.#guard,
+      localDisk: this.#guard,
     });
-  }
-
-  #checkFreeSpace(server: Server, nowMs: number): void {
-    const { logger, storage } = this.#options;
-    const before = this.#diskState;
-    this.#guard.tick(nowMs);
-    const { diskState, freeBytes } = this.#guard;
-    this.#diskState = diskState;
-    if (diskState === "crowded") storage.ops.schedule.isUrgent = true;
-    else if (before === "crowded") server.stateWritten();
-    if (diskState !== before) logger.debug("disk state changed", { diskState, freeBytes });
-    if (isShort(diskState) === isShort(before)) return;
-    if (isShort(diskState)) {
-      logger.warn("disk nearly full: writes that add data are refused, deletions are accepted", {
-        freeBytes,
-      });
-    } else logger.info("disk has free space again: all writes are accepted", { freeBytes });
-  }
-
-  #reportWhenFull({ driver }: Server): void {
-    if (driver.diskFull === this.#isLogFull) return;
-    this.#isLogFull = driver.diskFull;
-    const { logger } = this.#options;
-    if (driver.diskFull) logger.error("disk full: log.db cannot be written");
-    else logger.info("log.db can be written again");
-  }
-
-  #handOverWhenFull(server: Server, nowMs: number): void {
-    if (!server.leadership.isLeader || !server.isDiskFull) {
-      this.#handOverAtMs = Infinity;
-    } else if (this.#handOverAtMs === Infinity) {
-      this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_MS;
-    } else if (nowMs >= this.#handOverAtMs) {
-      this.#handOverAtMs = nowMs + FULL_DISK_HANDOVER_RETRY_MS;
-      const target = server.group.clusterSpace.transferTarget(nowMs);
-      if (target === undefined) return;
-      this.#options.logger.warn("disk full: another node is asked to lead", { node: target });
-      server.transferLeader(target);
-    }
   }
 }

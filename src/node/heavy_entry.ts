@@ -1,8 +1,13 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "../base/log.ts";
+import type { RedisOperations } from "../storage/redis_operations.ts";
 
 const FILE = "applying";
+/** A write that blocks the loop for this long is heavy. */
+const HEAVY_MS = 200;
+
+type State = Pick<RedisOperations, "applied" | "durable" | "work">;
 
 /**
  * Notes in a file that an entry takes much memory or time, until state.db has its effect. A node
@@ -10,18 +15,21 @@ const FILE = "applying";
  */
 export class HeavyEntry {
   readonly #path: string;
+  readonly #state: State;
   /** The index in the file; 0 if there is no file. */
   #index = 0;
 
-  /** Reports an entry that the last run left. `durableIndex`: the last entry in state.db. */
-  constructor(directory: string, durableIndex: number, logger: Logger) {
+  /** Reports an entry that the last run left. */
+  constructor(directory: string, state: State, logger: Logger) {
+    this.#state = state;
+    state.work.memory.onLarge = () => this.#note();
     this.#path = join(directory, FILE);
     try {
       this.#index = Number(readFileSync(this.#path, "latin1")) || 1;
     } catch {
       return;
     }
-    if (this.#index <= durableIndex) return;
+    if (this.#index <= state.durable.index) return;
     logger.warn(
       "the last run was killed while it applied a large log entry, which is now applied again. If " +
         "memory ran out, this start will end too: start the node once with more memory or with " +
@@ -30,8 +38,14 @@ export class HeavyEntry {
     );
   }
 
+  /** Call it during long work, with the time for which the loop has been blocked. */
+  working(blockedMs: number): void {
+    if (blockedMs > HEAVY_MS && this.#state.work.memory.isWriting) this.#note();
+  }
+
   /** The file needs no fsync: it only has to outlive the process. */
-  begins(index: number): void {
+  #note(): void {
+    const index = this.#state.applied.index + 1;
     if (index <= this.#index) return;
     this.#index = index;
     try {
@@ -41,9 +55,9 @@ export class HeavyEntry {
     }
   }
 
-  /** state.db has all entries up to this index. */
-  flushed(durableIndex: number): void {
-    if (this.#index === 0 || durableIndex < this.#index) return;
+  /** Removes the file once state.db has the entry. */
+  forgetIfFlushed(): void {
+    if (this.#index === 0 || this.#state.durable.index < this.#index) return;
     this.#index = 0;
     rmSync(this.#path, { force: true });
   }

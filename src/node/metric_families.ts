@@ -5,13 +5,18 @@ import { BALSA_VERSION, DATABASE_COUNT } from "../constants.ts";
 import type { HttpCounts } from "../listeners/http/counts.ts";
 import type { RaftStatus } from "../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
+import type { RaftGroup } from "../server/group.ts";
 import type { CommandMetrics } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 
 export interface MetricSources {
-  readonly server: Server;
+  readonly server: Pick<Server, "metrics" | "sessions">;
+  readonly group: Pick<
+    RaftGroup,
+    "dataLimits" | "disk" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
+  >;
   readonly storage: NodeStorage;
   readonly cluster: ClusterStatus;
   readonly raft: RaftStatus;
@@ -160,13 +165,13 @@ const OF_RAFT: readonly MetricFamily[] = [
   gauge(
     "raft_applied_index",
     "Last entry applied to the data.",
-    ({ server }) => server.ops.applied.index,
+    ({ group }) => group.ops.applied.index,
   ),
   gauge("raft_last_index", "Last entry of the log.", ({ raft }) => raft.lastIndex),
   gauge(
     "raft_snapshot_index",
     "Entries up to this one are gone from the log.",
-    ({ server }) => server.snapshotIndex,
+    ({ group }) => group.snapshotIndex,
   ),
   gauge(
     "raft_peer_lag_entries",
@@ -191,12 +196,12 @@ const OF_RAFT: readonly MetricFamily[] = [
   gauge(
     "state_version",
     "Version of the state machine that the log is at.",
-    ({ server }) => server.ops.applied.version,
+    ({ group }) => group.ops.applied.version,
   ),
   gauge(
     "wall_clock_ahead_seconds",
     "How far the wall clock is ahead of log time, which counts what passes.",
-    ({ server }) => server.ops.applied.wall.offsetMs / 1000,
+    ({ group }) => group.ops.applied.wall.offsetMs / 1000,
   ),
   gauge(
     "backup_age_seconds",
@@ -242,7 +247,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
     "Last entry whose effect is in state.db.",
     ({ storage }) => storage.ops.durable.index,
   ),
-  gauge("keys", "Keys, by database.", ({ server: { ops } }) => {
+  gauge("keys", "Keys, by database.", ({ group: { ops } }) => {
     const databases = Array.from({ length: DATABASE_COUNT }, (_, db) => db);
     return databases.filter((db) => db === 0 || ops.size(db) > 0)
       .map((db) => ({ labels: { db }, value: ops.size(db) }));
@@ -258,31 +263,31 @@ const OF_STORAGE: readonly MetricFamily[] = [
   counter(
     "evicted_keys_total",
     "Keys evicted, as maxmemory-policy says.",
-    ({ server }) => server.keyMetrics.evictedKeys,
+    ({ group }) => group.keyMetrics.evictedKeys,
   ),
   gauge(
     "data_bytes",
     "Size of the data as maxmemory counts it, by database.",
-    ({ server }) =>
+    ({ group }) =>
       Array.from({ length: DATABASE_COUNT }, (_, db) => ({
         labels: { db },
-        value: server.ops.usage.bytes(db),
+        value: group.ops.usage.bytes(db),
       })).filter(({ value }) => value > 0),
   ),
   gauge(
     "maxmemory_bytes",
     "The limit of maxmemory; 0: none.",
-    ({ server }) => server.group.dataLimits.maxBytes,
+    ({ group }) => group.dataLimits.maxBytes,
   ),
   counter(
     "expired_keys_total",
     "Keys deleted as their time had come.",
-    ({ server }) => server.keyMetrics.expiredKeys,
+    ({ group }) => group.keyMetrics.expiredKeys,
   ),
   counter(
     "command_defects_total",
     "Commands that failed by a defect of the server, and were undone.",
-    ({ server }) => server.keyMetrics.defects,
+    ({ group }) => group.keyMetrics.defects,
   ),
   gauge(
     "remembered_replies",
@@ -297,12 +302,12 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "disk_full",
     "1 while the disk has no space for writes.",
-    ({ server }) => server.isDiskFull ? 1 : 0,
+    ({ group }) => group.disk.isFull ? 1 : 0,
   ),
   gauge(
     "cluster_disk_full",
     "1 while too few voters have free disk space, and data are refused everywhere.",
-    ({ server }) => server.group.clusterSpace.takesData ? 0 : 1,
+    ({ group }) => group.disk.takesData ? 0 : 1,
   ),
 ];
 
@@ -345,7 +350,7 @@ const OF_PROCESS: readonly MetricFamily[] = [
   counter(
     "clock_jumps_total",
     "Times that the wall clock was set by over half a second.",
-    ({ server }) => server.time.jumps,
+    ({ group }) => group.time.jumps,
   ),
   gauge("start_time_seconds", "Unix time of the start.", ({ startedMs }) => startedMs / 1000),
   gauge("resident_memory_bytes", "Memory of the process.", () => process.memoryUsage().rss),

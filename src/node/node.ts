@@ -12,12 +12,13 @@ import { err, type ErrorReply } from "../resp/reply.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
 import { isUnused } from "../server/cluster/unused.ts";
 import type { ListenAddress, RunningServer, ServeConfig } from "../server/config.ts";
+import type { RaftGroup } from "../server/group.ts";
 import { followLogLevel, LOGLEVELS } from "../server/log_level.ts";
 import { followEncodingLimits } from "../server/encodings.ts";
-import { HotKeys } from "../server/monitoring/hot_keys.ts";
-import { latencyEventOf, LatencyMonitor } from "../server/monitoring/latency_monitor.ts";
+import type { Loop } from "../server/loop.ts";
+import { Diagnostics } from "../server/monitoring/diagnostics.ts";
+import type { InfoSources } from "../server/monitoring/info_sources.ts";
 import { Limits } from "../server/limits.ts";
-import { MOVED_NAME } from "../server/writes/moved_key.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import { History } from "../server/monitoring/history.ts";
@@ -29,8 +30,6 @@ import { ServerNodeView } from "../server/node_view.ts";
 import { hasStarted } from "../server/cluster/readiness.ts";
 import type { Server } from "../server/server.ts";
 import { Settings } from "../server/settings.ts";
-import { SlowLog } from "../server/monitoring/slow_log.ts";
-import { EXEC_NAME } from "../server/writes/transaction_entry.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { ANNOUNCE_PARAMETER, announcementOf } from "./announcement.ts";
 import { openBackups } from "./backups/open_store.ts";
@@ -52,8 +51,6 @@ import { SYSTEM } from "./outside.ts";
 const STOP_GRACE_MS = 5000;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
-/** A write that blocks the loop for this long is recorded as a heavy entry. */
-const HEAVY_ENTRY_MS = 200;
 const HISTORY = "metrics history";
 
 const { clock } = SYSTEM;
@@ -76,9 +73,7 @@ export class Node implements RunningServer {
   readonly #respConnections = this.#descriptors.forResp(() => this.#limits.clientsMax);
   readonly #dumps: Dumps;
   readonly #heavy: HeavyEntry;
-  readonly #slowLog = new SlowLog();
-  readonly #latencyMonitor = new LatencyMonitor();
-  readonly #hotKeys = new HotKeys(clock);
+  readonly #diagnostics: Diagnostics;
   readonly #startedMs = clock.wallMs();
   /** The start on the monotonic clock. */
   readonly #bornMs = clock.monotonicMs();
@@ -102,7 +97,7 @@ export class Node implements RunningServer {
   /** The longest delay of a tick since the last row of the history. */
   #lateMs = 0;
   readonly #history = new History();
-  #peerCommands: PeerCommands | undefined;
+  readonly #peerCommands: PeerCommands;
   #stopping: Promise<void> | undefined;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
@@ -153,7 +148,7 @@ export class Node implements RunningServer {
     const fatal = (error: unknown) => this.#fatal(error);
     const restartToJoin = (addresses: readonly string[]) => {
       this.joins = addresses;
-      this.#server?.beginStop();
+      this.#core.group?.beginStop();
       void this.stop();
     };
     const names = config.dnsServers ? namesOf(config.dnsServers) : SYSTEM.names;
@@ -165,15 +160,17 @@ export class Node implements RunningServer {
         ? { httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }
         : undefined;
     const { ops, directory } = storage;
-    const heavy = this.#heavy = new HeavyEntry(directory.path, ops.durable.index, logger);
-    const { memory } = ops.work;
-    memory.onLarge = () => heavy.begins(ops.applied.index + 1);
-    const onWork = () => {
-      const isLong = clock.monotonicMs() - this.#tickedMs > HEAVY_ENTRY_MS;
-      if (isLong && memory.isWriting) memory.onLarge();
-    };
+    const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
+    const onWork = () => heavy.working(clock.monotonicMs() - this.#tickedMs);
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, ...around });
+    const { services, cluster: { router: peers } } = this.#core;
+    this.#diagnostics = new Diagnostics(this.#limits, clock, services);
+    const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
+    this.#peerCommands = new PeerCommands({ clock, peers, services, run });
+    peers.on("figures", (from, [, ...row]) => {
+      services.run(HISTORY, () => this.#history.received(from, row.map(Number)));
+    });
   }
 
   /** The network between nodes. */
@@ -184,17 +181,13 @@ export class Node implements RunningServer {
     return secureNet(tls.peers, () => this.#certificates!.material, unknownPeersMax);
   }
 
-  get #server(): Server | undefined {
-    return this.#core.server;
-  }
-
   get #respListeners(): readonly RespListener[] {
     const all = [this.#resp, this.#secureResp, this.#localResp, this.#sentinelResp];
     return all.filter((listener) => listener !== undefined);
   }
 
-  get apart(): string | undefined {
-    return this.#core.cluster.apart;
+  get whyNotJoined(): string | undefined {
+    return this.#core.cluster.whyNotJoined;
   }
 
   async answers(): Promise<boolean> {
@@ -298,7 +291,7 @@ export class Node implements RunningServer {
       loopDelayMs: this.#loopDelayMs,
       scheduler: this.#scheduler,
       history: this.#history,
-      peers: () => this.#peerCommands,
+      peers: () => this.#core.server && this.#peerCommands,
       configuration: configurationOf(this.#core, this.#storage.metadata.users, this.#settings),
       connections: this.#descriptors.forHttp(),
     }, httpPorts);
@@ -324,7 +317,7 @@ export class Node implements RunningServer {
     tls?: TlsMaterial,
     kind: { path?: string; isSentinel?: boolean } = {},
   ): Promise<RespListener> {
-    return RespListener.listen(() => this.#server, {
+    return RespListener.listen(() => this.#core.server, {
       host: this.#config.host,
       port,
       ...kind,
@@ -348,25 +341,35 @@ export class Node implements RunningServer {
   #run(): void {
     if (this.#stopping !== undefined) return;
     this.#programBytes = runtimeBytes();
-    this.#core.run((server) => this.#view(server));
+    const tls = () => {
+      const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
+      return { ca, cert, key };
+    };
+    this.#core.run({
+      config: this.#parameters,
+      limits: this.#limits,
+      observer: this.#diagnostics,
+      sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
+      view: (loop) => this.#view(loop),
+    });
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
     this.#tick();
   }
 
   async #stop(): Promise<void> {
-    const server = this.#server;
+    const { group, connections } = this.#core;
     for (const listener of this.#respListeners) listener.stopAccepting();
     this.#certificates?.stop();
     const httpStopped = this.#http?.stop();
-    if (server !== undefined) {
+    if (group !== undefined && connections !== undefined) {
       this.#core.backup?.beginStop();
-      if (server.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
-      server.beginStop();
+      if (group.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
+      group.beginStop();
       const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
-      while (!server.quiet && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
+      while (!connections.isIdle && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
     }
-    server?.connections.migrations.stop();
-    server?.group.source.stop();
+    connections?.migrations.stop();
+    group?.source.stop();
     for (const listener of this.#respListeners) listener.closeAll(false);
     await httpStopped;
     await sleep(clock, 5);
@@ -379,30 +382,37 @@ export class Node implements RunningServer {
   }
 
   #tick(): void {
-    const server = this.#server;
-    if (server === undefined) return;
+    const { server, group } = this.#core;
+    if (server === undefined || group === undefined) return;
     const nowMs = clock.monotonicMs();
     const lateMs = Math.max(0, nowMs - this.#tickedMs - TICK_MS);
     this.#loopDelayMs.observe(lateMs);
     this.#lateMs = Math.max(this.#lateMs, lateMs);
     this.#tickedMs = nowMs;
     this.#core.tick();
-    this.#heavy.flushed(this.#storage.ops.durable.index);
+    this.#heavy.forgetIfFlushed();
     const { services } = this.#core;
-    services.run(HISTORY, () => this.#remember(server, nowMs));
-    services.run("Sentinel events", () => this.#sentinel?.follow(server.leadership.leader));
-    if (hasStarted(server.readiness())) this.#settleReady.resolve();
+    services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
+    services.run("Sentinel events", () => this.#sentinel?.follow(group.leadership.leader));
+    if (hasStarted(group.readiness())) this.#settleReady.resolve();
   }
 
   /** Records a row of metrics for GET /history, and sends it to the other nodes. */
-  #remember(server: Server, nowMs: number): void {
-    const row = this.#history.tick(server.identity.nodeId, nowMs, server.wallMs(), () => {
+  #recordHistory(server: Server, group: RaftGroup, nowMs: number): void {
+    const row = this.#history.tick(group.identity.nodeId, nowMs, group.wallMs(), () => {
       const loopLateMs = this.#lateMs;
       this.#lateMs = 0;
       const { freeBytes } = this.#core;
-      return readHistorySource({ server, storage: this.#storage, loopLateMs, freeBytes });
+      const { keyMetrics } = group;
+      return readHistorySource({
+        server,
+        keyMetrics,
+        storage: this.#storage,
+        loopLateMs,
+        freeBytes,
+      });
     });
-    if (row !== undefined) server.connections.pubsubPeers.sendMetrics(row);
+    if (row !== undefined) this.#core.cluster.router.broadcast(["figures", ...row.map(String)]);
   }
 
   #fatal(error: unknown): void {
@@ -412,114 +422,40 @@ export class Node implements RunningServer {
     this.#settleStopped.reject(error);
   }
 
-  /** Connects the server with this node's settings. Returns what local commands see of both. */
-  #view(server: Server): NodeView {
-    const { access, events, tracking } = server.connections;
-    const { services } = this.#core;
-    server.connections.pubsubPeers.onMetrics = (from, row) =>
-      services.run(HISTORY, () => this.#history.received(from, row));
-    const peerCommands = this.#peerCommands = new PeerCommands({
-      clock,
-      send: (to, words) => server.connections.pubsubPeers.send(to, words),
-      run: async (argv) => (await executeOn(this.#core)([argv])).replies[0],
-    });
-    server.connections.pubsubPeers.onCommand = (from, words) =>
-      void services.runAsync("console", () => peerCommands.receive(from, words));
-    access.nodePassword = () => this.#limits.password;
-    access.listeners.add(() => this.#http?.usersChanged());
-    access.logMax = () => this.#parameters.number("acllog-max-len");
-    server.answers.unread.bytesMax = this.#config.repliesBytes;
-    const { dataLimits, replicaLimit, source, replicas } = server.group;
-    const { clientMemory } = server.connections;
-    const { rdb, disk } = this.#storage;
-    replicas.rdb = { write: (target) => rdb.write(false, target), disk };
-    source.credentials = () => this.#credentials();
-    source.tls = () => {
-      const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
-      return this.#parameters.flag("tls-replication") ? { ca, cert, key } : undefined;
-    };
-    source.port = () => this.#parameters.number("replica-announce-port") || this.respAddress.port;
-    source.ip = () => this.#parameters.text("replica-announce-ip");
-    source.initial = this.#config.replicaOf;
-    dataLimits.follow(this.#parameters);
-    const follow = () => {
-      replicaLimit.min = this.#limits.replicasMin;
-      replicas.pingMs = 1000 * (this.#parameters.number("repl-ping-replica-period") || 10);
-      server.group.memoryBudget.configure(this.#parameters.number("command-memory-limit"));
-      clientMemory.maxBytes = this.#limits.clientBytesMax;
-      source.servesStale = this.#parameters.flag("replica-serve-stale-data");
-      source.priority = this.#parameters.number("replica-priority");
-      source.isAnnounced = this.#parameters.flag("replica-announced");
-      source.timeoutMs = replicas.timeoutMs = 1000 *
-        (this.#parameters.number("repl-timeout") || 60);
-      replicas.unusedMs = 1000 * this.#parameters.number("repl-backlog-ttl") || Infinity;
-      replicas.backlog.bytesMax = this.#parameters.number("repl-backlog-size");
-    };
-    follow();
-    this.#parameters.onChange(follow);
-    tracking.keysMax = this.#parameters.number("tracking-table-max-keys");
-    events.configure(this.#parameters.text("notify-keyspace-events"));
-    this.#parameters.onChange((name, value) => {
-      if (name === "notify-keyspace-events") events.configure(value);
-      if (name === "tracking-table-max-keys") tracking.keysMax = Number(value);
-    });
-    server.answers.onCommand = (session, command, argv, durationMs, reply) => {
-      // Every command passes here, so there is no closure for `services.run`.
-      try {
-        this.#hotKeys.ran(session.protocol, command, argv, durationMs, reply);
-        const { slowLogUs, latencyEventMs } = this.#limits;
-        if (durationMs >= latencyEventMs) this.#tookLong(latencyEventOf(command), durationMs);
-        if (slowLogUs < 0 || durationMs * 1000 < slowLogUs) return;
-        // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
-        if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
-        this.#slowLog.add(session, argv, durationMs, clock.wallMs(), this.#limits);
-      } catch (error) {
-        server.answers.onCommand = undefined;
-        services.stop("slow log, latency monitor and hot keys", error);
-      }
-    };
-    server.answers.onExpiry = (durationMs) => {
-      if (durationMs >= this.#limits.latencyEventMs) this.#tookLong("expire-cycle", durationMs);
-    };
-    const cluster = this.#core.cluster.view(server);
-    const sentinel = new SentinelNames(
-      utf8Encode(this.#config.sentinelName),
-      server.connections.pubsub,
-      cluster,
-    );
-    this.#sentinel = sentinel;
+  /** Returns what local commands see of this node. */
+  #view(loop: Loop): NodeView {
+    const { group, connections, server: { admission, metrics } } = loop;
+    connections.access.listeners.add(() => this.#http?.usersChanged());
+    const cluster = this.#core.cluster.view(group);
+    const name = utf8Encode(this.#config.sentinelName);
+    const sentinel = this.#sentinel = new SentinelNames(name, connections.pubsub, cluster);
     return new ServerNodeView({
-      server,
+      group,
+      connections,
+      metrics,
+      pause: admission.pause,
+      search: loop.longReads,
       config: this.#parameters,
       settings: this.#settings,
       limits: this.#limits,
-      slowLog: this.#slowLog,
-      latencyMonitor: this.#latencyMonitor,
-      hotKeys: this.#hotKeys,
+      diagnostics: this.#diagnostics,
       cluster,
       sentinel,
       dumps: this.#dumps,
       clock,
-      infoSources: () => this.#infoSources(server),
+      infoSources: () => this.#infoSources(loop),
       shutdown: () => this.#shutdownByCommand(),
     });
   }
 
-  /** The arguments of AUTH for the source. */
-  #credentials(): readonly Bytes[] {
-    const [user, password] = ["masteruser", "masterauth"].map((name) =>
-      this.#parameters.text(name)
-    );
-    return password === "" ? [] : user === "" ? [password] : [user, password];
-  }
-
-  #tookLong(event: string, durationMs: number): void {
-    this.#latencyMonitor.add(event, durationMs, clock.wallMs());
-  }
-
-  #infoSources(server: Server) {
+  #infoSources({ group, connections, server: { admission, metrics } }: Loop): InfoSources {
     return {
-      server,
+      group,
+      connections,
+      admission,
+      metrics,
+      cluster: this.#core.cluster.view(group),
+      parameters: this.#parameters,
       config: this.#config,
       log: this.#storage.log,
       sqlite: this.#driver,
@@ -529,8 +465,8 @@ export class Node implements RunningServer {
       stateBytes: this.#storage.stateBytes,
       cache: () => this.#storage.ops.memory,
       dumps: this.#dumps,
-      slowLog: this.#slowLog,
-      hotKeys: this.#hotKeys,
+      slowLog: this.#diagnostics.slowLog,
+      hotKeys: this.#diagnostics.hotKeys,
       logCacheBytes: () => this.#storage.log.cachedBytes,
       programBytes: this.#programBytes,
       runId: this.#runId,

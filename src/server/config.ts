@@ -192,7 +192,7 @@ export interface RunningServer {
   /** After such a stop: whether nothing was written to the node until the end. */
   readonly isUnused: boolean;
   /** Why the node is not in the cluster that its clients may expect; undefined: it is. */
-  readonly apart: string | undefined;
+  readonly whyNotJoined: string | undefined;
   /** Whether the node answers a linearizable read, as GET /ready asks for, also on a full disk. */
   answers(): Promise<boolean>;
 }

@@ -1,22 +1,14 @@
-import type { Clock } from "../base/clock.ts";
-import type { Logger } from "../base/log.ts";
 import type { Notifier } from "../commands/data_context.ts";
-import type { NodeView } from "../commands/local_context.ts";
-import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
 import { Status } from "../resp/reply.ts";
-import type { SettingsTable } from "../storage/metadata/settings.ts";
-import type { UsersTable } from "../storage/metadata/users.ts";
 import type { Identity } from "../storage/log/types.ts";
-import type { RedisOperations } from "../storage/redis_operations.ts";
 import { Blocking } from "./blocked_clients/blocking.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import { AccessControl } from "./clients/access_control.ts";
-import type { Answers } from "./clients/answers.ts";
+import { Answers } from "./clients/answers.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
 import { KeyspaceEvents } from "./clients/keyspace_events.ts";
 import { ClientNotifications } from "./clients/notifications.ts";
-import { ClientPause } from "./admission/pause.ts";
 import { PubSub, type Subscription } from "./clients/pubsub.ts";
 import { PubSubPeers } from "./clients/pubsub_peers.ts";
 import { RestTokens } from "./clients/rest_tokens.ts";
@@ -24,8 +16,8 @@ import { Outlets } from "./clients/script_outlets.ts";
 import type { Pending, Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./clients/tracking.ts";
+import type { LoopOptions } from "./options.ts";
 import { Transactions } from "./transactions.ts";
-import type { PeerLink } from "./cluster/peer_link.ts";
 import type { StateVersions } from "./cluster/state_versions.ts";
 import { Migrations } from "./migrate/migrations.ts";
 import { Monitors } from "./monitoring/monitors.ts";
@@ -33,28 +25,28 @@ import { ObservedCalls } from "./monitoring/observed_calls.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
 
-export interface ConnectionsOptions {
-  readonly sessions: Map<number, Session>;
-  readonly answers: Answers;
+export interface ConnectionsOptions extends
+  Pick<
+    LoopOptions,
+    | "config"
+    | "limits"
+    | "clock"
+    | "logger"
+    | "peers"
+    | "observer"
+    | "repliesBytes"
+    | "requestTimeoutMs"
+    | "node"
+    | "fatal"
+    | "ops"
+    | "metadata"
+  > {
   readonly identity: Identity;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Carries pub/sub messages to the other nodes. */
-  readonly link: PeerLink;
-  /** How long a command may wait for a leader or for its commit. */
-  readonly requestTimeoutMs: number;
-  /** The view of this node for local commands. */
-  readonly node: () => NodeView;
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
-  readonly fatal: (error: unknown) => void;
 
   // What connections read from the Raft group.
-  readonly ops: RedisOperations;
-  readonly users: UsersTable;
-  readonly settings: SettingsTable;
-  readonly scripting: ScriptSurroundings;
-  readonly versions: StateVersions;
+  readonly versions: () => StateVersions;
   readonly touches: Touches;
   readonly waiters: Waiters;
   /** The memory that a command may use, in bytes. */
@@ -74,41 +66,42 @@ export interface ConnectionsOptions {
  * subscriptions, tracking and blocked commands. None of it is replicated.
  */
 export class Connections {
+  readonly sessions: Map<number, Session> = new Map();
+  readonly answers: Answers;
   readonly access: AccessControl;
   readonly restTokens: RestTokens;
   readonly transactions: Transactions;
   readonly blocking: Blocking;
   readonly tracking: Tracking;
-  readonly pubsub: PubSub = new PubSub();
-  readonly pubsubPeers: PubSubPeers;
+  readonly pubsub: PubSub;
   readonly events: KeyspaceEvents;
   readonly notifications: ClientNotifications;
   readonly monitors: Monitors;
   readonly migrations: Migrations;
   readonly clientMemory: ClientMemory;
-  /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
-  readonly pause: ClientPause;
-  readonly #answers: Answers;
 
   constructor(options: ConnectionsOptions) {
-    const { sessions, answers, identity, clock, logger, link, node, schedule, fatal } = options;
-    const { ops, users, settings, scripting, versions, touches, submit, runStep } = options;
-    const { pubsub } = this;
-    this.#answers = answers;
+    const { config, limits, identity, clock, logger, peers, node, schedule, fatal } = options;
+    const { ops, versions, touches, submit, runStep } = options;
+    const { users, settings, scripting } = options.metadata;
+    const { sessions } = this;
+    const revoked = (pending: Pending) => this.access.revoked(pending);
+    const answers = this.answers = new Answers({ ...options, revoked });
     this.clientMemory = new ClientMemory(sessions);
-    this.pause = new ClientPause(scripting, (session) => answers.touch(session));
+    this.clientMemory.maxBytes = limits.clientBytesMax;
+    config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     this.migrations = new Migrations({ clock, submit });
     this.monitors = new Monitors(() => clock.wallUs(), (isUsed) => this.#feedMonitors(isUsed));
-    pubsub.relay = this.pubsubPeers = new PubSubPeers(pubsub, link, clock);
+    const pubsub = this.pubsub = new PubSub((hub) => new PubSubPeers(hub, peers, clock));
 
     const access = this.access = new AccessControl({
       users,
+      limits,
       answers,
       clock,
       sessions,
       keysRevoked: (session) => this.tracking.invalidateAll(session),
     });
-    answers.revoked = (pending) => access.revoked(pending);
     this.restTokens = new RestTokens({ access, settings, versions, runStep });
 
     const { watchers } = this.transactions = new Transactions({
@@ -130,11 +123,11 @@ export class Connections {
       identity,
       waiters: () => options.waiters,
       requestTimeoutMs: options.requestTimeoutMs,
-      revoked: (pending) => access.revoked(pending),
+      revoked,
       enqueue: options.enqueue,
     });
 
-    const tracking = this.tracking = new Tracking({ answers, touches, sessions, schedule });
+    const tracking = this.tracking = new Tracking({ config, answers, touches, sessions, schedule });
     const notifications = new ClientNotifications({ pubsub, touches, tracking, watchers, access });
     this.notifications = notifications;
     const { setNotifier } = options;
@@ -143,9 +136,18 @@ export class Connections {
     scripting.outlets = new Outlets(notifications, logger, calls);
   }
 
+  /** Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this. */
+  get isIdle(): boolean {
+    for (const session of this.sessions.values()) {
+      const isStopper = session.localRunning && session.lastCommand === "shutdown";
+      if (!session.idle && !isStopper && session.blocked === undefined) return false;
+    }
+    return true;
+  }
+
   /** Runs the periodic work. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
-    this.pause.tick(nowMs);
+    this.answers.metrics.sample(nowMs);
     this.clientMemory.tick(nowMs);
   }
 
@@ -160,7 +162,7 @@ export class Connections {
   monitor(session: Session): void {
     if (session.monitor !== undefined) return;
     const close = this.monitors.watch((line) => {
-      this.#answers.touch(session);
+      this.answers.touch(session);
       session.deliver(new Status(line));
     });
     session.monitor = { close };
@@ -172,15 +174,15 @@ export class Connections {
       isSecure: session.isSecure,
       localAddress: session.localAddress,
       receive: (message) => {
-        this.#answers.touch(session);
-        this.#answers.ownMessages.deliver(session, message);
+        this.answers.touch(session);
+        this.answers.ownMessages.deliver(session, message);
       },
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;
   }
 
   #feedMonitors(isUsed: boolean): void {
-    this.#answers.onBegin = !isUsed ? undefined : (session, command, argv) => {
+    this.answers.onBegin = !isUsed ? undefined : (session, command, argv) => {
       // EXEC reports its commands and then itself, and so does MIGRATE.
       if (argv[0] !== EXEC_NAME && argv[0] !== MOVED_NAME) {
         this.monitors.feed(session, command, argv);

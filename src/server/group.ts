@@ -1,208 +1,455 @@
-import type { Clock } from "../base/clock.ts";
-import type { Announcement } from "../commands/server/cluster_view.ts";
-import type { Logger } from "../base/log.ts";
-import type { Prng } from "../base/prng.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { Prng } from "../base/prng.ts";
+import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
-import type { NodeId, RaftCore } from "../raft/types.ts";
-import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
+import type {
+  Entry,
+  MembershipChange,
+  Message,
+  NodeId,
+  Proposed,
+  RaftCore,
+  Refusal,
+  Role,
+  RoleChange,
+  SnapshotMeta,
+} from "../raft/types.ts";
+import type { ErrorReply } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
-import type { RedisOperations } from "../storage/redis_operations.ts";
-import type { Metadata } from "./metadata.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
-import { Waiters } from "./blocked_clients/waiters.ts";
-import type { RunStep } from "./clients/inner_session.ts";
-import { Touches } from "./clients/touches.ts";
-import { ClusterSpace } from "./cluster/cluster_space.ts";
-import type { PeerLink } from "./cluster/peer_link.ts";
-import type { PeerRun } from "./cluster/peer_run.ts";
+import type { Waiters } from "./blocked_clients/waiters.ts";
+import type { Touches } from "./clients/touches.ts";
+import { DigestHistory, DivergenceError } from "./cluster/digest_check.ts";
+import type { Leadership } from "./cluster/leadership.ts";
+import { RaftDriver, type RaftEvents } from "./cluster/raft_driver.ts";
+import { type Readiness, readinessOf } from "./cluster/readiness.ts";
 import { StateVersions } from "./cluster/state_versions.ts";
+import { DiskSpace } from "./disk/disk_space.ts";
+import { DISK_FULL, STOPPING } from "./errors.ts";
 import { DataLimits } from "./eviction/data_limits.ts";
 import { Evictor } from "./eviction/evictor.ts";
 import { UseReports } from "./eviction/use_reports.ts";
-import { Backlog } from "./replication/backlog.ts";
+import type { GroupClients } from "./group_clients.ts";
+import { nextForgettingMs } from "./metadata.ts";
+import { type KeyMetrics, keyMetricsOf } from "./metrics/key_metrics.ts";
+import type { GroupOptions } from "./options.ts";
+import type { PeerRun } from "./peer_link.ts";
+import { AppliedWaiters } from "./reads/applied_waiters.ts";
+import { Reads } from "./reads/reads.ts";
 import { Effects } from "./replication/effects.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
-import type { DiskSpace, DiskState } from "./cluster/disk_guard.ts";
+import { RequestTimeouts } from "./request_timeouts.ts";
+import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
+import type { TurnScheduler } from "./turn_scheduler.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
-import { ReplicaLimit } from "./admission/replica_limit.ts";
-import type { Writes } from "./writes/writes.ts";
+import { Writes } from "./writes/writes.ts";
 
-export interface RaftGroupOptions {
-  readonly raft: RaftCore;
+export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
-  readonly link: PeerLink;
-  readonly ops: RedisOperations;
-  readonly metadata: Metadata;
-  readonly writes: Writes;
-  readonly clock: Clock;
-  readonly prng: Prng;
-  readonly logger: Logger;
-  /** The newest version of the state machine that this node knows; by default, its release's. */
-  readonly stateVersion: number | undefined;
-  /** The memory that this node can give a command, in bytes; undefined: unlimited. */
-  readonly commandMemoryBytes: number | undefined;
-  /** The data that is not written to state.db yet. */
-  readonly unwritten: () => UnwrittenData;
-  /** The free space on the data directory's file system. */
-  readonly diskState: () => DiskState;
-  readonly diskSpace: DiskSpace;
-  /** Requests another turn of the loop. */
-  readonly schedule: () => void;
-  readonly runStep: RunStep;
-  /** Whether a client's command waits for an eviction. */
-  readonly isEvictionAwaited: () => boolean;
-  /** Counts bytes received from the Redis server that the cluster follows. */
-  readonly countSourceBytes: (bytes: number) => void;
-}
-
-/** The ports on which a node accepts RESP clients. */
-export interface ClientPorts {
-  readonly port: number;
-  readonly tlsPort: number;
-  readonly announcement?: Announcement;
+  readonly scheduler: TurnScheduler;
+  /** Reports each change of a key to its listeners. */
+  readonly touches: Touches;
+  readonly waiters: Waiters;
+  readonly clients: GroupClients;
 }
 
 /**
- * The state and the background work that belong to a Raft group, and to no connection: what the
- * members report to each other, what the leader proposes by itself, and Redis replication.
+ * This node as a member of a Raft group: it brings commands into the log, applies the log, serves
+ * reads, and runs the leader's background work. It knows clients only as `GroupClients`.
  */
 export class RaftGroup {
-  readonly versions: StateVersions;
+  readonly identity: Identity;
+  readonly raft: RaftCore;
+  readonly driver: RaftDriver;
+  readonly ops: GroupOptions["ops"];
+  readonly time: GroupOptions["time"];
+  readonly clientPorts: GroupOptions["clientPorts"];
   /** The replicated scripts and function libraries. */
   readonly scripting: ScriptSurroundings;
+  readonly writes: Writes;
+  readonly reads: Reads;
+  readonly versions: StateVersions;
   readonly memoryBudget: MemoryBudget;
-  readonly clusterSpace: ClusterSpace;
-  readonly replicaLimit: ReplicaLimit;
+  readonly disk: DiskSpace;
   readonly dataLimits: DataLimits;
-  readonly evictor: Evictor;
   readonly useReports: UseReports;
-  /** Reports each change of a key to its listeners. */
-  readonly touches: Touches;
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
   /** The Redis server that the cluster follows. */
   readonly source: SourceLink;
   /** The Redis servers that follow this node. */
   readonly replicas: Replicas;
-  readonly effects: Effects;
-  /** The ports of the other nodes. Nodes of the first release do not report theirs. */
-  clientPorts: ReadonlyMap<NodeId, ClientPorts> = new Map();
+  /** Runs a data command for the node itself, as for CONFIG SET. Resolves to its reply. */
+  readonly runStep: GroupClients["runStep"];
   /** DEBUG SET-ACTIVE-EXPIRE: whether the leader deletes expired keys that no client reads. */
   expiresActively = true;
   readonly #drops: WaiterDrops;
   readonly #lateKeys: LateKeys;
+  readonly #evictor: Evictor;
+  readonly #options: RaftGroupOptions;
+  readonly #scheduler: TurnScheduler;
+  readonly #digests: DigestHistory;
+  readonly #timeouts: RequestTimeouts;
+  readonly #machine: StateMachine;
+  readonly #appliedWaiters = new AppliedWaiters();
+  #leadership: Leadership;
+  #role: Role = "follower";
+  #stopping = false;
 
+  /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: RaftGroupOptions) {
-    const { raft, identity, link, ops, metadata, writes, clock, prng, logger } = options;
-    const { stateVersion, unwritten, diskState, diskSpace, schedule, runStep } = options;
-    const versions = new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
-    this.versions = versions;
+    const { raft, ops, metadata, clock, link, log, identity, snapshots } = this.#options = options;
+    const { scheduler, touches, waiters, clients, unwritten } = options;
+    const { blocking, runStep } = clients;
+    this.identity = identity;
+    this.raft = raft;
+    this.ops = ops;
+    this.time = options.time;
+    this.clientPorts = options.clientPorts;
     this.scripting = metadata.scripting;
+    this.waiters = waiters;
+    this.runStep = runStep;
+    this.#scheduler = scheduler;
+    this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
+    this.#digests = new DigestHistory(raft, link);
+    this.#leadership = { isLeader: false, term: raft.status().term, leader: 0 };
+    const schedule = () => scheduler.schedule();
+    const memoryBytes = () => this.memoryBudget.bytes;
+    const prng = new Prng(options.seed);
+    const common = { ...options, prng, schedule, runStep, leadership: () => this.#leadership };
+
+    const disk = this.disk = new DiskSpace({
+      ...common,
+      isLogFull: () => this.driver.diskFull,
+      transferLeader: (to) => this.transferLeader(to),
+    });
+    const writes = this.writes = new Writes({
+      ...common,
+      advance: () => this.driver.advance(),
+      hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
+      isHeldBack: () =>
+        disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
+      stillWaits: (sequence, pending) => blocking.waitsInSnapshot(sequence, pending),
+      giveUp: (pending, reply) => {
+        if (!pending.isAbandoned) pending.session.onGiveUp?.();
+        clients.reply(pending, reply, 0);
+      },
+    });
+
+    const versions = this.versions = new StateVersions({ ...common, writes });
+    const proposing = { ...common, writes, versions };
     this.memoryBudget = new MemoryBudget({
-      raft,
+      ...proposing,
       settings: metadata.settings,
-      versions,
-      writes,
       self: identity.nodeId,
       ownBytes: options.commandMemoryBytes,
-      schedule,
     });
-    this.clusterSpace = new ClusterSpace({ raft, link, diskState, diskSpace });
-    this.replicaLimit = new ReplicaLimit(metadata.scripting);
-    this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
-
-    this.dataLimits = new DataLimits(ops);
-    this.useReports = new UseReports({ ops, link });
-    this.evictor = new Evictor({
-      raft,
-      ops,
-      writes,
-      clock,
-      prng,
-      schedule,
-      isAwaited: options.isEvictionAwaited,
+    this.#lateKeys = new LateKeys(proposing);
+    this.#drops = new WaiterDrops(proposing, waiters);
+    this.dataLimits = new DataLimits(ops, options.config);
+    this.useReports = new UseReports(common);
+    this.#evictor = new Evictor({
+      ...proposing,
+      isAwaited: clients.isEvictionAwaited,
       isFollowing: () => metadata.source.isFollowing,
     }, this.dataLimits);
 
-    this.touches = new Touches(metadata.changes.recorder);
-    this.waiters = new Waiters(() => this.touches.update(), metadata.waiters);
-    this.touches.add(this.waiters);
-    this.#drops = new WaiterDrops({ raft, writes, identity }, this.waiters);
-
     this.source = new SourceLink({
-      clock,
-      logger,
+      ...proposing,
       table: metadata.source,
-      versions,
-      runStep,
-      received: options.countSourceBytes,
-      limitBytes: () => this.memoryBudget.bytes,
-      mustWait: () => unwritten().isMuch && this.clusterSpace.takesData,
+      received: clients.countSourceBytes,
+      limitBytes: memoryBytes,
+      mustWait: () => unwritten().isMuch && disk.takesData,
     });
-    const backlog = new Backlog();
-    this.effects = new Effects(metadata.stream, backlog, {
-      idleChanged: () => this.touches.update(),
+    this.replicas = new Replicas({ ...proposing, logTimeMs: () => ops.applied.logTimeMs });
+    const effects = new Effects(metadata.stream, this.replicas.backlog, {
+      idleChanged: () => touches.update(),
       failed: (error) => this.replicas.failed(error),
     });
-    this.touches.add(this.effects);
-    this.replicas = new Replicas({
-      clock,
-      logger,
-      identity,
-      metadata,
-      backlog,
-      versions,
-      runStep,
-      logTimeMs: () => ops.applied.logTimeMs,
+    touches.add(effects);
+
+    const machine = this.#machine = new StateMachine(ops, metadata, waiters, {
+      ...clients,
+      node: identity.nodeId,
+      incarnation: identity.incarnation,
+      effects,
+      settle: (sequence) => writes.settle(sequence),
+      applied: (session) => {
+        writes.large.otherApplied();
+        clients.applied(session);
+      },
+      monotonicMs: () => clock.monotonicMs(),
+    }, options);
+    const reads = this.reads = new Reads({
+      ...common,
+      ...clients,
+      scripting: metadata.scripting,
+      memoryBytes,
+      incarnation: identity.incarnation,
+      readWaiting: (context, pending, command) => blocking.read(context, pending, command),
+      undo: () => machine.undo,
     });
+    const events: RaftEvents = {
+      committed: (entries) => ops.readTogether(() => this.#apply(entries)),
+      send: (messages) => link.send(messages),
+      readable: (id, index) => reads.confirmed(id, index),
+      unreadable: (id) => reads.failed(id),
+      roleChanged: (change) => this.#roleChanged(change),
+      snapshotsNeeded: (peers) => snapshots?.needed(peers),
+      install: (snapshot) => snapshots?.install(snapshot),
+    };
+    this.driver = new RaftDriver(raft, log, events, clock, options.localDisk);
+    log.onWritten = schedule;
+  }
+
+  /** Whether this node can serve writes now, and if not, why. */
+  readiness(): Readiness {
+    return readinessOf(this, this.#stopping);
+  }
+
+  /** The log position of the command that was applied last, also while its reply is given. */
+  get position(): LogPosition {
+    return this.#machine.position;
+  }
+
+  /** Resolves to whether this node applies an entry before a request's time is up. */
+  whenApplied(index: number): Promise<boolean> {
+    if (index <= this.ops.applied.index) return Promise.resolve(true);
+    return this.#appliedWaiters.wait(index, this.monotonicMs() + this.#options.requestTimeoutMs);
+  }
+
+  /** This node's role in the Raft group. */
+  get role(): Role {
+    return this.#role;
+  }
+
+  get leadership(): Leadership {
+    return this.#leadership;
+  }
+
+  /** Index of the log's snapshot: entries up to it are gone. */
+  get snapshotIndex(): number {
+    return this.#options.log.snapshot.index;
+  }
+
+  monotonicMs(): number {
+    return this.#options.clock.monotonicMs();
+  }
+
+  /** Unix time in milliseconds. */
+  wallMs(): number {
+    return this.#options.clock.wallMs();
+  }
+
+  get keyMetrics(): KeyMetrics {
+    return keyMetricsOf(this.#machine, this.reads);
+  }
+
+  /** Sets the receiver of the keyspace events of commands; undefined: none. */
+  setNotifier(notifier: Notifier | undefined): void {
+    this.#machine.notifier = this.reads.notifier = notifier;
+  }
+
+  /** Returns the reply to a read that has thrown. */
+  readThrew(error: unknown): ErrorReply {
+    return this.#machine.undo.readThrew(error);
+  }
+
+  /** Why a command may not go into the log now; undefined if it may. */
+  refusal(argv: readonly Bytes[]): ErrorReply | undefined {
+    if (this.#stopping) return STOPPING;
+    // A node that cannot write its log cannot apply it either, and so would never answer.
+    if (this.disk.isLogFull) return DISK_FULL;
+    return this.writes.refusal(argv, this.memoryBudget.bytes);
+  }
+
+  /** From now on new data commands are refused. */
+  beginStop(): void {
+    this.#stopping = true;
+  }
+
+  /** Some data was written to state.db: commands that were held back may continue. */
+  stateWritten(): void {
+    if (this.writes.hasUnsent) this.#scheduler.schedule();
   }
 
   /** Runs the periodic work. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
+    const { metadata } = this.#options;
+    this.disk.tick(nowMs);
+    const mayTick = this.#leadership.isLeader && !this.#stopping && !this.disk.isLogFull;
+    const nextMs = Math.min(this.ops.nextExpiryMs(), nextForgettingMs(metadata));
+    const isExpiring = this.expiresActively && !metadata.source.isFollowing;
+    const dueMs = isExpiring ? nextMs : Infinity;
+    if (this.time.tick(this.#leadership.isLeader, dueMs) && mayTick) this.writes.proposeTick();
+    const overdueMs = this.#timeouts.overdueMs(nowMs);
+    this.writes.abandonOverdue(overdueMs);
+    this.reads.abandonOverdue(overdueMs);
+    // Without disk space, the entries that reads wait for would not come in time.
+    const isStuck = this.disk.isLogFull || this.#options.snapshots?.missingSpace !== undefined;
+    if (isStuck) this.reads.refuseUnapplied(nowMs);
+    this.#appliedWaiters.tick(isStuck ? Infinity : nowMs);
     this.versions.tick(nowMs);
     this.source.tick(nowMs);
     this.replicas.tick(nowMs);
     this.useReports.tick(nowMs);
     this.dataLimits.peak(nowMs);
+    this.#checkDataLimits();
+    this.driver.tick(nowMs);
+    if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.ops.applied);
   }
 
-  /**
-   * Proposes the leader's own commands. Returns false while clients' commands must wait for one.
-   */
-  proposeOwn(): boolean {
+  /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
+  endTurn(): void {
+    this.driver.poll();
+    this.reads.start();
+    if (this.#proposeOwn()) this.writes.send();
+    this.driver.advance();
+  }
+
+  /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
+  #proposeOwn(): boolean {
     if (!this.#drops.propose() || !this.versions.propose()) return false;
     if (!this.memoryBudget.propose()) return false;
     this.#lateKeys.propose();
-    this.evictor.propose();
+    this.#evictor.propose();
     return true;
   }
 
-  roleChanged(isLeader: boolean): void {
+  #apply(entries: readonly Entry[]): void {
+    this.#options.clients.entriesBegin();
+    let bytes = 0;
+    for (const entry of entries) {
+      bytes += entry.data.length;
+      this.#machine.apply(entry);
+      this.#digests.applied(this.ops.applied);
+      if (entry.kind === "normal") this.writes.entryApplied();
+    }
+    this.#options.clients.entriesApplied(bytes);
+    if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
+    this.#appliedWaiters.applied(this.ops.applied.index);
+    this.reads.runConfirmed();
+    this.#checkDataLimits();
+  }
+
+  /** The size of the data may have changed: evicts keys if it exceeds a limit. */
+  #checkDataLimits(): void {
+    if (this.dataLimits.all.length > 0) this.#evictor.checkLimits();
+  }
+
+  #roleChanged(change: RoleChange): void {
+    const { role, term, leader } = change;
+    const isLeader = role === "leader";
+    this.#leadership = { isLeader, term, leader };
+    this.#role = role;
+    this.writes.leaderChanged();
+    this.reads.leaderChanged();
     this.#drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);
-    this.evictor.roleChanged(isLeader);
+    this.#evictor.roleChanged(isLeader);
+    this.#options.logger.info("role changed", { role, term, leader });
+    this.#scheduler.schedule();
   }
 
+  // --- peers -----------------------------------------------------------------------------------
+
+  /** Handles a Raft message from another node. */
+  receive(message: Message): void {
+    if (message.type === "install_snapshot" && !this.#options.snapshots?.holds(message.snapshot)) {
+      return;
+    }
+    this.#scheduler.guard(() => this.raft.step(message));
+    this.#scheduler.schedule();
+  }
+
+  /** Log and state are now at a snapshot's position, as the core has asked for. */
+  snapshotInstalled(index: number): void {
+    this.#scheduler.guard(() => {
+      this.#digests.applied(this.ops.applied);
+      this.#options.clients.snapshotInstalled();
+      this.writes.snapshotInstalled();
+      this.#machine.snapshotInstalled();
+      this.driver.snapshotInstalled(index);
+      this.#appliedWaiters.applied(index);
+      this.reads.runConfirmed();
+    });
+    this.#scheduler.schedule();
+  }
+
+  /** The transfer of a snapshot to a peer has ended. With `snapshot`, the peer must install it. */
+  snapshotSent(to: NodeId, snapshot: SnapshotMeta | undefined): void {
+    this.#scheduler.guard(() => this.driver.snapshotSent(to, snapshot));
+    this.#scheduler.schedule();
+  }
+
+  /** Handles commands of another node's clients, for this node as the leader of `term`. */
+  receiveForward(from: NodeId, term: number, segment: Uint8Array): void {
+    this.writes.receive(from, term, segment);
+    this.#scheduler.schedule();
+  }
+
+  /** Another node asks this leader for a read point. */
+  receiveReadRequest(from: NodeId, id: number): void {
+    this.reads.requested(from, id);
+  }
+
+  /** The leader's answer to this node's request for a read point. */
+  receiveReadPoint(id: number, index: number): void {
+    this.#scheduler.guard(() => this.reads.pointReceived(id, index));
+    this.#scheduler.schedule();
+  }
+
+  /** A connection to a node is up: sends again what the last connection lost. */
   peerConnected(peer: PeerRun): void {
     const { nodeId, incarnation, knows } = peer;
     this.versions.connected(nodeId, knows);
-    this.clusterSpace.connected(peer);
-    this.replicaLimit.connected(nodeId);
+    this.disk.connected(peer);
     this.useReports.connected(peer);
     this.#drops.connected(nodeId, incarnation);
+    this.#scheduler.schedule();
+    if (peer.nodeId !== this.#leadership.leader) return;
+    this.writes.outbox.resend();
+    this.reads.leaderChanged();
   }
 
-  peerDisconnected(node: NodeId, isLeader: boolean): void {
-    this.#drops.disconnected(node, isLeader);
-    this.versions.disconnected(node);
-    this.clusterSpace.disconnected(node);
-    this.replicaLimit.disconnected(node);
-    this.useReports.disconnected(node);
+  /** The leader's digest at an applied index. If this node has another one, its data are wrong. */
+  receiveDigest(from: NodeId, index: number, digest: number): void {
+    if (from !== this.#leadership.leader || !this.#digests.differs(index, digest)) return;
+    this.#options.fatal(new DivergenceError(index));
+  }
+
+  /** Whether this node had another digest at that index; false if it no longer knows. */
+  digestDiffers(index: number, digest: number): boolean {
+    return this.#digests.differs(index, digest);
+  }
+
+  /** Changes the members, on the leader. */
+  changeMembership(change: MembershipChange): Proposed {
+    const proposed = this.raft.changeMembership(change);
+    this.#scheduler.schedule();
+    return proposed;
+  }
+
+  /** Hands leadership to a voter (0: the most advanced one). */
+  transferLeader(to: NodeId): Refusal | undefined {
+    const refusal = this.raft.transferLeader(to);
+    this.#scheduler.schedule();
+    return refusal;
+  }
+
+  peerDisconnected(id: NodeId): void {
+    this.#drops.disconnected(id, this.#leadership.isLeader);
+    this.versions.disconnected(id);
+    this.disk.disconnected(id);
+    this.useReports.disconnected(id);
+    this.raft.reportUnreachable(id);
+    if (id === this.#leadership.leader) this.reads.leaderChanged();
+    this.#scheduler.schedule();
   }
 }

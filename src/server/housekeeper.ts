@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { isDiskFull } from "../storage/files.ts";
-import { isShort } from "./cluster/disk_guard.ts";
+import { isShort } from "./disk/disk_guard.ts";
 import type { LogPurger, LogUsers } from "./cluster/log_purger.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { InitialScan } from "./search/initial_scan.ts";

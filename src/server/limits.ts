@@ -45,6 +45,7 @@ export class Limits {
   latencyEventMs = Infinity;
   searchResultsMax = 0;
   password: Bytes = "";
+  aclLogMax = 0;
   /** Has no effect; dashboards show it. */
   hz = 0;
   /** Writes need this many other nodes; 0: no limit. */
@@ -110,6 +111,7 @@ export class Limits {
     const percentiles = config.text("latency-tracking-info-percentiles");
     this.latencyPercentiles = percentiles === "" ? [] : percentiles.split(" ").map(Number);
     this.password = config.text("requirepass");
+    this.aclLogMax = config.number("acllog-max-len");
     this.availabilityZone = config.text("availability-zone");
     this.hz = config.number("hz");
     // Either of them at 0 turns the limit off.

@@ -15,27 +15,33 @@ import type { TrackingOptions } from "../commands/connection/tracking_view.ts";
 import type { SearchView } from "../commands/search/view.ts";
 import type { PubSubView } from "../commands/pubsub/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
+import type { ClientPause } from "./admission/pause.ts";
 import type { AccessControl } from "./clients/access_control.ts";
+import type { Connections } from "./connections.ts";
+import type { RaftGroup } from "./group.ts";
+import type { Metrics } from "./metrics/metrics.ts";
+import type { Diagnostics } from "./monitoring/diagnostics.ts";
 import { formatInfo } from "./monitoring/info.ts";
 import { type InfoSources } from "./monitoring/info_sources.ts";
 import type { LatencyMonitor } from "./monitoring/latency_monitor.ts";
 import type { Limits } from "./limits.ts";
 import { waitForReplicas } from "./blocked_clients/replica_wait.ts";
 import { roleOf } from "./cluster/role.ts";
-import type { Server } from "./server.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
 import type { SlowLog } from "./monitoring/slow_log.ts";
-import { LargeCommandLogs } from "./monitoring/large_commands.ts";
+import type { LargeCommandLogs } from "./monitoring/large_commands.ts";
 
 export interface NodeViewOptions {
-  readonly server: Server;
+  readonly group: RaftGroup;
+  readonly connections: Connections;
+  readonly pause: Pick<ClientPause, "set">;
+  readonly metrics: Metrics;
+  readonly search: SearchView;
   readonly config: ConfigStore;
   readonly settings: Settings;
   readonly limits: Limits;
-  readonly slowLog: SlowLog;
-  readonly latencyMonitor: LatencyMonitor;
-  readonly hotKeys: HotKeysView;
+  readonly diagnostics: Diagnostics;
   readonly cluster: ClusterView;
   readonly sentinel: SentinelView;
   readonly dumps: DumpsView;
@@ -59,39 +65,32 @@ export class ServerNodeView implements NodeView {
   readonly #options: NodeViewOptions;
 
   constructor(options: NodeViewOptions) {
-    this.#options = options;
-    this.slowLog = options.slowLog;
-    this.latencyMonitor = options.latencyMonitor;
-    this.hotKeys = options.hotKeys;
+    const { group, connections, diagnostics } = this.#options = options;
+    this.slowLog = diagnostics.slowLog;
+    this.latencyMonitor = diagnostics.latencyMonitor;
+    this.hotKeys = diagnostics.hotKeys;
     this.cluster = options.cluster;
     this.sentinel = options.sentinel;
     this.dumps = options.dumps;
-    const { server } = options;
-    this.largeCommands = new LargeCommandLogs(options.limits, options.clock);
-    server.answers.largeCommands = this.largeCommands;
-    server.answers.onScriptCall = (session, argv, durationMs) => {
-      const { limits, slowLog, clock } = options;
-      if (limits.slowLogUs < 0 || durationMs * 1000 < limits.slowLogUs) return;
-      slowLog.add(session, argv, durationMs, clock.wallMs(), limits);
-    };
-    this.search = server.longReads;
+    this.largeCommands = diagnostics.largeCommands;
+    this.search = options.search;
     this.pubsub = {
-      subscription: (client) => server.connections.subscriptionOf(client as Session),
+      subscription: (client) => connections.subscriptionOf(client as Session),
       publish: (...message) => {
-        server.group.replicas.publish(...message);
-        return server.connections.pubsub.publish(...message);
+        group.replicas.publish(...message);
+        return connections.pubsub.publish(...message);
       },
-      names: (space) => server.connections.pubsub.names(space),
-      count: (...name) => server.connections.pubsub.count(...name),
+      names: (space) => connections.pubsub.names(space),
+      count: (...name) => connections.pubsub.count(...name),
     };
   }
 
   nowUs(): number {
-    return this.#options.server.wallUs();
+    return this.#options.group.time.wallUs();
   }
 
   monotonicMs(): number {
-    return this.#options.server.monotonicMs();
+    return this.#options.group.monotonicMs();
   }
 
   get passwordRequired(): boolean {
@@ -99,7 +98,7 @@ export class ServerNodeView implements NodeView {
   }
 
   get #access(): AccessControl {
-    return this.#options.server.connections.access;
+    return this.#options.connections.access;
   }
 
   get acl(): AclView {
@@ -109,10 +108,10 @@ export class ServerNodeView implements NodeView {
       user: (name) => access.user(name),
       checkPassword: (...pair) => access.checkPassword(...pair),
       restToken: (...pair) =>
-        this.#options.server.connections.restTokens.issue(...pair, randomBytes(32).toString("hex")),
+        this.#options.connections.restTokens.issue(...pair, randomBytes(32).toString("hex")),
       log: { entries: access.log, reset: () => access.log = [] },
       randomHex: (digits) => randomBytes(Math.ceil(digits / 2)).toString("hex").slice(0, digits),
-      nodePassword: access.nodePassword(),
+      nodePassword: this.#options.limits.password,
       newUserChannels: this.#options.config.text("acl-pubsub-default") as "resetchannels",
     };
   }
@@ -122,11 +121,11 @@ export class ServerNodeView implements NodeView {
   }
 
   clients(): Iterable<ClientView> {
-    return this.#options.server.sessions.values();
+    return this.#options.connections.sessions.values();
   }
 
   client(id: number): ClientView | undefined {
-    return this.#options.server.sessions.get(id);
+    return this.#options.connections.sessions.get(id);
   }
 
   info(sections: readonly string[]): Bytes {
@@ -142,7 +141,7 @@ export class ServerNodeView implements NodeView {
   }
 
   configSet(pairs: readonly (readonly [Bytes, Bytes])[]): ReturnType<NodeView["configSet"]> {
-    return this.#options.settings.set(this.#options.server, pairs);
+    return this.#options.settings.set(this.#options.group, pairs);
   }
 
   configRewrite(): ErrorReply | undefined {
@@ -150,17 +149,17 @@ export class ServerNodeView implements NodeView {
   }
 
   configResetStat(): void {
-    const { server, infoSources } = this.#options;
-    server.metrics.reset();
+    const { group, connections, metrics, infoSources } = this.#options;
+    metrics.reset();
     this.slowLog.resetCounts();
-    server.connections.clientMemory.evicted = 0;
-    server.metrics.keysBefore = server.keyMetrics;
-    server.metrics.freedBefore = infoSources().cache().freedObjects;
+    connections.clientMemory.evicted = 0;
+    metrics.keysBefore = group.keyMetrics;
+    metrics.freedBefore = infoSources().cache().freedObjects;
   }
 
   latencies(): ReadonlyMap<string, LatencyView> {
-    const { limits, server } = this.#options;
-    const { commands } = server.metrics;
+    const { limits, metrics } = this.#options;
+    const { commands } = metrics;
     return new Map(
       limits.tracksLatency
         ? [...commands].filter(([, { calls }]) => calls > 0).map(([name, { calls, latencyMs }]) =>
@@ -175,11 +174,11 @@ export class ServerNodeView implements NodeView {
   }
 
   setActiveExpire(on: boolean): void {
-    this.#options.server.group.expiresActively = on;
+    this.#options.group.expiresActively = on;
   }
 
   reload(): void {
-    this.#options.server.ops.reload();
+    this.#options.group.ops.reload();
   }
 
   sleepBlocking(milliseconds: number): void {
@@ -187,7 +186,7 @@ export class ServerNodeView implements NodeView {
   }
 
   get role(): RoleView {
-    return roleOf(this.#options.server);
+    return roleOf(this.#options.group);
   }
 
   waitForReplicas(
@@ -199,40 +198,39 @@ export class ServerNodeView implements NodeView {
   }
 
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void {
-    this.#options.server.group.replicas.begin(client as Session, position);
+    this.#options.group.replicas.begin(client as Session, position);
   }
 
   configureReplica(client: ClientView, words: readonly Bytes[]): void {
-    this.#options.server.group.replicas.configure(client as Session, words);
+    this.#options.group.replicas.configure(client as Session, words);
   }
 
   follow(address?: readonly [host: Bytes, port: number]): Promise<Reply> {
-    const { source } = this.#options.server.group;
+    const { source } = this.#options.group;
     return address === undefined ? source.leave() : source.follow(...address);
   }
 
   migrate(db: number, request: MigrateRequest): Promise<Reply> {
-    return this.#options.server.connections.migrations.run(db, request);
+    return this.#options.connections.migrations.run(db, request);
   }
 
   readonly tracking = {
     enable: (client: ClientView, options: TrackingOptions) =>
-      this.#options.server.connections.tracking.enable(client as Session, options),
-    disable: (client: ClientView) =>
-      this.#options.server.connections.tracking.disable(client as Session),
+      this.#options.connections.tracking.enable(client as Session, options),
+    disable: (client: ClientView) => this.#options.connections.tracking.disable(client as Session),
   };
 
   monitor(client: ClientView): void {
-    this.#options.server.connections.monitor(client as Session);
+    this.#options.connections.monitor(client as Session);
   }
 
   async unblockClient(id: number, reply: "timeout" | "error"): Promise<boolean> {
-    return await this.#options.server.sessions.get(id)?.blocked?.end(reply) ?? false;
+    return await this.#options.connections.sessions.get(id)?.blocked?.end(reply) ?? false;
   }
 
   pauseClients(timeoutMs: number, mode: "write" | "all"): void {
-    const { server } = this.#options;
-    server.connections.pause.set(server.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode);
+    const { pause, clock } = this.#options;
+    pause.set(clock.monotonicMs() + timeoutMs, timeoutMs === 0 ? "none" : mode);
   }
 }
 

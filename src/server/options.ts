@@ -1,19 +1,25 @@
-import type { DiskSpace, DiskState } from "./cluster/disk_guard.ts";
+import type { ConfigStore } from "../commands/config/store.ts";
+import type { Announcement } from "../commands/server/cluster_view.ts";
+import type { CommandObserver } from "./clients/answers.ts";
+import type { LocalDisk } from "./disk/disk_guard.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { SnapshotService } from "./cluster/snapshot_service.ts";
-import type { Server } from "./server.ts";
+import type { Limits } from "./limits.ts";
+import type { RdbSource } from "./replication/replicas.ts";
+import type { SourceSetup } from "./replication/source_link.ts";
 import type { Logger } from "../base/log.ts";
-import type { RaftCore } from "../raft/types.ts";
+import type { NodeId, RaftCore } from "../raft/types.ts";
 import type { LogStore } from "../storage/log/types.ts";
 import type { RedisOperations } from "../storage/redis_operations.ts";
 import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
 import type { Clock } from "../base/clock.ts";
-import type { PeerLink } from "./cluster/peer_link.ts";
+import type { PeerLink, PeerMessages } from "./peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metadata } from "./metadata.ts";
 
-/** The parts and settings of a server. */
-export interface ServerOptions {
+/** What the node gives its Raft group. */
+export interface GroupOptions {
+  readonly config: ConfigStore;
   readonly raft: RaftCore;
   readonly log: LogStore;
   readonly ops: RedisOperations;
@@ -24,13 +30,13 @@ export interface ServerOptions {
   readonly logger: Logger;
   /** Seeds the random numbers of the log entries; unsigned 32 bits. */
   readonly seed: number;
-  /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
-  schedule(turn: () => void, sliceMs?: number): void;
   readonly link: PeerLink;
   /** Sends and receives snapshots, in a cluster. */
   readonly snapshots?: SnapshotService;
-  /** Makes the view of this node for local commands, once the server is complete. */
-  view(server: Server): NodeView;
+  /** The ports of the members. Nodes of the first release do not report theirs. */
+  readonly clientPorts: ReadonlyMap<NodeId, NodePorts>;
+  readonly rdb: RdbSource;
+  readonly sourceSetup?: SourceSetup;
   /** A defect or an I/O failure: the node must stop. */
   fatal(error: unknown): void;
   /** How long a command may wait for a leader or for its commit. */
@@ -44,6 +50,27 @@ export interface ServerOptions {
   /** The data not written to state.db yet: clients that write too much of it must wait. */
   unwritten(): UnwrittenData;
   /** The free space on the data directory's file system. */
-  diskState(): DiskState;
-  readonly diskSpace: DiskSpace;
+  readonly localDisk: LocalDisk;
+}
+
+/** What the node gives the loop: the options of the group, and those of the clients' side. */
+export interface LoopOptions extends GroupOptions {
+  /** Follows `config`. */
+  readonly limits: Limits;
+  readonly peers: PeerMessages;
+  readonly observer?: CommandObserver;
+  /** The limit for the unread replies of all clients. */
+  readonly repliesBytes: number;
+  /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
+  schedule(turn: () => void, sliceMs?: number): void;
+  /** The view of this node for local commands. */
+  node(): NodeView;
+}
+
+/** The ports on which a node accepts RESP clients. */
+export interface NodePorts {
+  readonly port: number;
+  /** The port for TLS clients; 0 if there is none. */
+  readonly tlsPort: number;
+  readonly announcement?: Announcement;
 }

@@ -16,10 +16,12 @@ import {
 import { SINCE } from "../state_versions.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
+import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
-import type { Server } from "./server.ts";
 import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
+
+type Group = Pick<RaftGroup, "runStep" | "versions">;
 
 const NO_FILE = err("The server is running without a config file");
 const DEFAULT = "default";
@@ -119,14 +121,14 @@ export class Settings {
 
   /** CONFIG SET: sets all values or none. They are durable when it is done. */
   set(
-    server: Server,
+    group: Group,
     pairs: readonly (readonly [Bytes, Bytes])[],
   ): ErrorReply | undefined | Promise<ErrorReply | undefined> {
     const { config } = this.#options;
     const changes = config.check(pairs);
     if (changes instanceof ErrorReply) return changes;
     const shared = changes.filter(({ parameter }) => !parameter.isOfNode && !parameter.immutable);
-    if (shared.length > 0) return this.#setForAll(server, changes, shared);
+    if (shared.length > 0) return this.#setForAll(group, changes, shared);
     const error = this.#keep(ownValues(changes));
     if (error === undefined) config.apply(changes);
     return error;
@@ -140,36 +142,36 @@ export class Settings {
   }
 
   /** CONFIG SET for a parameter that must still have `version`. Resolves to null if it has not. */
-  async setIfUnchanged(server: Server, name: Bytes, value: Bytes, version: number): Promise<Reply> {
+  async setIfUnchanged(group: Group, name: Bytes, value: Bytes, version: number): Promise<Reply> {
     const changes = this.#options.config.check([[name, value]]);
     if (changes instanceof ErrorReply) return changes;
     const [{ parameter, value: parsed }] = changes;
     if (parameter.isOfNode || parameter.immutable) {
       if (this.versionOf(parameter.name) !== version) return null;
-      return await this.set(server, [[name, value]]) ?? OK;
+      return await this.set(group, [[name, value]]) ?? OK;
     }
-    if (server.group.versions.current < SINCE.metadataWatch) return tooEarly(SINCE.metadataWatch);
+    if (group.versions.current < SINCE.metadataWatch) return tooEarly(SINCE.metadataWatch);
     const isPassword = parameter.name === PASSWORD;
     const watched = isPassword
       ? { db: USERS, key: DEFAULT }
       : { db: SETTINGS, key: parameter.name };
     const write = { db: 0, argv: [SETTINGS_NAME, ...loggedWords(changes[0])] };
     const words = encodeTransaction("write", [{ ...watched, version }], [write]);
-    const reply = await server.runStep(EXEC_STEP, words);
+    const reply = await group.runStep(EXEC_STEP, words);
     if (!(reply instanceof TransactionReply)) return reply instanceof ErrorReply ? reply : null;
     if (isPassword) this.#password = parsed;
     return reply.replies[0];
   }
 
   async #setForAll(
-    server: Server,
+    group: Group,
     changes: readonly ConfigChange[],
     shared: readonly ConfigChange[],
   ): Promise<ErrorReply | undefined> {
     const { config, storage } = this.#options;
     const words = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
-    if (server.group.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
-      const refusal = await server.group.versions.refusalInTime(CHANGE_SETTINGS, words);
+    if (group.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
+      const refusal = await group.versions.refusalInTime(CHANGE_SETTINGS, words);
       if (refusal !== undefined) return refusal;
     }
     const own = ownValues(changes);
@@ -180,7 +182,7 @@ export class Settings {
     const visible = changes.filter(({ parameter }) => parameter.name !== PASSWORD);
     const former = visible.map(({ parameter }) => config.text(parameter.name));
     config.apply(visible);
-    const reply = await server.runStep(CHANGE_SETTINGS, words);
+    const reply = await group.runStep(CHANGE_SETTINGS, words);
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
       this.#password = password?.value ?? this.#password;

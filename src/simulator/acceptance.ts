@@ -106,7 +106,7 @@ export class Acceptance {
       }
     }
     const { answer } = await this.#ask({ kind: "remove", id }, asked);
-    const { configuration } = leader.server?.driver.raft.status() ?? {};
+    const { configuration } = leader.group?.raft.status() ?? {};
     if (answer.ok || configuration?.voters.includes(id) === false) {
       stuck("a change of voters keeps a reachable majority", `node ${id} without nodes ${down}`);
       return false;
@@ -125,7 +125,7 @@ export class Acceptance {
   }
 
   #nodeOf(id: number): SimNode | undefined {
-    return this.#options.world.nodes.find((node) => node.id === id && node.server !== undefined);
+    return this.#options.world.nodes.find((node) => node.id === id && node.group !== undefined);
   }
 
   #any(): SimNode | undefined {
@@ -167,9 +167,9 @@ export class Acceptance {
   };
 
   #reachesAll(id: number): boolean {
-    const { server, core } = this.#nodeOf(id) ?? {};
-    if (server === undefined || core === undefined) return false;
-    const { members } = core.cluster.view(server).status();
+    const { group, core } = this.#nodeOf(id) ?? {};
+    if (group === undefined || core === undefined) return false;
+    const { members } = core.cluster.view(group).status();
     return members.every(({ id, isConnected }) => isConnected || this.#isUnusedId(id));
   }
 
@@ -195,9 +195,7 @@ export class Acceptance {
     const { within } = this.#options;
     // No other node hands over, or stands for election.
     const isCalm = () =>
-      this.#leader?.server?.driver.raft.status().peers.every(({ state }) =>
-        state === "replicate"
-      ) === true;
+      this.#leader?.group?.raft.status().peers.every(({ state }) => state === "replicate") === true;
     await within(LIMIT_MS, isCalm);
     const leader = this.#leader;
     const others = this.#voters.filter((id) => id !== leader?.id);
@@ -224,12 +222,11 @@ export class Acceptance {
   /** A leader that has just begun to change the voters hands over. Its successor ends that. */
   async #handOverAmidChange(): Promise<boolean> {
     const { world, within } = this.#options;
-    const outgoing = () =>
-      this.#leader?.server?.driver.raft.status().configuration.votersOutgoing ?? [];
+    const outgoing = () => this.#leader?.group?.raft.status().configuration.votersOutgoing ?? [];
     if (!await within(LIMIT_MS, () => outgoing().length > 0)) return true;
     const leader = this.#leader!;
     // A message to a node that is about to reconnect comes late.
-    const { peers } = leader.server!.driver.raft.status();
+    const { peers } = leader.group!.raft.status();
     const others = outgoing().filter((id) =>
       peers.some((peer) => peer.id === id && peer.state === "replicate")
     );
@@ -239,9 +236,9 @@ export class Acceptance {
   }
 
   get #leader(): SimNode | undefined {
-    const term = ({ server }: SimNode) => server!.leadership.term;
+    const term = ({ group }: SimNode) => group!.leadership.term;
     // A former leader may not know yet that it no longer leads.
-    return this.#options.world.nodes.filter(({ server }) => server?.leadership.isLeader)
+    return this.#options.world.nodes.filter(({ group }) => group?.leadership.isLeader)
       .sort((a, b) => term(b) - term(a))[0];
   }
 
@@ -344,7 +341,7 @@ export class Acceptance {
     node.crash(true, "to be wiped");
     // The node must also have caught up, as a transfer does not wait for long.
     const doesVote = () => {
-      const status = this.#leader?.server?.driver.raft.status();
+      const status = this.#leader?.group?.raft.status();
       return node.id !== 0 && !voters.includes(node.id) && status !== undefined &&
         status.configuration.voters.includes(node.id) &&
         status.peers.some(({ id, match }) => id === node.id && match === status.lastIndex);
@@ -373,9 +370,9 @@ export class Acceptance {
   async #join(): Promise<boolean> {
     const { world, random, addNode, within, stuck } = this.#options;
     if (random.next() < 0.7) {
-      for (const { server, core, process } of world.nodes) {
-        if (server === undefined) continue;
-        process!.enter(() => core!.cluster.view(server).snapshot().catch(() => {}));
+      for (const { group, core, process } of world.nodes) {
+        if (group === undefined) continue;
+        process!.enter(() => core!.cluster.view(group).snapshot().catch(() => {}));
       }
     }
     const { rules } = world.network;
@@ -452,10 +449,10 @@ export class Acceptance {
       let isAnswered = false;
       const asked = node ?? await this.#someone();
       if (asked === undefined) return { answer, attempts };
-      const { server, core, process, name } = asked;
+      const { group, core, process, name } = asked;
       world.note(`${name} is asked: ${JSON.stringify(request)}`);
       process!.enter(() => {
-        core!.cluster.view(server!).request(request).then((given) => {
+        core!.cluster.view(group!).request(request).then((given) => {
           world.note(`${name} answers ${JSON.stringify(given)}`);
           if (given.ok) world.carriedOut(request, given.id);
           answer = given;

@@ -90,8 +90,8 @@ export class SimBackups {
   }
 
   #disturb(): void {
-    for (const { server } of this.#world.nodes) {
-      this.#disturbedTerm = Math.max(this.#disturbedTerm, server?.leadership.term ?? 0);
+    for (const { group } of this.#world.nodes) {
+      this.#disturbedTerm = Math.max(this.#disturbedTerm, group?.leadership.term ?? 0);
     }
   }
 
@@ -108,18 +108,18 @@ export class SimBackups {
   #leader(): World["nodes"][number] | undefined {
     const { nodes } = this.#world;
     const latest = nodes.reduce(
-      (term, { server }) => Math.max(term, server?.leadership.term ?? 0),
+      (term, { group }) => Math.max(term, group?.leadership.term ?? 0),
       0,
     );
-    return nodes.find(({ server }) =>
-      server?.leadership.isLeader && server.leadership.term === latest
+    return nodes.find(({ group }) =>
+      group?.leadership.isLeader && group.leadership.term === latest
     );
   }
 
   async #checkInvariants(): Promise<void> {
     const { oracle } = this.#world;
     const leader = this.#leader();
-    const isInformed = (leader?.server?.leadership.term ?? 0) > this.#disturbedTerm;
+    const isInformed = (leader?.group?.leadership.term ?? 0) > this.#disturbedTerm;
     const status = isInformed ? leader?.core?.backup?.status : undefined;
     const objects = keyedObjects(this.#store.copy(), KEYS);
     const problem = await unrestorable(objects);
@@ -160,8 +160,8 @@ export class SimBackups {
     if (this.#disturbedTerm > 0) await runUntil(() => false, LATE_MS_MAX + auditMs);
     let applied = 0;
     const isBackedUp = () => {
-      const { server, core } = this.#leader() ?? {};
-      applied = server?.ops.applied.index ?? 0;
+      const { group, core } = this.#leader() ?? {};
+      applied = group?.ops.applied.index ?? 0;
       const { failures, index = 0 } = core?.backup?.status ?? {};
       return failures === 0 && index >= applied;
     };

@@ -35,7 +35,7 @@ export class Elections {
     if (others.some(({ process }) => process?.isBehind)) return true;
     leader.crash(false, "to be replaced soon");
     world.count("fast failover");
-    const stands = () => others.some(({ server }) => server?.role !== "follower");
+    const stands = () => others.some(({ group }) => group?.role !== "follower");
     if (await within(0.6 * world.electionTimeoutMs + NOTICED_MS, stands)) return true;
     stuck("a closed connection to the leader starts an election", leader.name);
     return false;
@@ -52,7 +52,7 @@ export class Elections {
     const before = this.#term;
     for (const { machine } of this.#voters) machine.rules.slowMsMax = slowMsMax;
     leader.crash(true, "to be replaced on slow disks");
-    const hasLeader = () => this.#leader?.server?.ops.applied.term === this.#term;
+    const hasLeader = () => this.#leader?.group?.ops.applied.term === this.#term;
     const isElected = await within(ELECTION_MS, hasLeader);
     for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
     if (isElected && this.#term - before <= TERMS_MAX) return true;
@@ -75,7 +75,7 @@ export class Elections {
     for (const node of this.#voters) starve(node);
     await this.#pass(ADAPTED_MS);
     const before = this.#term;
-    const hadLeader = this.#leader?.server?.leadership.term === before;
+    const hadLeader = this.#leader?.group?.leadership.term === before;
     await this.#pass(STARVED_MS);
     if (this.#term - before <= (hadLeader ? 0 : TERMS_MAX)) return true;
     stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
@@ -83,11 +83,11 @@ export class Elections {
   }
 
   get #leader(): SimNode | undefined {
-    return this.#voters.find(({ server }) => server?.leadership.isLeader);
+    return this.#voters.find(({ group }) => group?.leadership.isLeader);
   }
 
   get #term(): number {
-    return Math.max(...this.#voters.map(({ server }) => server?.leadership.term ?? 0));
+    return Math.max(...this.#voters.map(({ group }) => group?.leadership.term ?? 0));
   }
 
   async #pass(ms: number): Promise<void> {

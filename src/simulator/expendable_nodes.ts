@@ -19,7 +19,7 @@ export class ExpendableNodes {
     const isSettled = this.#world.nodes.every((node) => {
       if (!configuration.voters.includes(node.ids[node.ids.length - 1])) return true;
       // A stopped node may come back with an uncommitted change in its log.
-      const own = node.server?.driver.raft.status().configuration;
+      const own = node.group?.raft.status().configuration;
       return own !== undefined && own.voters.join() === configuration.voters.join();
     });
     return isSettled ? configuration.voters : undefined;

@@ -21,8 +21,8 @@ export async function fillDisks(
   voters: readonly SimNode[],
 ): Promise<boolean> {
   const { scheduler } = world;
-  const leader = () => voters.find(({ server }) => server?.leadership.isLeader);
-  const term = () => Math.max(...voters.map(({ server }) => server?.leadership.term ?? 0));
+  const leader = () => voters.find(({ group }) => group?.leadership.isLeader);
+  const term = () => Math.max(...voters.map(({ group }) => group?.leadership.term ?? 0));
   const full = leader();
   if (full === undefined || voters.length < 3 || voters.some(({ machine }) => machine.isReal)) {
     return true;
@@ -51,7 +51,7 @@ export async function fillDisks(
   world.note(`${full.name} leads, and its disk fills`);
   world.count("disks full one by one");
   full.machine.rules.fullShare = 1;
-  const hasMoved = () => leader() !== undefined && !full.server?.leadership.isLeader;
+  const hasMoved = () => leader() !== undefined && !full.group?.leadership.isLeader;
   if (!await within(LIMIT_MS, hasMoved)) {
     stuck("a leader with a full disk hands over", full.name);
     return false;

@@ -28,11 +28,11 @@ function lateKey(ops: RedisOperations): string | undefined {
 const CLOCK_MS = 750;
 
 /** Reports if times of day in the log are far from the leader's wall clock. */
-function clockError({ server, process }: SimNode): string | undefined {
-  if (!server!.leadership.isLeader || server!.ops.applied.version < SINCE.elapsedLogTime) {
+function clockError({ group, process }: SimNode): string | undefined {
+  if (!group!.leadership.isLeader || group!.ops.applied.version < SINCE.elapsedLogTime) {
     return undefined;
   }
-  const aheadMs = process!.clock.wallMs() - server!.wallUs() / 1000;
+  const aheadMs = process!.clock.wallMs() - group!.time.wallUs() / 1000;
   return Math.abs(aheadMs) > CLOCK_MS ? `its clock is ${aheadMs} ms ahead of the log's` : undefined;
 }
 
@@ -45,7 +45,7 @@ const ROWS = "SELECT coalesce(sum(length(data)), 0) AS bytes FROM log WHERE last
 /** What a node has left to do after an idle period; undefined: nothing. */
 export function unfinished(node: SimNode): string | undefined {
   const { storage, machine, rules } = node;
-  if (node.server === undefined || storage === undefined) return "it does not run";
+  if (node.group === undefined || storage === undefined) return "it does not run";
   const { ops, log, snapshots, disk } = storage;
   const { applied, durable, memory } = ops;
   if (durable.index !== applied.index) return `${durable.index} of ${applied.index} is written`;

@@ -155,7 +155,7 @@ export class Nemesis {
   }
 
   #leader(): SimNode | undefined {
-    return this.#world.nodes.find((node) => node.server?.leadership.isLeader);
+    return this.#world.nodes.find((node) => node.group?.leadership.isLeader);
   }
 
   /** The leader in half of the cases, as faults do most harm there. */
@@ -221,14 +221,14 @@ export class Nemesis {
   }
 
   #stop(node: SimNode): boolean {
-    if (node.server === undefined) return false;
+    if (node.group === undefined) return false;
     node.process!.enter(() => node.stop());
     return true;
   }
 
   /** As DEBUG RELOAD: writes everything, and reads it again when it is needed. */
-  #reload({ server, storage, process }: SimNode): boolean {
-    if (server === undefined || storage === undefined) return false;
+  #reload({ group, storage, process }: SimNode): boolean {
+    if (group === undefined || storage === undefined) return false;
     process!.enter(() => storage.ops.reload());
     return true;
   }
@@ -384,7 +384,7 @@ export class Nemesis {
   #jump(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
     // In version 1, log time follows the wall clocks. No cluster is off for this many years.
-    const isSecond = this.#leader()?.server?.ops.applied.version === SINCE.elapsedLogTime;
+    const isSecond = this.#leader()?.group?.ops.applied.version === SINCE.elapsedLogTime;
     const years = isSecond ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
     this.#world.note(`${node.name}: the clock jumps`);
@@ -393,11 +393,11 @@ export class Nemesis {
 
   /** Makes a node pass a request on to its cluster. */
   #request(request: ClusterRequest, node = this.#any()): boolean {
-    const { server, core, process } = node;
-    if (server === undefined || core === undefined) return false;
+    const { group, core, process } = node;
+    if (group === undefined || core === undefined) return false;
     this.#world.note(`${node.name} is asked: ${JSON.stringify(request)}`);
     process!.enter(() => {
-      core.cluster.view(server).request(request).then((answer) => {
+      core.cluster.view(group).request(request).then((answer) => {
         this.#world.note(`${node.name} answers ${JSON.stringify(answer)}`);
         if (answer.ok) this.#world.carriedOut(request, answer.id);
       }, () => {});
@@ -406,10 +406,10 @@ export class Nemesis {
   }
 
   #snapshot(node: SimNode): boolean {
-    const { server, core, process } = node;
-    if (server === undefined || core === undefined) return false;
+    const { group, core, process } = node;
+    if (group === undefined || core === undefined) return false;
     process!.enter(() => {
-      core.cluster.view(server).snapshot().then(({ ok }) => {
+      core.cluster.view(group).snapshot().then(({ ok }) => {
         if (ok) this.#world.count("snapshot taken");
       }, () => {});
     });

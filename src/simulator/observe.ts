@@ -1,3 +1,4 @@
+import type { Loop } from "../server/loop.ts";
 import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
 import type { NodeCore } from "../node/core.ts";
 import type { NodeView } from "../commands/local_context.ts";
@@ -6,7 +7,6 @@ import { waitForReplicas } from "../server/blocked_clients/replica_wait.ts";
 import { ConfigStore } from "../commands/config/store.ts";
 import { Settings } from "../server/settings.ts";
 import type { AppendOutcome } from "../storage/log/types.ts";
-import type { Server } from "../server/server.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
 import { FollowerInvariants } from "./invariants/followers.ts";
@@ -29,14 +29,14 @@ const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
  */
 export function watch(
   id: number,
-  server: Server,
+  { group, connections }: Loop,
   { cluster }: NodeCore,
   storage: NodeStorage,
   oracle: Oracle,
   world: World,
 ): NodeView {
   watchLog(id, storage, oracle);
-  const { raft } = server.driver;
+  const { raft } = group;
   const node = world.nodes.find((each) => each.storage === storage)!;
   watchState(id, node, storage, world);
   const { clock } = node.process!;
@@ -45,7 +45,7 @@ export function watch(
     node.heardMs.set(message.from, world.scheduler.nowMs);
     step(message);
   };
-  const waiting = { server, cluster: cluster.view(server), clock };
+  const waiting = { group, cluster: cluster.view(group), clock };
   const settings = new Settings({ config: new ConfigStore(), storage, logger: NO_LOG });
   // Commits are judged by the members at the time, which the next call may change, and by the node
   // that commits, which may die in its next write.
@@ -63,36 +63,35 @@ export function watch(
   };
   new ReadInvariants({
     ...core,
-    server,
+    group,
     link: cluster.link,
     commit: () => oracle.commit,
     areClocksFair: world.areClocksFair,
-    statusOf: (other) =>
-      world.nodes.find((node) => node.id === other)?.server?.driver.raft.status(),
+    statusOf: (other) => world.nodes.find((node) => node.id === other)?.group?.raft.status(),
   });
   new FollowerInvariants(core);
   new ProposalInvariants({
     ...core,
-    server,
+    group,
     nowMs: () => clock.wallMs(),
     logTimeMs: () => storage.ops.applied.logTimeMs,
     // The node's present work may have taken long already, on a slow disk.
     dated: (logTimeMs) => {
       inherited();
-      world.time.dated(server.leadership.term, logTimeMs, node.process!.sendMs);
+      world.time.dated(group.leadership.term, logTimeMs, node.process!.sendMs);
     },
     knownBy: (other) => world.knows.get(other) ?? 0,
   });
   function inherited(): void {
-    const { time: { reported }, leadership: { isLeader, term } } = server;
+    const { time: { reported }, leadership: { isLeader, term } } = group;
     if (isLeader && reported !== undefined) world.time.inherited(term, reported.guessedIn);
   }
-  const applied = server.time.applied.bind(server.time);
-  server.time.applied = (leadership, exactMs) => {
+  const applied = group.time.applied.bind(group.time);
+  group.time.applied = (leadership, exactMs) => {
     if (storage.ops.applied.term === leadership.term) inherited();
     return applied(leadership, exactMs);
   };
-  const { blocking } = server.connections;
+  const { blocking } = connections;
   const read = blocking.read.bind(blocking);
   blocking.read = (context, pending, command) => {
     const reply = read(context, pending, command);
@@ -102,8 +101,8 @@ export function watch(
   const termAt = (index: number) => oracle.shadow(id).termAt(index);
   new LeaderInvariants({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
   new DurableInvariants({ ...core, termAt });
-  const change = server.changeMembership.bind(server);
-  server.changeMembership = (wanted) => {
+  const change = group.changeMembership.bind(group);
+  group.changeMembership = (wanted) => {
     oracle.check(raft.status());
     if (wanted.kind === "remove" && !world.mayRemove(wanted.id)) {
       // This refusal says nothing about who is a member, and the request is not repeated.
@@ -130,7 +129,7 @@ export function watch(
   };
   return {
     acl: ACL,
-    configSet: (pairs) => settings.set(server, pairs),
+    configSet: (pairs) => settings.set(group, pairs),
     waitForReplicas: (client, wanted, timeoutMs) =>
       waitForReplicas(waiting, client as Session, wanted, timeoutMs),
   } as NodeView;

@@ -19,9 +19,9 @@ export function simulateReplicas(world: World, isOver: () => boolean): void {
     if (isOver()) return;
     const node = world.nodes[random.below(world.nodes.length)];
     const words = [STREAM_NAME, STEPS[random.below(STEPS.length)]];
-    const { server } = node;
-    if (server !== undefined && server.group.versions.refusal(STREAM, words) === undefined) {
-      node.process?.enter(() => void server.runStep(STREAM, words));
+    const { group } = node;
+    if (group !== undefined && group.versions.refusal(STREAM, words) === undefined) {
+      node.process?.enter(() => void group.runStep(STREAM, words));
     }
     later();
   };

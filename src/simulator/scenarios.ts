@@ -88,7 +88,7 @@ export class Scenarios {
     let last = 0;
     const look = () => {
       const leader = this.#leader();
-      const term = leader?.server?.driver.raft.status().term ?? 0;
+      const term = leader?.group?.raft.status().term ?? 0;
       if (leader !== undefined && term !== last) {
         last = term;
         left--;
@@ -269,7 +269,7 @@ export class Scenarios {
     const send = SimClient.stream(world, workload, next, level);
     later(random.next() * 20, () => {
       leader.process?.enter(() => {
-        leader.server?.transferLeader(next.id);
+        leader.group?.transferLeader(next.id);
       });
     });
     const everyMs = 0.5 + random.next() * 4;
@@ -368,7 +368,7 @@ export class Scenarios {
     let left = 1000;
     const look = () => {
       const leader = this.#leader();
-      const configuration = leader?.server?.driver.raft.status().configuration;
+      const configuration = leader?.group?.raft.status().configuration;
       const id = configuration?.learners.find((each) =>
         configuration.addresses[each] === node.address && !node.ids.includes(each)
       );
@@ -387,7 +387,7 @@ export class Scenarios {
   }
 
   #leader(): SimNode | undefined {
-    const leaders = this.#options.world.nodes.filter(({ server }) => server?.leadership.isLeader);
+    const leaders = this.#options.world.nodes.filter(({ group }) => group?.leadership.isLeader);
     return leaders[this.#options.random.below(Math.max(1, leaders.length))];
   }
 
@@ -416,14 +416,14 @@ export class Scenarios {
         });
       }
       leader.process?.enter(() => {
-        if (to !== 0) leader.server?.transferLeader(to);
+        if (to !== 0) leader.group?.transferLeader(to);
       });
     } else if (way === "hands over late") {
       // The successor hears of the transfer after it has been aborted.
       const to = others[random.below(others.length)];
       network.slow(leader.name, to.name, this.#options.electionTimeoutMs * (1 + random.next()));
       leader.process?.enter(() => {
-        if (to.id !== 0) leader.server?.transferLeader(to.id);
+        if (to.id !== 0) leader.group?.transferLeader(to.id);
       });
     } else if (way === "late answers") {
       const { electionTimeoutMs } = this.#options;

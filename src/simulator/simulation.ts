@@ -192,7 +192,7 @@ class Simulation {
     node.knewBefore = 1 + this.#options.seed % (STATE_VERSION_NEWEST - 1);
     const upgrade = (isFirst: boolean) => {
       if (node.knows === STATE_VERSION_NEWEST) return;
-      if (isFirst && node.server !== undefined) node.process!.enter(() => node.stop());
+      if (isFirst && node.group !== undefined) node.process!.enter(() => node.stop());
       else node.crash(false, "to be upgraded");
       scheduler.after(UPGRADE_MS, () => upgrade(false));
     };
@@ -435,14 +435,14 @@ class Simulation {
   }
 
   #leader(): SimNode | undefined {
-    return this.#world.nodes.find(({ server }) => server?.leadership.isLeader);
+    return this.#world.nodes.find(({ group }) => group?.leadership.isLeader);
   }
 
   /** Whether no expired key is left, and no remembered reply whose time is over. */
   get #isForgotten(): boolean {
-    const { storage, server } = this.#leader() ?? {};
-    if (storage === undefined || server === undefined) return false;
-    const nowMs = server.time.nowMs();
+    const { storage, group } = this.#leader() ?? {};
+    if (storage === undefined || group === undefined) return false;
+    const nowMs = group.time.nowMs();
     return storage.ops.nextExpiryMs() > nowMs && nextForgettingMs(storage.metadata) > nowMs;
   }
 
@@ -453,15 +453,15 @@ class Simulation {
   #isConverged(): boolean {
     const { commit, configuration } = this.#oracle;
     if (configuration === undefined || configuration.votersOutgoing.length > 0) return false;
-    return this.#world.nodes.filter((each) => this.#isMember(each)).every(({ server, process }) =>
-      server?.driver.raft.status().applied === commit && process?.isBehind === false &&
-      server.ops.applied.version === STATE_VERSION_NEWEST
+    return this.#world.nodes.filter((each) => this.#isMember(each)).every(({ group, process }) =>
+      group?.raft.status().applied === commit && process?.isBehind === false &&
+      group.ops.applied.version === STATE_VERSION_NEWEST
     );
   }
 
   #standing(): string {
     const nodes = this.#world.nodes.map((node) => {
-      const status = node.server?.driver.raft.status();
+      const status = node.group?.raft.status();
       const where = status === undefined
         ? "does not run"
         : `${status.role} ${status.term}, ${status.applied} of ${status.commit}`;

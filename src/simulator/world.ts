@@ -84,7 +84,7 @@ export class World {
 
   /** The longest of the nodes' shortest election timeouts, which follow their recent delays. */
   get baseTimeoutMs(): number {
-    const each = this.nodes.map(({ server }) => server?.driver.raft.status().baseTimeoutMs ?? 0);
+    const each = this.nodes.map(({ group }) => group?.raft.status().baseTimeoutMs ?? 0);
     return Math.max(this.electionTimeoutMs, ...each);
   }
 
@@ -119,7 +119,7 @@ export class World {
     if (!EVENTS.has(message)) return;
     this.count(message);
     if (message === "snapshot installed") node.snapshotsInstalled++;
-    if (message === TIME_UNKNOWN) this.time.unknown(node.server!.leadership.term);
+    if (message === TIME_UNKNOWN) this.time.unknown(node.group!.leadership.term);
     this.onEvent(node, message);
   }
 
@@ -152,11 +152,11 @@ export class World {
   /** Checks all nodes on which something has happened. */
   check(): void {
     for (const node of this.#touched) {
-      const { server, process } = node;
-      if (server !== undefined) {
-        const status = server.driver.raft.status();
+      const { group, process } = node;
+      if (group !== undefined) {
+        const status = group.raft.status();
         this.oracle.check(status);
-        const { version } = server.ops.applied;
+        const { version } = group.ops.applied;
         if (version > node.knows) {
           this.oracle.violate("nodes know the version of the log", `${node.name}: ${version}`);
         }

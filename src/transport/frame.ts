@@ -29,8 +29,8 @@ export const FRAME = {
   digest: 16,
   /** JSON: the sender's records of other nodes, which show whether one has lost data. */
   records: 17,
-  /** An argument list, encoded as in a segment: channels, their subscribers and messages. */
-  pubsub: 18,
+  /** An argument list, encoded as in a segment. Its first word names the message. */
+  named: 18,
   /**
    * `port f64, tlsPort f64`: the sender's ports for RESP clients, tlsPort 0 if there is none. Only
    * for nodes that know state version 2.

@@ -1,7 +1,7 @@
 import { SYSTEM_CLOCK } from "../../src/base/clock.ts";
 import type { Configuration } from "../../src/raft/types.ts";
 import { Cluster, type ClusterOptions } from "../../src/server/cluster/membership_requests.ts";
-import type { Server } from "../../src/server/server.ts";
+import type { RaftGroup } from "../../src/server/group.ts";
 
 export const MEMBERS: Configuration = {
   voters: [1, 2, 3],
@@ -17,13 +17,13 @@ interface Around {
   readonly ask?: ClusterOptions["ask"];
 }
 
-/** What one node knows of its cluster. `server` is the part of a server that it uses. */
+/** What one node knows of its cluster. `group` is the part of a group that it uses. */
 export function clusterWith(
-  server: unknown,
+  group: unknown,
   { connected = [2, 3], nodeId = 1, ask = notAsked }: Around = {},
 ): Cluster {
   return new Cluster({
-    server: server as Server,
+    group: group as RaftGroup,
     clock: SYSTEM_CLOCK,
     identity: { clusterId: "", nodeId, incarnation: 1, runs: [] },
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },

@@ -6,7 +6,7 @@ import { ErrorReply } from "../../src/resp/reply.ts";
 import { type Clock, SYSTEM_CLOCK, type Timer } from "../../src/base/clock.ts";
 import type { Logger } from "../../src/base/log.ts";
 import type { Notifications } from "../../src/server/clients/notifications.ts";
-import type { PeerLink } from "../../src/server/cluster/peer_link.ts";
+import type { PeerLink } from "../../src/server/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
 import type { LogStore } from "../../src/storage/log/types.ts";
 import type { RedisOperations } from "../../src/storage/redis_operations.ts";
@@ -91,10 +91,6 @@ export class FakeLink implements PeerLink {
 
   reportSpace(): void {}
   reportReads(): void {}
-
-  sendPubSub(): boolean {
-    return this.isUp;
-  }
 }
 
 /** Log time of a node that applies no entries. */

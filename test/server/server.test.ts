@@ -9,12 +9,15 @@ import { RespSession } from "../../src/listeners/resp/session.ts";
 import type { RaftCore, RaftStatus } from "../../src/raft/types.ts";
 import { Limits } from "../../src/server/limits.ts";
 import { PONG } from "../../src/resp/reply.ts";
-import { Server } from "../../src/server/server.ts";
+import { Loop } from "../../src/server/loop.ts";
+import type { RdbSource } from "../../src/server/replication/replicas.ts";
+import type { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
 import { makeMetadata } from "../../src/server/metadata.ts";
 import { NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
+import { MEMBERS } from "./fake_cluster.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
 
 const OPTIONS = {
@@ -25,6 +28,7 @@ const OPTIONS = {
   passwordRequired: () => false,
 };
 
+let loop: Loop;
 let server: Server;
 let turns: (() => void)[];
 let written: string;
@@ -45,14 +49,24 @@ beforeEach(() => {
   const identity = { clusterId: "", nodeId: 1, incarnation: 1, runs: [] };
   const hardState = { term: 1, votedFor: 0, commit: 0 };
   const raft: Partial<RaftCore> = {
-    status: () => ({ term: 1, commit: 0, applied: 0 }) as Partial<RaftStatus> as RaftStatus,
+    status: () =>
+      ({ id: 1, leader: 0, term: 1, commit: 0, applied: 0, configuration: MEMBERS }) as Partial<
+        RaftStatus
+      > as RaftStatus,
     ready: () => undefined,
     snapshotInstalled: () => {},
     tick: () => {},
   };
   const ops = new ModelRedisOperations();
   ops.setApplied({ ...NOTHING_APPLIED });
-  server = new Server({
+  const config = new ConfigStore();
+  loop = new Loop({
+    config,
+    limits: new Limits(config),
+    repliesBytes: Infinity,
+    peers: { on: () => {}, send: () => false, broadcast: () => {}, watch: () => {} },
+    clientPorts: new Map(),
+    rdb: {} as RdbSource,
     raft: raft as RaftCore,
     log: { identity, hardState } as Partial<RaftLog> as RaftLog,
     ops,
@@ -68,17 +82,23 @@ beforeEach(() => {
     },
     requestTimeoutMs: 10_000,
     unwritten: () => unwritten,
-    diskState: () => "ample",
-    diskSpace: { spareBytes: Infinity, loggedBytes: 0, takes: () => true, requestShrink: () => {} },
-    view: (server) => ({
+    localDisk: {
+      state: "ample",
+      spareBytes: Infinity,
+      loggedBytes: 0,
+      takes: () => true,
+      requestShrink: () => {},
+    },
+    node: () => ({
       pauseClients: (timeoutMs, mode) =>
-        server.connections.pause.set(
+        server.admission.pause.set(
           server.monotonicMs() + timeoutMs,
           timeoutMs > 0 ? mode : "none",
         ),
       shutdown: () => new Promise(() => {}),
     } as Partial<NodeView> as NodeView),
   });
+  server = loop.server;
   const socket = {
     writableLength: 0,
     write: (text: string) => {
@@ -137,10 +157,10 @@ test("commands after a CLIENT UNPAUSE are answered after it", () => {
 });
 
 test("a command without a connection goes on when CLIENT PAUSE is over", async () => {
-  server.connections.pause.set(server.monotonicMs() + 1000, "all");
+  server.admission.pause.set(server.monotonicMs() + 1000, "all");
   const replies = new BatchSession(server, [["PING"]], OPTIONS).run();
   run();
-  server.connections.pause.set(0, "none");
+  server.admission.pause.set(0, "none");
   run();
   expect(await Promise.race([replies, "still held"])).toMatchObject({ replies: [PONG] });
 });
@@ -149,35 +169,35 @@ test("a CLIENT PAUSE does not end sooner for a shorter one after it", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 WRITE\r\nCLIENT PAUSE 1 WRITE\r\n"));
   session.receive(Buffer.from("SET k v\r\n"));
   run();
-  server.connections.pause.tick(server.monotonicMs() + 30_000);
-  expect(server.connections.pause.heldCount).toBe(1);
-  server.connections.pause.tick(server.monotonicMs() + 61_000);
-  expect(server.connections.pause.heldCount).toBe(0);
+  server.admission.pause.tick(server.monotonicMs() + 30_000);
+  expect(server.admission.pause.heldCount).toBe(1);
+  server.admission.pause.tick(server.monotonicMs() + 61_000);
+  expect(server.admission.pause.heldCount).toBe(0);
 });
 
 test("a CLIENT PAUSE WRITE does not weaken a pause of all commands", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 ALL\r\nCLIENT PAUSE 1 WRITE\r\nGET k\r\n"));
   run();
-  expect(server.connections.pause.heldCount).toBe(1);
+  expect(server.admission.pause.heldCount).toBe(1);
 });
 
 test("a client that wrote more than state.db takes waits until it has that", () => {
   cache.dirtyBytes = 95_000;
-  server.throttle.applied(session);
+  server.admission.throttle.applied(session);
   session.receive(Buffer.from("SET k v\r\nGET k\r\n"));
   run();
-  expect([session.pendingLog, server.throttle.heldCount]).toEqual([0, 1]);
+  expect([session.pendingLog, server.admission.throttle.heldCount]).toEqual([0, 1]);
   cache.dirtyBytes = 0;
-  server.tick();
+  loop.tick();
   run();
-  expect([session.pendingLog, server.throttle.heldCount]).toEqual([2, 0]);
+  expect([session.pendingLog, server.admission.throttle.heldCount]).toEqual([2, 0]);
 });
 
 test("a stop does not wait for the SHUTDOWN that asked for it", () => {
   session.receive(Buffer.from("SHUTDOWN\r\n"));
   run();
   expect(session.localRunning).toBe(true);
-  expect(server.quiet).toBe(true);
+  expect(loop.connections.isIdle).toBe(true);
 });
 
 test("nothing is kept of what follows a protocol error that waits for its turn", () => {
@@ -192,24 +212,24 @@ test("nothing is kept of what follows a protocol error that waits for its turn",
 test("a connection goes on after an EXEC that is refused", () => {
   session.receive(Buffer.from("MULTI\r\nSET k v\r\nPING\r\n"));
   run();
-  server.beginStop();
+  loop.group.beginStop();
   session.receive(Buffer.from("EXEC\r\nPING\r\n"));
   run();
   expect(written).toMatch(/^\+OK\r\n\+QUEUED\r\n\+QUEUED\r\n-EXECABORT [^\r]*\r\n\+PONG\r\n$/);
-  expect(server.quiet).toBe(true);
+  expect(loop.connections.isIdle).toBe(true);
 });
 
 test("a snapshot that has what was given up before lets nothing overtake a wait", () => {
   session.receive(Buffer.from("SET k v\r\n"));
   run();
   clock.nowMs += 11_000;
-  server.tick();
+  loop.tick();
   session.receive(Buffer.from("BLPOP q 0\r\n"));
   run();
   expect(session.localRunning).toBe(true);
-  (server.ops.applied as { origins: unknown }).origins = [
+  (loop.group.ops.applied as { origins: unknown }).origins = [
     { node: 1, incarnation: 1, sequence: 1 },
   ];
-  server.snapshotInstalled(1);
+  loop.group.snapshotInstalled(1);
   expect(session.localRunning).toBe(true);
 });

@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { ConfigStore } from "../../src/commands/config/store.ts";
 import { tooEarly } from "../../src/commands/since.ts";
 import { err, type Reply } from "../../src/resp/reply.ts";
-import type { Server } from "../../src/server/server.ts";
+import type { RaftGroup } from "../../src/server/group.ts";
 import { Settings, type SettingsOptions } from "../../src/server/settings.ts";
 import { SYSTEM_DISK } from "../../src/storage/disk.ts";
 import { SettingsTable } from "../../src/storage/metadata/settings.ts";
 import { UsersTable } from "../../src/storage/metadata/users.ts";
 import { SILENT } from "./fakes.ts";
 
-/** A node's settings, and a fake of its server, which knows `version`. */
+/** A node's settings, and a fake of its group, which knows `version`. */
 function make(version: number, reply: Reply = null) {
   const path = mkdtempSync(join(tmpdir(), "balsa-settings-"));
   const logged: (readonly string[])[] = [];
@@ -26,37 +26,37 @@ function make(version: number, reply: Reply = null) {
     return { config, settings: new Settings({ config, storage, logger: SILENT }) };
   };
   const refusal = () => version < 2 ? tooEarly(2) : undefined;
-  const server = {
-    group: { versions: { refusal, refusalInTime: () => Promise.resolve(refusal()) } },
+  const group = {
+    versions: { refusal, refusalInTime: () => Promise.resolve(refusal()) },
     runStep: (_: unknown, argv: readonly string[]) => {
       logged.push(argv);
       return Promise.resolve(reply);
     },
-  } as unknown as Server;
+  } as unknown as RaftGroup;
   const end = () => rmSync(path, { recursive: true });
-  return { start, storage, server, logged, end };
+  return { start, storage, group, logged, end };
 }
 
 test("while part of a cluster does not know it, CONFIG SET changes nothing", async () => {
-  const { start, server, logged, end } = make(1);
+  const { start, group, logged, end } = make(1);
   const { config, settings } = start();
-  expect(await settings.set(server, [["maxmemory", "9"], ["maxclients", "8"]])).toEqual(
+  expect(await settings.set(group, [["maxmemory", "9"], ["maxclients", "8"]])).toEqual(
     tooEarly(2),
   );
   expect([config.text("maxmemory"), config.text("maxclients")]).toEqual(["0", "1000"]);
   expect(logged).toEqual([]);
   // A setting of this node alone works without the other nodes.
-  expect(settings.set(server, [["maxclients", "8"]])).toBeUndefined();
+  expect(settings.set(group, [["maxclients", "8"]])).toBeUndefined();
   expect(start().config.text("maxclients")).toBe("8");
   end();
 });
 
 test("what the log refuses is as it was, this node's part too", async () => {
-  const { start, storage, server, logged, end } = make(2, err("no"));
+  const { start, storage, group, logged, end } = make(2, err("no"));
   storage.metadata.settings.set("maxmemory", "5");
   const { config, settings } = start();
   const pairs = [["maxmemory", "9"], ["timeout", "7"], ["maxclients", "8"]] as const;
-  expect(await settings.set(server, pairs)).toEqual(err("no"));
+  expect(await settings.set(group, pairs)).toEqual(err("no"));
   expect(logged).toEqual([["\0settings", "maxmemory", "9", "timeout", "7"]]);
   const values = pairs.map(([name]) => config.text(name));
   expect(values).toEqual(["5", "0", "1000"]);

@@ -172,6 +172,12 @@ export class ConfigStore {
     this.#listeners.push(listener);
   }
 
+  /** Calls `listener` with the value of a parameter, now and whenever it changes. */
+  follow(name: string, listener: (value: Bytes) => void): void {
+    listener(this.text(name));
+    this.onChange((changed, value) => changed === name && listener(value));
+  }
+
   /** The value of a parameter as CONFIG GET shows it. Does not accept aliases. */
   text(name: string): Bytes {
     const parameter = this.#byName.get(name);

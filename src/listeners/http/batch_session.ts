@@ -59,7 +59,7 @@ export class BatchSession extends Session {
     this.db = options.db ?? 0;
     this.#readsVersions = options.readsVersions ?? false;
     if (options.watched !== undefined && options.watched.length > 0) {
-      this.watches = new Watches(server.connections.transactions.watchers);
+      this.watches = new Watches(server.watchers);
       this.watches.add(options.watched);
     }
   }
@@ -67,14 +67,14 @@ export class BatchSession extends Session {
   #runAs(user: Bytes | undefined): void {
     if (user === undefined) return;
     this.user = user;
-    this.restriction = this.#server.connections.access.restrictionOf(user);
+    this.restriction = this.#server.access.restrictionOf(user);
   }
 
   /** Runs the commands. */
   run(): Promise<Outcome> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
-      this.#server.connections.access.listeners.add(this.#onUsersChanged);
+      this.#server.access.listeners.add(this.#onUsersChanged);
       this.#work();
     });
   }
@@ -162,7 +162,7 @@ export class BatchSession extends Session {
 
   #end(): void {
     this.watches?.clear();
-    this.#server.connections.access.listeners.delete(this.#onUsersChanged);
+    this.#server.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
     for (const held of this.#held) held.release();

@@ -5,7 +5,6 @@ import { MAXCLIENTS_REACHED } from "../../resp/errors.ts";
 import { hostPort } from "../../runtime/listen_error.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
-import { readLevelOf } from "../../server/reads/read_level.ts";
 import type { Server } from "../../server/server.ts";
 import { type ClientPort, openClientPort, refuse } from "../client_port.ts";
 import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
@@ -124,9 +123,9 @@ function accept(
       ? addressOf(socket.localAddress, socket.localPort)
       : `${options.path}:0`,
     isSecure: options.tls !== undefined,
-    passwordRequired: () => server.connections.access.passwordRequired,
-    restriction: () => server.connections.access.restrictionOf("default"),
-    readLevel: readLevelOf(server),
+    passwordRequired: () => server.access.passwordRequired,
+    restriction: () => server.access.restrictionOf("default"),
+    readLevel: server.readLevel,
   }, options);
   sessions.add(session);
   server.sessions.set(session.id, session);

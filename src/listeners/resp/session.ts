@@ -113,7 +113,7 @@ export class RespSession extends Session {
     this.traffic.reads++;
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
-    this.#server.connections.clientMemory.grew(chunk.length);
+    this.#server.clientMemory.grew(chunk.length);
     this.#exhausted = false;
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
@@ -307,7 +307,7 @@ export class RespSession extends Session {
     this.#server.metrics.recentOutputBytes.add(bytes);
     const besideReplies = bytes - this.#queue.replyBytes;
     if (besideReplies > limitBytes || bytes > this.#hardOutputBytes) this.#cutOff();
-    else this.#server.connections.clientMemory.grew(addedBytes);
+    else this.#server.clientMemory.grew(addedBytes);
   }
 
   get #outputLimit(): OutputLimit {

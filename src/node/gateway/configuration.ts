@@ -15,8 +15,8 @@ export function configurationOf(
     versionOf: (kind, name) =>
       kind === "user" ? userVersion(users.find(name)) : settings.versionOf(name),
     setIfUnchanged: (name, value, version) =>
-      core.server === undefined
+      core.group === undefined
         ? Promise.resolve(NOT_STARTED)
-        : settings.setIfUnchanged(core.server, name, value, version),
+        : settings.setIfUnchanged(core.group, name, value, version),
   };
 }

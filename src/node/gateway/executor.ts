@@ -7,7 +7,6 @@ import { ErrorReply } from "../../resp/reply.ts";
 import { tooEarly } from "../../commands/since.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
-import { readLevelOf } from "../../server/reads/read_level.ts";
 import type { NodeCore } from "../core.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { History } from "../../server/monitoring/history.ts";
@@ -30,25 +29,23 @@ export function makeHttpExecutor(
     readonly nodePassword: Bytes;
   },
 ): HttpExecutor {
-  const current = () => core.server;
   return {
     execute: executeOn(core),
     state() {
-      const server = current();
-      if (server === undefined) return JOINING;
-      const { identity, ops, role } = server;
+      if (core.group === undefined) return JOINING;
+      const { identity, ops, role } = core.group;
       const { nodeId, clusterId } = identity;
       return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId };
     },
     readLevel() {
-      const server = current();
+      const { server, group } = core;
       // A leader is never a read replica, and its status takes long to compute.
-      const isReader = server !== undefined && !server.leadership.isLeader;
-      return isReader ? readLevelOf(server) : "linearizable";
+      const isReader = server !== undefined && !group?.leadership.isLeader;
+      return isReader ? server.readLevel : "linearizable";
     },
-    reached: (index) => current()?.whenApplied(index) ?? Promise.resolve(false),
+    reached: (index) => core.group?.whenApplied(index) ?? Promise.resolve(false),
     readiness: () => readiness(core),
-    cluster: () => current()?.node.cluster.status(),
+    cluster: () => core.clusterView?.status(),
     metrics: () => page.render(),
     history: (since) => history.json(since),
     backups: () =>
@@ -56,21 +53,21 @@ export function makeHttpExecutor(
         (json) => ({ json }),
         (error) => ({ error: error instanceof Error ? error.message : String(error) }),
       ),
-    users: makeHttpUsers(() => current()?.connections, nodePassword),
+    users: makeHttpUsers(() => core.connections, nodePassword),
     get unread() {
-      return current()?.answers.unread;
+      return core.server?.answers.unread;
     },
     get monitors() {
-      return current()?.connections.monitors;
+      return core.connections?.monitors;
     },
     get pubsub() {
-      return current()?.connections.pubsub;
+      return core.connections?.pubsub;
     },
     get copies() {
-      return current()?.node.cluster.copies;
+      return core.clusterView?.copies;
     },
     get changes() {
-      return current() === undefined ? undefined : changes;
+      return core.server === undefined ? undefined : changes;
     },
   };
 }
@@ -80,10 +77,10 @@ const NEVER = () => false;
 /** Runs commands in a session of their own. */
 export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
-    const { server } = core;
-    if (server === undefined) return refused(commands, NOT_STARTED);
+    const { server, group } = core;
+    if (server === undefined || group === undefined) return refused(commands, NOT_STARTED);
     const watchesMetadata = options?.watched?.some(({ db }) => db < 0);
-    if (watchesMetadata && server.group.versions.current < SINCE.metadataWatch) {
+    if (watchesMetadata && group.versions.current < SINCE.metadataWatch) {
       return refused(commands, tooEarly(SINCE.metadataWatch));
     }
     return new BatchSession(server, commands, {
@@ -112,13 +109,13 @@ function refused(commands: readonly unknown[], error: ErrorReply): Promise<Outco
  * has a majority, and this node has applied what the leader had committed when it was asked.
  */
 export async function readiness(core: NodeCore): Promise<Readiness> {
-  const { server, cluster } = core;
-  if (server === undefined) return { ready: false, reason: "joining a cluster" };
-  const known = server.readiness();
+  const { group, cluster } = core;
+  if (group === undefined) return { ready: false, reason: "joining a cluster" };
+  const known = group.readiness();
   if (!known.ready) return known;
-  const { apart } = cluster;
-  if (apart !== undefined) return { ready: false, reason: apart };
-  const { nodeId, leader, members } = server.node.cluster.status();
+  const { whyNotJoined } = cluster;
+  if (whyNotJoined !== undefined) return { ready: false, reason: whyNotJoined };
+  const { nodeId, leader, members } = cluster.view(group).status();
   const leaderView = members.find(({ id }) => id === leader);
   if (leader !== nodeId && leaderView?.isConnected !== true) {
     return { ready: false, reason: `the leader, node ${leader}, cannot be reached` };
@@ -128,7 +125,7 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   const reply = await within(READY_WAIT_MS, read);
   if (typeof reply === "number") return { ready: true, reason: "" };
   if (reply instanceof ErrorReply) return { ready: false, reason: utf8Decode(reply.text) };
-  const { index } = server.ops.applied;
+  const { index } = group.ops.applied;
   return { ready: false, reason: `index ${index} is applied, the leader is ahead or silent` };
 }
 

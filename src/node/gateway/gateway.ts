@@ -170,13 +170,14 @@ function restoreOptionsOf(
 
 function metricSources(options: HttpGatewayOptions, app: HttpApp): MetricSources | undefined {
   const { core, storage, sqliteVersion, startedMs, loopDelayMs } = options;
-  const { server } = core;
-  if (server === undefined) return undefined;
+  const { server, group } = core;
+  if (server === undefined || group === undefined) return undefined;
   return {
     server,
+    group,
     storage,
-    cluster: server.node.cluster.status(),
-    raft: server.driver.raft.status(),
+    cluster: core.cluster.view(group).status(),
+    raft: group.raft.status(),
     http: app.counts,
     snapshots: core.cluster.snapshotCounts,
     loopDelayMs,

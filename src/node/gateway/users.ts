@@ -29,7 +29,7 @@ export function makeHttpUsers(
     ofToken(token) {
       const control = access();
       if (control === undefined || !control.hasUsers) {
-        const password = control?.nodePassword() ?? nodePassword;
+        const password = control?.nodePassword ?? nodePassword;
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
       }
       if (control === undefined) return "none";

@@ -4,7 +4,9 @@ import type { BackupStatus, ClusterStatus } from "../../commands/server/cluster_
 import { BALSA_VERSION } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { hostPort } from "../../runtime/listen_error.ts";
-import type { Server } from "../../server/server.ts";
+import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { PeerMessages } from "../../server/peer_link.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
   type CertificateFacts,
@@ -26,7 +28,22 @@ const FREE_SHARE_MIN = 0.1;
 const FREE_BYTES_MIN = 1024 ** 3;
 
 export interface HealthMonitorOptions {
-  readonly server: Server;
+  readonly group: Pick<
+    RaftGroup,
+    | "dataLimits"
+    | "digestDiffers"
+    | "disk"
+    | "leadership"
+    | "memoryBudget"
+    | "monotonicMs"
+    | "ops"
+    | "raft"
+    | "replicas"
+    | "source"
+    | "wallMs"
+  >;
+  readonly replicaLimit: Pick<ReplicaLimit, "isUnmet" | "min">;
+  readonly peers: Pick<PeerMessages, "on" | "broadcast">;
   readonly services: OptionalServices;
   /** The status of the cluster, which `complete` has completed. */
   readonly status: () => ClusterStatus;
@@ -40,7 +57,7 @@ export interface HealthMonitorOptions {
   readonly outdatedPeers: () => NodeId[];
   readonly certificate: () => CertificateFacts | undefined;
   readonly consolePorts?: () => ConsolePorts | undefined;
-  readonly apart: () => string | undefined;
+  readonly whyNotJoined: () => string | undefined;
 }
 
 /** Exchanges health reports with the other nodes, and gathers the facts for `problemsOf`. */
@@ -57,8 +74,9 @@ export class HealthMonitor {
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
-    options.server.connections.pubsubPeers.onHealth = (from, json) =>
+    options.peers.on("health", (from, [, json = ""]) => {
       options.services.run(SERVICE, () => this.#receive(from, json));
+    });
   }
 
   /**
@@ -92,13 +110,13 @@ export class HealthMonitor {
   /** Sends a report at once, before the node stops with an error. */
   sendNow(): void {
     this.#checkedMs = this.#sent.atMs = -Infinity;
-    this.tick(this.#options.server.monotonicMs());
+    this.tick(this.#options.group.monotonicMs());
   }
 
   #check(nowMs: number): void {
     const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
-    if (isDue) this.#options.server.group.memoryBudget.review();
+    if (isDue) this.#options.group.memoryBudget.review();
     const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
     if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
       this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
@@ -118,7 +136,7 @@ export class HealthMonitor {
     if (!isDue && summary === this.#sent.summary) return;
     this.#sent = { summary, atMs: nowMs };
     const report: HealthReport = { facts, verdict };
-    this.#options.server.connections.pubsubPeers.sendHealth(utf8Encode(JSON.stringify(report)));
+    this.#options.peers.broadcast(["health", utf8Encode(JSON.stringify(report))]);
   }
 
   #checkDisk(): void {
@@ -133,25 +151,25 @@ export class HealthMonitor {
   }
 
   #receive(from: NodeId, json: Bytes): void {
-    const { server } = this.#options;
+    const { group } = this.#options;
     const report = parseReport(utf8Decode(json));
     if (report === undefined) return;
-    this.#reports.set(from, { ...report, receivedMs: server.monotonicMs() });
+    this.#reports.set(from, { ...report, receivedMs: group.monotonicMs() });
     const { index, ageMs = 0 } = report.verdict?.backup ?? {};
     // A leader that has just begun reports 0 for both.
     const isKnown = index !== undefined && index + ageMs > 0;
-    if (isKnown && from === server.leadership.leader) this.#options.onBackupIndex(index);
+    if (isKnown && from === group.leadership.leader) this.#options.onBackupIndex(index);
     const { applied, digest, commandMemoryBytes } = report.facts;
     if (commandMemoryBytes !== undefined) {
-      server.group.memoryBudget.reported(from, commandMemoryBytes);
+      group.memoryBudget.reported(from, commandMemoryBytes);
     }
-    if (server.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
+    if (group.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
   }
 
   #recent(node: NodeId): HealthReport | undefined {
     const report = this.#reports.get(node);
-    const ageMs = this.#options.server.monotonicMs() - (report?.receivedMs ?? -Infinity);
+    const ageMs = this.#options.group.monotonicMs() - (report?.receivedMs ?? -Infinity);
     return ageMs <= REPORT_AGE_MS_MAX ? report : undefined;
   }
 
@@ -160,8 +178,8 @@ export class HealthMonitor {
   }
 
   #ownFacts(): NodeFacts {
-    const { server: { ops, group }, services, backup, certificate } = this.#options;
-    const { dataLimits, replicaLimit, replicas: { problem } } = group;
+    const { group, replicaLimit, services, backup, certificate } = this.#options;
+    const { ops, dataLimits, replicas: { problem } } = group;
     return {
       applied: ops.applied.index,
       digest: ops.applied.digest,
@@ -184,10 +202,10 @@ export class HealthMonitor {
   }
 
   #facts(status: ClusterStatus): HealthFacts {
-    const { server, apart } = this.#options;
-    const { clusterSpace, source: { table: { isFollowing, state } } } = server.group;
-    const { peers } = server.driver.raft.status();
-    const nowMs = server.monotonicMs();
+    const { group, whyNotJoined } = this.#options;
+    const { disk, source: { table: { isFollowing, state } } } = group;
+    const { peers } = group.raft.status();
+    const nowMs = group.monotonicMs();
     const factsOf = (id: NodeId): MemberFacts => {
       if (id === status.nodeId) return { own: this.#ownFacts() };
       const own = this.#recent(id)?.facts;
@@ -203,14 +221,14 @@ export class HealthMonitor {
     };
     const address = hostPort(utf8Decode(state.host), state.port);
     return {
-      nowMs: server.wallMs(),
+      nowMs: group.wallMs(),
       status,
       members: new Map(status.members.map(({ id }) => [id, factsOf(id)])),
-      isDiskFull: !clusterSpace.takesData,
+      isDiskFull: !disk.takesData,
       source: isFollowing
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,
-      apart: apart(),
+      whyNotJoined: whyNotJoined(),
     };
   }
 }

@@ -66,7 +66,7 @@ export interface HealthFacts {
   /** The server that REPLICAOF names; absent if the cluster follows none. */
   readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
   /** Why the node is alone although it was started with --join. */
-  readonly apart?: string;
+  readonly whyNotJoined?: string;
 }
 
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
@@ -114,10 +114,10 @@ function* quorum(facts: HealthFacts): Problems {
       "A majority of the voters elects one within seconds. If it does not, read their logs.",
     );
   }
-  if (facts.apart !== undefined) {
+  if (facts.whyNotJoined !== undefined) {
     yield problem(
       "not_joined",
-      `node ${nodeId} is ${facts.apart}`,
+      `node ${nodeId} is ${facts.whyNotJoined}`,
       "To join, start it with an empty --data. To keep its data, remove --join.",
       nodeId,
     );

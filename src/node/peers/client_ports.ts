@@ -1,21 +1,13 @@
 import { Buffer } from "node:buffer";
 import * as v from "valibot";
-import type { Announcement } from "../../commands/server/cluster_view.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { PeerRun } from "../../server/cluster/peer_run.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import type { NodePorts } from "../../server/options.ts";
+import type { PeerRun } from "../../server/peer_link.ts";
 import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
-
-/** The ports on which a node accepts RESP clients. */
-export interface NodePorts {
-  readonly port: number;
-  /** The port for TLS clients; 0 if there is none. */
-  readonly tlsPort: number;
-  readonly announcement?: Announcement;
-}
 
 /** The announcement follows the two ports as JSON. Earlier releases read only the ports. */
 const PORTS_BYTES = 2 * NUMBER_BYTES;

@@ -13,8 +13,8 @@ import { Cluster, JOINED_ID_BASE, UNCONFIRMED } from "../../server/cluster/membe
 import { isUnused } from "../../server/cluster/unused.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import type { Server } from "../../server/server.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { reachableAt } from "../../transport/address.ts";
 import { ClientPorts } from "./client_ports.ts";
@@ -32,11 +32,12 @@ import { AnswerSchema, RequestSchema } from "./questions.ts";
 import { Feed } from "./feed.ts";
 import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, OTHER_CLUSTER, PeerRequests } from "./requests.ts";
+import { PeerRouter } from "./router.ts";
 import { MemberSearch, type Whereabouts } from "./search.ts";
 import { type SnapshotCounts, Snapshots } from "../snapshot_transfer/snapshots.ts";
 
-const APART_NOTICE_MS = 30_000;
-const APART_HINT =
+const NOT_JOINED_NOTICE_MS = 30_000;
+const NOT_JOINED_HINT =
   "it holds data that would be lost. To join them, start it with an empty --data; " +
   "to keep its data, leave --join out, and let new nodes join this one";
 const VOTER_HINT = "this node votes already. To make it a replica, remove it from the cluster, " +
@@ -66,6 +67,7 @@ export interface ClusterNodeOptions {
 /** This node's part in its cluster: connections, identity, members. */
 export class ClusterNode {
   readonly link: ClusterLink;
+  readonly router: PeerRouter;
   readonly #config: ServeConfig;
   readonly #logger: Logger;
   readonly #repeated: RepeatedLines;
@@ -82,7 +84,7 @@ export class ClusterNode {
   readonly #restartToJoin: ClusterNodeOptions["restartToJoin"];
   readonly #stateVersion: number;
   #isPeerLost = false;
-  #apartToldMs = -Infinity;
+  #notJoinedLoggedMs = -Infinity;
   readonly #times: PeerTimes;
   readonly #feed: Feed;
   /** The node's new address is being made known to the cluster. */
@@ -91,7 +93,7 @@ export class ClusterNode {
   #others: ReadonlySet<NodeId> = new Set();
   #peers: Peers;
   #founding: Founding | undefined;
-  #server: Server | undefined;
+  #group: RaftGroup | undefined;
   readonly clientPorts: ClientPorts;
   #cluster: Cluster | undefined;
   #configuration: Configuration | undefined;
@@ -132,7 +134,8 @@ export class ClusterNode {
       fresh: () => this.snapshots.fresh(),
       clock: outside.clock,
     });
-    this.link = new ClusterLink(this.#repeated, (message) => this.#memory.heard(message));
+    this.router = new PeerRouter(() => this.#peers, this.#repeated);
+    this.link = new ClusterLink((message) => this.#memory.heard(message));
     this.#requests = new PeerRequests(() => this.#peers, outside.clock, logger);
     this.#targets = new JoinTargets(config, outside);
     this.clientPorts = new ClientPorts(storage.log, () => this.#peers);
@@ -142,6 +145,25 @@ export class ClusterNode {
       locations: () => this.#locations(),
     });
     this.#peers = this.#makePeers(config.peerPort);
+    this.#addRoutes();
+  }
+
+  /** What this node exchanges with members even before its Raft group runs. */
+  #addRoutes(): void {
+    this.router.onFrame(FRAME.clientPort, (from, payload) => this.clientPorts.heard(from, payload));
+    this.router.onFrame(FRAME.records, (_from, payload) => {
+      this.#remember(() => this.#memory.learn(payload, this.#others));
+    });
+    this.router.watch({
+      connected: (peer) => {
+        this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
+        this.clientPorts.sendTo(peer);
+      },
+      disconnected: (nodeId) => {
+        this.#isPeerLost = true;
+        this.#times.disconnected(nodeId);
+      },
+    });
   }
 
   get snapshotCounts(): SnapshotCounts {
@@ -177,19 +199,15 @@ export class ClusterNode {
     await this.#makeFounding().run();
   }
 
-  /** Connects a server that has started to run. */
-  attach(server: Server): void {
-    this.#server = server;
+  /** Connects a Raft group that has started to run. */
+  attach(group: RaftGroup): void {
+    this.#group = group;
     this.clientPorts.noteOwn();
-    server.group.clientPorts = this.clientPorts.byNode;
-    this.link.attach(this.#peers, server);
-    this.snapshots.attach(server);
-    this.#times.attach(this.#peers, server);
-    this.#cluster ??= this.#makeCluster(server);
-    for (const peer of this.#peers.connected()) {
-      server.peerConnected(peer);
-      this.#feed.connected(peer.nodeId, server);
-    }
+    this.snapshots.attach(group);
+    this.#times.attach(this.#peers, this.router, group);
+    this.#cluster ??= this.#makeCluster(group);
+    this.link.attach(this.#peers, this.router, group);
+    this.#feed.attach(this.router, group);
     this.#followMembers();
   }
 
@@ -197,7 +215,7 @@ export class ClusterNode {
    * The reason why this node is not "ready" although it runs: it was started with --join, but is
    * alone in a cluster of its own.
    */
-  get apart(): string | undefined {
+  get whyNotJoined(): string | undefined {
     const { join, bootstrapExpect } = this.#config;
     const others = join.filter((address) => address !== this.address);
     if (others.length === 0 || bootstrapExpect === 1 || this.#others.size > 0) return undefined;
@@ -206,21 +224,23 @@ export class ClusterNode {
   }
 
   #reportJoin(nowMs: number): void {
-    if (nowMs < this.#apartToldMs + APART_NOTICE_MS) return;
-    this.#apartToldMs = nowMs;
-    const { apart } = this;
-    if (apart !== undefined) this.#repeated.log("warn", `${apart}: ${APART_HINT}`, {});
+    if (nowMs < this.#notJoinedLoggedMs + NOT_JOINED_NOTICE_MS) return;
+    this.#notJoinedLoggedMs = nowMs;
+    const { whyNotJoined } = this;
+    if (whyNotJoined !== undefined) {
+      this.#repeated.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
+    }
   }
 
-  view(server: Server): ClusterView {
-    this.#cluster ??= this.#makeCluster(server);
+  view(group: RaftGroup): ClusterView {
+    this.#cluster ??= this.#makeCluster(group);
     return this.#cluster;
   }
 
   tick(nowMs: number): void {
     this.#followMembers();
     this.#times.tick();
-    if (this.#server !== undefined) this.#feed.tick(nowMs, this.#server);
+    if (this.#group !== undefined) this.#feed.tick(nowMs, this.#group);
     this.#search.tick(nowMs);
     this.#reportJoin(nowMs);
     if (this.#isPeerLost) {
@@ -235,12 +255,12 @@ export class ClusterNode {
 
   /** Lets another voter, if there is one, take over before this leader stops. */
   async handOver(timeoutMs: number): Promise<void> {
-    const server = this.#server;
-    if (server === undefined || server.driver.raft.status().configuration.voters.length < 2) return;
-    const deadlineMs = server.monotonicMs() + timeoutMs;
-    while (server.leadership.isLeader && server.monotonicMs() < deadlineMs) {
+    const group = this.#group;
+    if (group === undefined || group.raft.status().configuration.voters.length < 2) return;
+    const deadlineMs = group.monotonicMs() + timeoutMs;
+    while (group.leadership.isLeader && group.monotonicMs() < deadlineMs) {
       // Raft refuses transfers for a while after a failed one.
-      const refusal = server.transferLeader(0);
+      const refusal = group.transferLeader(0);
       if (refusal !== undefined && refusal !== "transferring") return;
       await sleep(this.#outside.clock, 5);
     }
@@ -260,7 +280,7 @@ export class ClusterNode {
 
   #openForSnapshot(node: NodeId, handler: FrameHandler): Promise<PeerConnection> {
     const address = this.#peers.addressOf(node) ??
-      this.#server?.driver.raft.status().configuration.addresses[node];
+      this.#group?.raft.status().configuration.addresses[node];
     if (address === undefined) return Promise.reject(new Error("the node is no longer a member"));
     return this.#peers.open(address, { nodeId: node, purpose: "snapshot" }, handler);
   }
@@ -276,27 +296,11 @@ export class ClusterNode {
       local: () => this.#identity(),
       refuse: (remote, purpose) => this.#refuse(remote, purpose),
       mayBeNew: (nodeId) => this.#mayBeNew(nodeId),
-      connected: (peer) => {
-        this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
-        this.clientPorts.sendTo(peer);
-        this.#server?.peerConnected(peer);
-        if (this.#server !== undefined) this.#feed.connected(peer.nodeId, this.#server);
-      },
-      disconnected: (nodeId) => {
-        this.#isPeerLost = true;
-        this.#times.disconnected(nodeId);
-        this.#server?.peerDisconnected(nodeId);
-      },
+      connected: (peer) => this.router.connected(peer),
+      disconnected: (nodeId) => this.router.disconnected(nodeId),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
-      message: (from, frame) => {
-        if (frame.type === FRAME.clientPort) return this.clientPorts.heard(from, frame.payload);
-        if (this.#server !== undefined && this.#feed.takes(from, frame, this.#server)) return;
-        if (frame.type === FRAME.echo) return this.#times.echo(from, frame.payload);
-        if (frame.type === FRAME.timing) return this.#times.timing(from, frame.payload);
-        if (frame.type !== FRAME.records) return this.link.receive(from, frame);
-        this.#remember(() => this.#memory.learn(frame.payload, this.#others));
-      },
+      message: (from, frame) => this.router.receive(from, frame),
       accepted: (connection) => this.#accepted(connection),
     });
   }
@@ -318,9 +322,9 @@ export class ClusterNode {
     return this.#founding;
   }
 
-  #makeCluster(server: Server): Cluster {
+  #makeCluster(group: RaftGroup): Cluster {
     return new Cluster({
-      server,
+      group,
       identity: this.#storage.log.identity!,
       clock: this.#outside.clock,
       logger: this.#logger,
@@ -405,7 +409,7 @@ export class ClusterNode {
    * it has just joined. Uncommitted entries do not count, as others may replace them.
    */
   #mayBeNew(nodeId: number): boolean {
-    const commit = this.#server?.driver.raft.status().commit ?? this.#storage.log.hardState.commit;
+    const commit = this.#group?.raft.status().commit ?? this.#storage.log.hardState.commit;
     return nodeId > JOINED_ID_BASE + commit;
   }
 
@@ -422,7 +426,7 @@ export class ClusterNode {
     const request = parsed.output;
     if (request.kind === "standing") return this.#makeFounding().standing();
     if (request.kind === "whereabouts") return this.#whereabouts();
-    if (this.#server === undefined || this.#cluster === undefined) {
+    if (this.#group === undefined || this.#cluster === undefined) {
       return { ok: false, error: IN_NO_CLUSTER };
     }
     const answer = await this.#cluster.request(request);
@@ -432,7 +436,7 @@ export class ClusterNode {
       return { ok: false, error: isOpen ? UNCONFIRMED : answer.error };
     }
     if (request.kind !== "join") return answer;
-    const { configuration } = this.#server.driver.raft.status();
+    const { configuration } = this.#group.raft.status();
     return { ...answer, clusterId: this.#identity().clusterId, configuration };
   }
 
@@ -455,7 +459,7 @@ export class ClusterNode {
   #locations(): ReadonlySet<string> {
     // For the next search: this one continues with what DNS said before.
     void this.#targets.refresh();
-    const known = this.#server?.driver.raft.status().configuration.addresses ?? {};
+    const known = this.#group?.raft.status().configuration.addresses ?? {};
     const locations = new Set([...this.#targets.known, ...Object.values(known)]);
     locations.delete(this.address);
     locations.delete("");
@@ -469,9 +473,9 @@ export class ClusterNode {
 
   /** Connects to the current members, and makes a new address of this node known. */
   #followMembers(): void {
-    const server = this.#server;
-    if (server === undefined) return;
-    const { configuration, id: self, lastIndex } = server.driver.raft.status();
+    const group = this.#group;
+    if (group === undefined) return;
+    const { configuration, id: self, lastIndex } = group.raft.status();
     if (configuration === this.#configuration) return;
     this.#configuration = configuration;
     const { voters, votersOutgoing, learners, addresses } = configuration;

@@ -4,14 +4,17 @@ import { isReplica } from "../../raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../raft/message.ts";
 import type { AppendRequest, NodeId } from "../../raft/types.ts";
 import { DecodeError } from "../../raft/wire.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import { joinAddress, splitAddress } from "../../transport/address.ts";
-import { FRAME, type Frame } from "../../transport/frame.ts";
+import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
+import type { PeerRouter } from "./router.ts";
+
+type Group = Pick<RaftGroup, "clientPorts" | "leadership" | "monotonicMs" | "ops" | "raft">;
 
 /** The size of an answer, and how long it may wait for entries. */
 const ANSWER_BYTES = 1024 * 1024;
@@ -69,40 +72,42 @@ export class Feed {
   }
 
   /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, server: Server): void {
+  tick(nowMs: number, group: Group): void {
     for (const [id, { after, sinceMs }] of this.#waiting) {
-      const isIdle = server.ops.applied.index <= after ||
+      const isIdle = group.ops.applied.index <= after ||
         (this.#hasPurged(after) && this.#options.snapshots.isSendingTo(id));
       if (isIdle && nowMs - sinceMs < ANSWER_MS) continue;
       this.#waiting.delete(id);
-      if (!this.#hasPurged(after)) this.#answer(id, after, server);
-      else this.#answerPurged(id, after, nowMs, server);
+      if (!this.#hasPurged(after)) this.#answer(id, after, group);
+      else this.#answerPurged(id, after, nowMs, group);
     }
-    if (this.#options.from !== "") this.#follow(nowMs, server);
+    if (this.#options.from !== "") this.#follow(nowMs, group);
   }
 
-  /** Another node is connected. The leader must send nothing before the feeder is found. */
-  connected(node: NodeId, server: Server): void {
-    if (this.#isSearching(server.monotonicMs(), server)) this.#report(node, FED_MS, server);
-  }
-
-  /** Handles a frame about feeding. Returns false if the frame is for others too. */
-  takes(from: NodeId, { type, payload }: Frame, server: Server): boolean {
-    const nowMs = server.monotonicMs();
-    const { leader } = server.leadership;
-    if (type === FRAME.digest && from === leader && payload.length >= NUMBER_BYTES) {
-      this.#leaderApplied(payload.readDoubleBE(0), nowMs, server);
-    }
-    if (type === FRAME.fed && payload.length === 2 * NUMBER_BYTES) {
+  /** Begins to exchange frames, for a group that has started. */
+  attach(router: PeerRouter, group: Group): void {
+    router.onFrame(FRAME.digest, (from, payload) => {
+      if (from !== group.leadership.leader) return;
+      this.#leaderApplied(payload.readDoubleBE(0), group.monotonicMs(), group);
+    });
+    router.onFrame(FRAME.fed, (from, payload) => {
       const [index, forMs] = [payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES)];
-      server.driver.raft.reportFed(from, index, Math.min(forMs, FED_MS));
-    }
-    if (type === FRAME.feed) this.#receive(from, payload, nowMs, server);
-    return type === FRAME.feed || type === FRAME.fed;
+      group.raft.reportFed(from, index, Math.min(forMs, FED_MS));
+    });
+    router.onFrame(FRAME.feed, (from, payload) => {
+      this.#receive(from, payload, group.monotonicMs(), group);
+    });
+    router.watch({
+      // The leader must send nothing before the feeder is found.
+      connected: ({ nodeId }) => {
+        if (this.#isSearching(group.monotonicMs(), group)) this.#report(nodeId, FED_MS, group);
+      },
+      disconnected: () => {},
+    });
   }
 
   /** Handles a request, or the response to this node's request. */
-  #receive(from: NodeId, payload: Buffer, nowMs: number, server: Server): void {
+  #receive(from: NodeId, payload: Buffer, nowMs: number, group: Group): void {
     if (payload.length === NUMBER_BYTES) {
       this.#waiting.set(from, { after: payload.readDoubleBE(0), sinceMs: nowMs });
       return;
@@ -113,12 +118,12 @@ export class Feed {
       this.#heardMs = nowMs;
       if (message.type === "append" && message.commit > 0) {
         this.#feederIndex = message.commit;
-        server.driver.raft.learn(message);
+        group.raft.learn(message);
       } else if (
         message.type === "install_snapshot" && this.#options.snapshots.holds(message.snapshot)
-      ) server.driver.raft.learn(message);
+      ) group.raft.learn(message);
       else return this.#giveUp(nowMs);
-      this.#ask(server);
+      this.#ask(group);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.#giveUp(nowMs);
@@ -126,8 +131,8 @@ export class Feed {
   }
 
   /** The leader has applied this index. */
-  #leaderApplied(index: number, nowMs: number, server: Server): void {
-    const { commit } = server.driver.raft.status();
+  #leaderApplied(index: number, nowMs: number, group: Group): void {
+    const { commit } = group.raft.status();
     if (Math.max(commit, this.#feederIndex) < this.#leaderAt.index) return;
     this.#leaderAt = { index, atMs: nowMs };
   }
@@ -136,7 +141,7 @@ export class Feed {
     return after < this.#options.log.snapshot.index;
   }
 
-  #answer(to: NodeId, after: number, { driver, ops }: Server): void {
+  #answer(to: NodeId, after: number, { raft, ops }: Group): void {
     const { log } = this.#options;
     const { index } = ops.applied;
     const prevTerm = log.term(after);
@@ -144,7 +149,7 @@ export class Feed {
     const entries = after < index ? log.entries(after + 1, index + 1, ANSWER_BYTES) : [];
     // The other node may be ahead for a moment.
     const isKnown = after >= index || (prevTerm !== undefined && entries !== undefined);
-    const { id: from, term } = driver.raft.status();
+    const { id: from, term } = raft.status();
     this.#sendEntries(to, isKnown ? index : 0, {
       from,
       term,
@@ -155,9 +160,9 @@ export class Feed {
   }
 
   /** Answers a node that lacks purged entries. */
-  #answerPurged(to: NodeId, after: number, nowMs: number, { driver, ops }: Server): void {
+  #answerPurged(to: NodeId, after: number, nowMs: number, { raft, ops }: Group): void {
     const { peers, snapshots } = this.#options;
-    const { id: from, term } = driver.raft.status();
+    const { id: from, term } = raft.status();
     const snapshot = snapshots.feed(to, after, nowMs);
     if (typeof snapshot === "object") {
       const message = encodeMessage({ type: "install_snapshot", from, to, term, snapshot });
@@ -179,13 +184,13 @@ export class Feed {
     this.#options.peers().send(to, FRAME.feed, message);
   }
 
-  #follow(nowMs: number, server: Server): void {
+  #follow(nowMs: number, group: Group): void {
     const { logger, snapshots } = this.#options;
-    const { configuration, id, commit, leader } = server.driver.raft.status();
+    const { configuration, id, commit, leader } = group.raft.status();
     this.#beganMs ??= nowMs;
     if (this.#isAskDue) {
       this.#heardMs = nowMs;
-      this.#ask(server);
+      this.#ask(group);
     }
     const isBehind = Math.max(commit, this.#feederIndex) < this.#leaderAt.index &&
       nowMs - this.#leaderAt.atMs > LOST_MS;
@@ -193,43 +198,43 @@ export class Feed {
     // The leader ends what it has begun to send.
     const isServed = this.#feeder === 0 && snapshots.isReceiving;
     const isHungry = isReplica(configuration, id) && nowMs >= this.#restUntilMs && !isServed;
-    const feeder = isHungry ? this.#find(server) : 0;
+    const feeder = isHungry ? this.#find(group) : 0;
     if (feeder !== this.#feeder) {
       this.#feeder = feeder;
       this.#feederIndex = 0;
       this.#isAskDue = feeder !== 0;
       this.#heardMs = nowMs;
       logger.info(feeder === 0 ? "fed by the leader" : "fed by another node", { node: feeder });
-      if (feeder === 0) this.#report(leader, 0, server);
+      if (feeder === 0) this.#report(leader, 0, group);
       this.#reported = { to: 0, atMs: -Infinity };
     }
-    if (feeder === 0 && !this.#isSearching(nowMs, server)) return;
+    if (feeder === 0 && !this.#isSearching(nowMs, group)) return;
     if (this.#reported.to === leader && nowMs - this.#reported.atMs < REPORT_MS) return;
     this.#reported = { to: leader, atMs: nowMs };
-    this.#report(leader, FED_MS, server);
+    this.#report(leader, FED_MS, group);
   }
 
   /** Whether this node has just started, and has not met its feeder yet. */
-  #isSearching(nowMs: number, { driver }: Server): boolean {
+  #isSearching(nowMs: number, { raft }: Group): boolean {
     const { from } = this.#options;
-    const { configuration, id } = driver.raft.status();
+    const { configuration, id } = raft.status();
     return from !== "" && this.#feeder === 0 && this.#restUntilMs === 0 &&
       nowMs - (this.#beganMs ?? nowMs) < LOST_MS && isReplica(configuration, id);
   }
 
   /** Informs another node, which may lead, that this one needs no entries for a time. */
-  #report(to: NodeId, forMs: number, { driver }: Server): void {
-    const { commit, persistedIndex } = driver.raft.status();
+  #report(to: NodeId, forMs: number, { raft }: Group): void {
+    const { commit, persistedIndex } = raft.status();
     const words = numbers(Math.min(commit, persistedIndex), forMs);
     this.#options.peers().send(to, FRAME.fed, words);
   }
 
   /** The connected node at the address, which may name its port for nodes or for clients. */
-  #find({ group, leadership }: Server): NodeId {
+  #find({ clientPorts, leadership }: Group): NodeId {
     const { from, peers } = this.#options;
     const found = peers().connected().find(({ nodeId, address, knows }) => {
       if (knows < SINCE.peerReports || nodeId === leadership.leader) return false;
-      const port = group.clientPorts.get(nodeId)?.port;
+      const port = clientPorts.get(nodeId)?.port;
       return address === from ||
         (port !== undefined && joinAddress(splitAddress(address).host, port) === from);
     });
@@ -237,8 +242,8 @@ export class Feed {
   }
 
   /** Asks for more, once no more than the last answer is unwritten. */
-  #ask(server: Server): void {
-    const { commit, persistedIndex } = server.driver.raft.status();
+  #ask(group: Group): void {
+    const { commit, persistedIndex } = group.raft.status();
     this.#isAskDue = this.#options.snapshots.isInstalling || persistedIndex < this.#askedAt;
     if (this.#isAskDue) return;
     this.#askedAt = commit;

@@ -1,11 +1,13 @@
 import type { Buffer } from "node:buffer";
 import { maxOf, minOf } from "../../base/arrays.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
+
+type Group = Pick<RaftGroup, "driver" | "leadership" | "raft">;
 
 const ASK_MS = 1000;
 /** The same while the round trip to some voter is not known, or there is a change to report. */
@@ -28,8 +30,8 @@ export class PeerDelays {
   #leader: NodeId = 0;
 
   /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, peers: Peers, server: Server): void {
-    const { driver: { raft, lag }, leadership: { leader } } = server;
+  tick(nowMs: number, peers: Peers, group: Group): void {
+    const { driver: { raft, lag }, leadership: { leader } } = group;
     const isSettled = this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
     if (nowMs - this.#askedMs < (isSettled ? ASK_MS : ASK_FIRST_MS)) return;
     this.#askedMs = nowMs;
@@ -50,7 +52,7 @@ export class PeerDelays {
       peers.send(nodeId, FRAME.timing, report);
     }
     raft.farthestMs = maxOf(roundTripsMs);
-    this.#setDelay(server);
+    this.#setDelay(group);
   }
 
   /** Answers a request, or records a response. */
@@ -68,14 +70,14 @@ export class PeerDelays {
   }
 
   /** Notes a peer's report of its lag and lease. */
-  receiveReport(from: NodeId, payload: Buffer, server: Server): void {
+  receiveReport(from: NodeId, payload: Buffer, group: Group): void {
     if (payload.length < 3 * NUMBER_BYTES) return;
     const values = [0, 1, 2].map((at) => payload.readDoubleBE(at * NUMBER_BYTES));
     if (!values.every((value) => Number.isFinite(value) && value >= 0)) return;
     const [lagMs, term, timeoutMs] = values;
     this.#lagsMs.set(from, lagMs);
-    this.#setDelay(server);
-    server.driver.raft.learnShortLease({ term, timeoutMs });
+    this.#setDelay(group);
+    group.raft.learnShortLease({ term, timeoutMs });
   }
 
   disconnected(peer: NodeId): void {
@@ -85,7 +87,7 @@ export class PeerDelays {
   }
 
   /** Votes come from the fastest majority, and heartbeats from the leader. */
-  #setDelay({ driver: { raft, lag } }: Server): void {
+  #setDelay({ driver: { raft, lag } }: Group): void {
     const { configuration: { voters }, id: self, leader } = raft.status();
     const delayTo = (id: NodeId) => this.#to(id) + (this.#lagsMs.get(id) ?? 0);
     const known = voters.filter((id) =>

@@ -1,11 +1,14 @@
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../base/clock.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 import { PeerDelays } from "./peer_delays.ts";
+import type { PeerRouter } from "./router.ts";
+
+type Group = Pick<RaftGroup, "driver" | "leadership" | "raft" | "time">;
 
 const NOTHING = Buffer.alloc(0);
 
@@ -19,7 +22,7 @@ export class PeerTimes {
   readonly #received = new Map<NodeId, { readonly aheadMs: number; readonly guessedIn: number }>();
   readonly #delays = new PeerDelays();
   #peers: Peers | undefined;
-  #server: Server | undefined;
+  #group: Group | undefined;
   #leader: NodeId = 0;
   #isKnown = false;
 
@@ -27,16 +30,20 @@ export class PeerTimes {
     this.#clock = clock;
   }
 
-  /** Attaches a server that has started, and passes it the times that were received before. */
-  attach(peers: Peers, server: Server): void {
+  /** Attaches a group that has started, and passes it the times that were received before. */
+  attach(peers: Peers, router: PeerRouter, group: Group): void {
     this.#peers = peers;
-    this.#server = server;
+    this.#group = group;
+    router.onFrame(FRAME.echo, (from, payload) => {
+      this.#delays.receive(from, payload, this.#clock.monotonicMs(), peers);
+    });
+    router.onFrame(FRAME.timing, (from, report) => this.#delays.receiveReport(from, report, group));
     for (const peer of this.#received.keys()) this.#pass(peer);
   }
 
   /** The payload of a ping: a ReportedTime, or nothing while log time is not known. */
   word(): Uint8Array {
-    const reported = this.#server?.time.reported;
+    const reported = this.#group?.time.reported;
     return reported === undefined ? NOTHING : numbers(reported.logTimeMs, reported.guessedIn);
   }
 
@@ -51,16 +58,6 @@ export class PeerTimes {
     this.#pass(from);
   }
 
-  echo(from: NodeId, payload: Buffer): void {
-    if (this.#peers !== undefined) {
-      this.#delays.receive(from, payload, this.#clock.monotonicMs(), this.#peers);
-    }
-  }
-
-  timing(from: NodeId, payload: Buffer): void {
-    if (this.#server !== undefined) this.#delays.receiveReport(from, payload, this.#server);
-  }
-
   disconnected(peer: NodeId): void {
     this.#delays.disconnected(peer);
     this.#received.delete(peer);
@@ -68,9 +65,9 @@ export class PeerTimes {
 
   /** Uses a new leader's log time, and sends this node's first one, without waiting for a ping. */
   tick(): void {
-    if (this.#server === undefined) return;
-    this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#server);
-    const { leader } = this.#server.leadership;
+    if (this.#group === undefined) return;
+    this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#group);
+    const { leader } = this.#group.leadership;
     if (leader !== this.#leader) {
       // Without a leader, the time of any peer may be used.
       for (const peer of this.#received.keys()) {
@@ -78,7 +75,7 @@ export class PeerTimes {
       }
     }
     this.#leader = leader;
-    const isKnown = this.#server.time.reported !== undefined;
+    const isKnown = this.#group.time.reported !== undefined;
     if (isKnown && !this.#isKnown) {
       for (const { nodeId } of this.#peers!.connected()) {
         this.#peers!.send(nodeId, FRAME.ping, this.word());
@@ -88,10 +85,10 @@ export class PeerTimes {
   }
 
   #pass(peer: NodeId): void {
-    if (this.#server === undefined) return;
+    if (this.#group === undefined) return;
     const { aheadMs, guessedIn } = this.#received.get(peer)!;
-    const { leader } = this.#server.leadership;
+    const { leader } = this.#group.leadership;
     const logTimeMs = aheadMs + this.#clock.monotonicMs();
-    this.#server.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);
+    this.#group.time.heard({ logTimeMs, guessedIn }, peer === leader, leader !== 0);
   }
 }

@@ -1,6 +1,8 @@
 import type { Logger } from "../../base/log.ts";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
+
+type Group = Pick<RaftGroup, "disk" | "identity" | "leadership" | "raft">;
 
 /** A node asks to lead when it has been healthy for this long. */
 const CALM_MS = 3000;
@@ -29,22 +31,22 @@ export class PreferredLeader {
   }
 
   /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, server: Server, cluster: ClusterView): void {
-    const { isLeader } = server.leadership;
+  tick(nowMs: number, group: Group, cluster: ClusterView): void {
+    const { isLeader } = group.leadership;
     if (isLeader !== this.#isLeader) {
       this.#isLeader = isLeader;
       if (isLeader) this.#ledAtMs = nowMs;
       else if (nowMs - this.#ledAtMs >= STABLE_TERM_MS) this.#calmMs = CALM_MS;
       else this.#calmMs = Math.min(this.#calmMs * 2, CALM_MS_MAX);
     }
-    if (isLeader || this.#isAsking || !isHealthy(server)) {
+    if (isLeader || this.#isAsking || !isHealthy(group)) {
       this.#sinceMs = Infinity;
       return;
     }
     this.#sinceMs = Math.min(this.#sinceMs, nowMs);
     if (nowMs - this.#sinceMs < this.#calmMs) return;
     this.#isAsking = true;
-    const id = server.identity.nodeId;
+    const id = group.identity.nodeId;
     cluster.request({ kind: "prefer", id }).then((answer) => {
       this.#isAsking = false;
       const outcome = answer.ok ? "it leads" : answer.error;
@@ -53,7 +55,7 @@ export class PreferredLeader {
   }
 }
 
-function isHealthy({ driver, isDiskFull }: Server): boolean {
-  const { configuration: { voters }, id, leader, commit, applied } = driver.raft.status();
-  return leader !== 0 && voters.includes(id) && commit - applied <= LAG_MAX && !isDiskFull;
+function isHealthy({ raft, disk }: Group): boolean {
+  const { configuration: { voters }, id, leader, commit, applied } = raft.status();
+  return leader !== 0 && voters.includes(id) && commit - applied <= LAG_MAX && !disk.isFull;
 }

@@ -6,7 +6,7 @@ import type { Logger } from "../../base/log.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { lowerPriority } from "../../runtime/priority.ts";
-import { diskReserveBytes } from "../../server/cluster/disk_guard.ts";
+import { diskReserveBytes } from "../../server/disk/disk_guard.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { NewDirectory } from "./new_directory.ts";

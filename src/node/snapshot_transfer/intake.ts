@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { SNAPSHOT_WINDOW_BYTES } from "../../constants.ts";
-import { diskReserveBytes } from "../../server/cluster/disk_guard.ts";
+import { diskReserveBytes } from "../../server/disk/disk_guard.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import { isDiskFull } from "../../storage/files.ts";

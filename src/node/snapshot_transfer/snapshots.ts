@@ -7,8 +7,8 @@ import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { NodeId, PeerStatus, SnapshotMeta } from "../../raft/types.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import type { Server } from "../../server/server.ts";
 import type { MissingSpace, SnapshotService } from "../../server/cluster/snapshot_service.ts";
 import { SINCE } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
@@ -21,6 +21,18 @@ import type { FrameHandler } from "../../transport/peers.ts";
 import { SnapshotIntake } from "./intake.ts";
 import { PeerRefusal, SnapshotSender } from "./sender.ts";
 import { SnapshotSource } from "./source.ts";
+
+type Group = Pick<
+  RaftGroup,
+  | "disk"
+  | "driver"
+  | "leadership"
+  | "monotonicMs"
+  | "raft"
+  | "snapshotInstalled"
+  | "snapshotSent"
+  | "versions"
+>;
 
 export interface SnapshotsOptions {
   readonly storage: NodeStorage;
@@ -90,7 +102,7 @@ export class Snapshots implements SnapshotService {
   readonly #retryMs = new Map<NodeId, number>();
   /** When a snapshot was last withheld from a peer of an earlier release. */
   readonly #withheldMs = new Map<NodeId, number>();
-  #server: Server | undefined;
+  #group: Group | undefined;
   #usedMs = 0;
   #isInstalling = false;
   #isStopped = false;
@@ -114,9 +126,9 @@ export class Snapshots implements SnapshotService {
     });
   }
 
-  attach(server: Server): void {
-    this.#server = server;
-    this.#usedMs = server.monotonicMs();
+  attach(group: Group): void {
+    this.#group = group;
+    this.#usedMs = group.monotonicMs();
   }
 
   accept(connection: PeerConnection): FrameHandler {
@@ -136,8 +148,8 @@ export class Snapshots implements SnapshotService {
   }
 
   tick(nowMs: number): void {
-    const server = this.#server;
-    if (server === undefined) return;
+    const group = this.#group;
+    if (group === undefined) return;
     for (const [id, transfer] of this.#transfers) {
       const isWanted = transfer.isFed
         ? nowMs - transfer.askedMs < FED_HOLD_MS
@@ -147,7 +159,7 @@ export class Snapshots implements SnapshotService {
     }
     for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
     for (const [id, atMs] of this.#withheldMs) {
-      const isOutdated = this.#isTooOld(server.group.versions.knownBy(id));
+      const isOutdated = this.#isTooOld(group.versions.knownBy(id));
       if (!isOutdated || nowMs - atMs >= WITHHELD_MS) this.#withheldMs.delete(id);
     }
     this.#source.tick(nowMs);
@@ -231,7 +243,7 @@ export class Snapshots implements SnapshotService {
 
   /** Whether a transfer, the backup or a lagging follower needs log entries before `index`. */
   #isNeededBefore(index: number): boolean {
-    const { peers, configuration } = this.#server!.driver.raft.status();
+    const { peers, configuration } = this.#group!.raft.status();
     const lacks = ({ id, active, state, match }: PeerStatus) =>
       active && state !== "snapshot" && match < index && !isReplica(configuration, id);
     const hold = Math.min(this.hold(), this.#options.backupHold?.() ?? Infinity);
@@ -278,7 +290,7 @@ export class Snapshots implements SnapshotService {
 
   /** Whether this node leads, and the peer waits for a snapshot from it. */
   #isAwaitedBy(peer: NodeId): boolean {
-    return this.#isLeader && this.#server!.driver.raft.status().peers
+    return this.#isLeader && this.#group!.raft.status().peers
       .some(({ id, state }) => id === peer && state === "snapshot");
   }
 
@@ -289,7 +301,7 @@ export class Snapshots implements SnapshotService {
       isOver: false,
       isFed,
       received: undefined,
-      askedMs: this.#server!.monotonicMs(),
+      askedMs: this.#group!.monotonicMs(),
     };
     this.#transfers.set(peer, transfer);
     this.#serve(peer, transfer).catch(this.#options.fatal);
@@ -322,7 +334,7 @@ export class Snapshots implements SnapshotService {
     for (const { sender } of this.#transfers.values()) sender?.stop();
     await this.#intake.pause();
     await this.#source.giveUp("this node installs a newer one");
-    while (this.#server!.driver.hasUnwritten) {
+    while (this.#group!.driver.hasUnwritten) {
       if (this.#isStopped) return;
       await sleep(clock, WRITE_WAIT_MS);
     }
@@ -338,7 +350,7 @@ export class Snapshots implements SnapshotService {
     logger.info("snapshot installed", { index });
     this.#isInstalling = false;
     this.#intake.resume();
-    this.#server!.snapshotInstalled(index);
+    this.#group!.snapshotInstalled(index);
   }
 
   /** Resets the log to the snapshot, durably. Returns false if the disk has no space now. */
@@ -363,7 +375,7 @@ export class Snapshots implements SnapshotService {
       logger.info("snapshot sent", { node: peer, index: info.index });
       this.#retryMs.delete(peer);
       transfer.received = metaOf(info);
-      if (this.#isLeader && !transfer.isFed) this.#server!.snapshotSent(peer, transfer.received);
+      if (this.#isLeader && !transfer.isFed) this.#group!.snapshotSent(peer, transfer.received);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       const retryMs = this.#retryMs.get(peer) ?? RETRY_MS_MIN;
@@ -374,7 +386,7 @@ export class Snapshots implements SnapshotService {
       transfer.index = Infinity;
       if (transfer.isFed) return;
       await this.#pause(peer, Math.max(retryMs, this.#source.makingMs * RETRY_MAKINGS));
-      if (this.#isLeader) this.#server!.snapshotSent(peer, undefined);
+      if (this.#isLeader) this.#group!.snapshotSent(peer, undefined);
     } finally {
       transfer.isOver = true;
     }
@@ -383,19 +395,19 @@ export class Snapshots implements SnapshotService {
   /** Waits until the next attempt, or until a peer whose disk was full has space again. */
   async #pause(peer: NodeId, pauseMs: number): Promise<void> {
     const { clock } = this.#options;
-    const { clusterSpace } = this.#server!.group;
+    const { disk } = this.#group!;
     const endMs = clock.monotonicMs() + pauseMs;
-    const wasShort = clusterSpace.isShort(peer);
+    const wasShort = disk.isShort(peer);
     while (!this.#isStopped && clock.monotonicMs() < endMs) {
-      if (wasShort && !clusterSpace.isShort(peer)) return;
+      if (wasShort && !disk.isShort(peer)) return;
       await sleep(clock, Math.min(PAUSE_STEP_MS, endMs - clock.monotonicMs()));
     }
   }
 
   async #send(peer: NodeId, transfer: Transfer): Promise<SnapshotInfo> {
     const { storage: { log }, clock } = this.#options;
-    if (this.#isTooOld(this.#server!.group.versions.knownBy(peer))) {
-      this.#withheldMs.set(peer, this.#server!.monotonicMs());
+    if (this.#isTooOld(this.#group!.versions.knownBy(peer))) {
+      this.#withheldMs.set(peer, this.#group!.monotonicMs());
       throw new PeerRefusal(TOO_OLD);
     }
     // The log must continue from the snapshot.
@@ -440,7 +452,7 @@ export class Snapshots implements SnapshotService {
   /** Whether a peer that knows this version would install a snapshot, and then fail to open it. */
   #isTooOld(knows = Infinity): boolean {
     return knows < SINCE.pagedStorage &&
-      this.#server!.group.versions.newest >= SINCE.pagedStorage;
+      this.#group!.versions.newest >= SINCE.pagedStorage;
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */
@@ -450,7 +462,7 @@ export class Snapshots implements SnapshotService {
   }
 
   get #isLeader(): boolean {
-    return !this.#isStopped && this.#server!.leadership.isLeader;
+    return !this.#isStopped && this.#group!.leadership.isLeader;
   }
 }
 

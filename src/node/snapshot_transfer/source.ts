@@ -3,7 +3,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { encodeConfiguration } from "../../raft/membership.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { diskReserveBytes, WRITES_OF_A_FLUSH } from "../../server/cluster/disk_guard.ts";
+import { diskReserveBytes, WRITES_OF_A_FLUSH } from "../../server/disk/disk_guard.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 

@@ -1,33 +1,35 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import { SINCE } from "../../state_versions.ts";
+import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { AccessControl } from "../clients/access_control.ts";
 import type { Answers } from "../clients/answers.ts";
-import type { FairShare } from "./fair_share.ts";
-import type { ClientPause } from "./pause.ts";
+import type { RaftGroup } from "../group.ts";
+import type { Limits } from "../limits.ts";
+import type { PeerMessages } from "../peer_link.ts";
+import { FairShare } from "./fair_share.ts";
+import { ClientPause } from "./pause.ts";
 import type { Session } from "../clients/session.ts";
 import { notForSubscriber } from "./subscriber_mode.ts";
-import type { StateVersions } from "../cluster/state_versions.ts";
 import { NOT_AUTHENTICATED } from "../errors.ts";
-import type { MemoryLimit } from "./memory_limit.ts";
-import type { SourceLink } from "../replication/source_link.ts";
-import type { DiskLimit } from "./disk_limit.ts";
-import type { ReplicaLimit } from "./replica_limit.ts";
-import type { WriteThrottle } from "./throttle.ts";
+import { MemoryLimit } from "./memory_limit.ts";
+import { DiskLimit } from "./disk_limit.ts";
+import { ReplicaLimit } from "./replica_limit.ts";
+import { WriteThrottle } from "./throttle.ts";
 
 export interface AdmissionOptions {
   readonly answers: Answers;
   readonly access: AccessControl;
-  readonly versions: StateVersions;
-  readonly replicaLimit: ReplicaLimit;
-  readonly source: SourceLink;
-  readonly diskLimit: DiskLimit;
-  readonly memoryLimit: MemoryLimit;
-  readonly pause: ClientPause;
-  readonly share: FairShare;
-  readonly throttle: WriteThrottle;
-  /** Has a session send its waiting request again. */
-  readonly resume: (session: Session) => void;
+  readonly group: Pick<
+    RaftGroup,
+    "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
+  >;
+  readonly clock: Clock;
+  readonly limits: Pick<Limits, "replicasMin">;
+  readonly peers: Pick<PeerMessages, "watch">;
+  readonly unwritten: () => UnwrittenData;
+  readonly requestTimeoutMs: number;
   /**
    * Runs an admitted request. Returns false if the session's earlier commands must finish first.
    */
@@ -40,10 +42,57 @@ export interface AdmissionOptions {
 
 /** Decides whether a client's request is rejected, waits or runs. */
 export class Admission {
+  /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
+  readonly pause: ClientPause;
+  readonly replicaLimit: ReplicaLimit;
+  readonly memoryLimit: MemoryLimit;
+  readonly share: FairShare;
+  readonly throttle: WriteThrottle;
+  readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
 
   constructor(options: AdmissionOptions) {
-    this.#options = options;
+    const { answers, group, clock, unwritten, requestTimeoutMs } = this.#options = options;
+    const { raft, ops, scripting, disk, writes, dataLimits: limits } = group;
+    const resume = (session: Session) => answers.touch(session);
+    this.pause = new ClientPause(scripting, resume);
+    this.replicaLimit = new ReplicaLimit(scripting, options.limits);
+    this.memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
+    this.share = new FairShare({ clock, raft, resume });
+    this.throttle = new WriteThrottle({ ops, unwritten, takesData: () => disk.takesData }, resume);
+    this.#diskLimit = new DiskLimit({ disk, writes, resume });
+    options.peers.watch(this.replicaLimit);
+  }
+
+  /** Whether a client's command waits for an eviction. */
+  get isEvictionAwaited(): boolean {
+    return this.memoryLimit.heldCount > 0;
+  }
+
+  /** The node begins to apply entries. */
+  entriesBegin(): void {
+    this.share.applying();
+  }
+
+  /** A command was applied. `session`: its session, if that is on this node. */
+  commandApplied(session: Session | undefined): void {
+    this.throttle.applied(session);
+    this.share.seen(session);
+  }
+
+  /** The node has applied entries of this size. */
+  entriesApplied(bytes: number): void {
+    this.share.applied(bytes);
+    this.memoryLimit.resumeWaiting();
+  }
+
+  /** Resumes the sessions that may have waited long enough. `nowMs` is monotonic time. */
+  tick(nowMs: number): void {
+    this.pause.tick(nowMs);
+    this.throttle.tick();
+    this.share.tick(nowMs);
+    this.#diskLimit.tick();
+    this.memoryLimit.resumeWaiting();
   }
 
   /**
@@ -51,8 +100,9 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    const { answers, access, versions, replicaLimit, source } = this.#options;
-    const { diskLimit, memoryLimit, pause, share, throttle } = this.#options;
+    const { answers, access, group: { versions, source } } = this.#options;
+    const { replicaLimit, memoryLimit, pause, share, throttle } = this;
+    const diskLimit = this.#diskLimit;
     const { nowMs } = answers;
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
@@ -65,9 +115,7 @@ export class Admission {
     }
 
     const early = versions.refusal(command, argv);
-    if (
-      early !== undefined && versions.holdsBack(command, argv, () => this.#options.resume(session))
-    ) {
+    if (early !== undefined && versions.holdsBack(command, argv, () => answers.touch(session))) {
       return false;
     }
 
@@ -100,11 +148,11 @@ export class Admission {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    const { replicaLimit, versions, memoryLimit } = this.#options;
+    const { replicaLimit, memoryLimit } = this;
     const read = replicaLimit.asReadOfScript(command, argv);
     if (read !== undefined) return read;
     // Version 1 of the state machine cannot restrict a script in the log.
-    return versions.current < SINCE.eviction
+    return this.#options.group.versions.current < SINCE.eviction
       ? undefined
       : memoryLimit.marked(session, command, argv);
   }

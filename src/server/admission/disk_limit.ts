@@ -2,18 +2,16 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import type { Session } from "../clients/session.ts";
-import type { ClusterSpace } from "../cluster/cluster_space.ts";
+import type { DiskSpace } from "../disk/disk_space.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { DISK_FULL, NO_SPACE_FOR_IT } from "../errors.ts";
 import { addsData } from "./adds_data.ts";
 import { commandBytes } from "../entries/batch.ts";
-import { type DiskSpace, type DiskState, SHRINK_WAIT_MS } from "../cluster/disk_guard.ts";
+import { SHRINK_WAIT_MS } from "../disk/disk_guard.ts";
 import type { Writes } from "../writes/writes.ts";
 
 export interface DiskLimitOptions {
-  readonly diskState: () => DiskState;
-  readonly diskSpace: Pick<DiskSpace, "requestShrink">;
-  readonly cluster: ClusterSpace;
+  readonly disk: DiskSpace;
   readonly writes: Pick<Writes, "waitingBytes">;
   /** Makes a session retry its waiting command, later in this turn or in the next. */
   readonly resume: (session: Session) => void;
@@ -42,12 +40,12 @@ export class DiskLimit {
     argv: readonly Bytes[],
     nowMs: number,
   ): ErrorReply | undefined {
-    const { diskState, cluster } = this.#options;
+    const { disk } = this.#options;
     const isOverdue = this.#held.size > 0 && (this.#held.get(session) ?? Infinity) <= nowMs;
     // With little free space, this node still accepts data if the cluster does, while it can apply
     // them.
-    const isExhausted = diskState() === "exhausted";
-    if (isExhausted || !cluster.takesData) {
+    const isExhausted = disk.state === "exhausted";
+    if (isExhausted || !disk.takesData) {
       // A script may add data or free space: it runs for as long as that does no harm.
       const isRisky = isExhausted && isWritingScript(command);
       if (isRisky || addsData(session, command, argv)) {
@@ -71,7 +69,7 @@ export class DiskLimit {
       if (this.#held.size > 0) this.#held.delete(session);
       return false;
     }
-    this.#options.diskSpace.requestShrink();
+    this.#options.disk.requestShrink();
     if (!this.#held.has(session)) this.#held.set(session, nowMs + SHRINK_WAIT_MS);
     return true;
   }
@@ -85,16 +83,14 @@ export class DiskLimit {
   }
 
   #fits(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    const { writes, cluster } = this.#options;
+    const { writes, disk } = this.#options;
     // Commands after MULTI run with EXEC.
     if (command.path === "read" || (session.transaction !== undefined && command.name !== "exec")) {
       return true;
     }
     const bytes = session.transaction?.bytes ?? commandBytes(argv);
     // The other nodes' clients may have as much pending as this node's.
-    if (cluster.freeSpace.hasSpaceFor(writes.waitingBytes * cluster.votersCount + bytes)) {
-      return true;
-    }
+    if (disk.hasSpaceFor(writes.waitingBytes * disk.votersCount + bytes)) return true;
     if (bytes > SMALL_ENTRY_BYTES) return false;
     return !isWritingScript(command) && !addsData(session, command, argv);
   }

@@ -105,6 +105,7 @@ export class MemoryLimit {
 
   /** Entries were applied, or time has passed: sessions that wait may try again. */
   resumeWaiting(): void {
+    if (this.#held.size === 0) return;
     for (const session of this.#held.keys()) {
       if (session.closed) this.#held.delete(session);
       else this.#options.resume(session);

@@ -8,6 +8,8 @@ import type { NodeId } from "../../raft/types.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Session } from "../clients/session.ts";
+import type { Limits } from "../limits.ts";
+import type { PeerRun } from "../peer_link.ts";
 import { isScriptWithoutFlags, promisesToRead } from "../reads/script_reads.ts";
 
 const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
@@ -17,13 +19,18 @@ const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
  * connection ends within seconds, whatever min-replicas-max-lag says.
  */
 export class ReplicaLimit {
-  /** 0: no limit. */
-  min = 0;
+  readonly #limits: Pick<Limits, "replicasMin">;
   readonly #scripting: ScriptSurroundings;
   readonly #connected = new Set<NodeId>();
 
-  constructor(scripting: ScriptSurroundings) {
+  constructor(scripting: ScriptSurroundings, limits: Pick<Limits, "replicasMin">) {
     this.#scripting = scripting;
+    this.#limits = limits;
+  }
+
+  /** 0: no limit. */
+  get min(): number {
+    return this.#limits.replicasMin;
   }
 
   /** The other nodes that this node is connected to. */
@@ -35,8 +42,8 @@ export class ReplicaLimit {
     return this.#connected.size < this.min;
   }
 
-  connected(node: NodeId): void {
-    this.#connected.add(node);
+  connected({ nodeId }: PeerRun): void {
+    this.#connected.add(nodeId);
   }
 
   disconnected(node: NodeId): void {

@@ -2,7 +2,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { holdersHere } from "../cluster/log_holders.ts";
-import type { Server } from "../server.ts";
+import type { RaftGroup } from "../group.ts";
 import type { Session } from "../clients/session.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
@@ -11,7 +11,7 @@ const POLL_MS = 10;
 const ASK_MS = 50;
 
 export interface ReplicaWaitOptions {
-  readonly server: Server;
+  readonly group: Pick<RaftGroup, "leadership" | "ops" | "raft">;
   readonly cluster: ClusterView;
   readonly clock: Clock;
 }
@@ -28,10 +28,10 @@ export async function waitForReplicas(
   wanted: number,
   timeoutMs: number,
 ): Promise<number | ErrorReply> {
-  const { server, cluster, clock } = options;
-  const { index } = server.ops.applied;
+  const { group, cluster, clock } = options;
+  const { index } = group.ops.applied;
   const isInTransaction = session.localRunning;
-  const known = holdersHere(server, index);
+  const known = holdersHere(group, index);
   if (known >= wanted || isInTransaction) return known;
   const endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
   let ended: "timeout" | "error" | "gone" | undefined;
@@ -48,9 +48,9 @@ export async function waitForReplicas(
     sleep(clock, Math.max(0, Math.min(delayMs, endMs - clock.monotonicMs())));
   try {
     for (;;) {
-      const { isLeader } = server.leadership;
+      const { isLeader } = group.leadership;
       if (isLeader) {
-        count = holdersHere(server, index);
+        count = holdersHere(group, index);
       } else {
         asking ??= cluster.holders(index).then((held) => {
           count = held;

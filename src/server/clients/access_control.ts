@@ -15,15 +15,16 @@ import type { AclLogEntry } from "../../commands/acl/log_view.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
-import { ACL_LOG_DEFAULT } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
+import type { Limits } from "../limits.ts";
 import type { Answers } from "./answers.ts";
 import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
+  readonly limits: Pick<Limits, "password" | "aclLogMax">;
   readonly answers: Answers;
   readonly clock: Clock;
   readonly sessions: ReadonlyMap<number, Session>;
@@ -44,11 +45,8 @@ const DUMMY_HASH = hashPassword("");
  * password.
  */
 export class AccessControl {
-  /** The default user's password, unless ACL SETUSER has changed that user. */
-  nodePassword: () => Bytes = () => "";
   /** Each is called when a user has changed or is gone. */
   readonly listeners = new Set<() => void>();
-  logMax: () => number = () => ACL_LOG_DEFAULT;
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
   readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
@@ -68,6 +66,11 @@ export class AccessControl {
     if (!isSilent) this.#changed(undefined);
   }
 
+  /** The default user's password, unless ACL SETUSER has changed that user. */
+  get nodePassword(): Bytes {
+    return this.#options.limits.password;
+  }
+
   /** The users' names, in the order of their bytes. */
   get names(): readonly Bytes[] {
     return [...new Set([...this.#options.users.names, DEFAULT])].sort();
@@ -84,7 +87,7 @@ export class AccessControl {
   }
 
   #defaultUser(): User {
-    const password = this.nodePassword();
+    const password = this.nodePassword;
     if (this.#default?.password !== password) {
       this.#default = { password, user: defaultUser(password) };
     }
@@ -93,7 +96,7 @@ export class AccessControl {
 
   /** Whether a connection must authenticate before anything else. */
   get passwordRequired(): boolean {
-    if (this.#options.users.size === 0) return this.nodePassword() !== "";
+    if (this.#options.users.size === 0) return this.nodePassword !== "";
     const { isOn, noPass } = this.user(DEFAULT)!;
     return !isOn || !noPass;
   }
@@ -239,7 +242,7 @@ export class AccessControl {
       ? this.log.splice(at, 1)[0]
       : { count: 0, id: this.#entries++, createdAtMs: atMs, reason, context, object, username };
     this.log.unshift({ ...entry, count: entry.count + 1, atMs, clientInfo });
-    this.log.length = Math.min(this.log.length, this.logMax());
+    this.log.length = Math.min(this.log.length, this.#options.limits.aclLogMax);
   }
 
   #changed(name: Bytes | undefined): void {

@@ -12,17 +12,18 @@ import { OwnMessages } from "./own_messages.ts";
 
 const CALLS_PER_CLOCK_READ = 16;
 
-/**
- * Called with each command that ran, how long it ran, without the time that it waited, and what it
- * answered.
- */
-export type CommandListener = (
-  session: Session,
-  command: RunnableCommand,
-  argv: readonly Bytes[],
-  durationMs: number,
-  reply: Reply,
-) => void;
+/** Observes what has run. Durations do not include the time that a command waited. */
+export interface CommandObserver {
+  ran(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    durationMs: number,
+    reply: Reply,
+  ): void;
+  calledByScript(session: Session, argv: readonly Bytes[], durationMs: number): void;
+  expired(durationMs: number): void;
+}
 
 export interface AnswersOptions {
   readonly clock: Clock;
@@ -31,6 +32,11 @@ export interface AnswersOptions {
   readonly fatal: (error: unknown) => void;
   /** The view of this node for local commands. */
   readonly node: () => NodeView;
+  readonly observer?: CommandObserver;
+  /** The limit for the unread replies of all clients. */
+  readonly repliesBytes: number;
+  /** Returns the error for a command in progress that its user may no longer run. */
+  readonly revoked: (pending: Pending) => ErrorReply | undefined;
 }
 
 /** Counts the replies to clients, delivers them, and sends them at the end of the loop turn. */
@@ -40,22 +46,10 @@ export class Answers {
   readonly ownMessages = new OwnMessages();
   /** The monotonic clock at the last tick: precise enough as a command's start time. */
   nowMs: number;
-  /** Called with each command that ran. */
-  onCommand: CommandListener | undefined;
-  /** Called with each command that a client's script called. */
-  onScriptCall:
-    | ((session: Session, argv: readonly Bytes[], durationMs: number) => void)
-    | undefined;
-  /** Receives each command that ran, for COMMANDLOG. */
-  largeCommands: { ran(session: Session, argv: readonly Bytes[], reply: Reply): void } | undefined;
-  /** Called with the duration of each expiry pass. */
-  onExpiry: ((durationMs: number) => void) | undefined;
   /** Called with each command that begins; undefined while there is no listener. */
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
     | undefined;
-  /** Returns the error for a command in progress that its user may no longer run. */
-  revoked: (pending: Pending) => ErrorReply | undefined = () => undefined;
   readonly #options: AnswersOptions;
   #clockCalls = 0;
   #cachedClockMs = 0;
@@ -64,6 +58,7 @@ export class Answers {
 
   constructor(options: AnswersOptions) {
     this.#options = options;
+    this.unread.bytesMax = options.repliesBytes;
     this.nowMs = options.clock.monotonicMs();
   }
 
@@ -160,7 +155,13 @@ export class Answers {
   ): void {
     this.metrics.countCall(command, durationMs, reply);
     session.traffic.commands++;
-    this.onScriptCall?.(session, argv, durationMs);
+    this.#options.observer?.calledByScript(session, argv, durationMs);
+  }
+
+  /** Notes an expiry pass. */
+  expired(durationMs: number): void {
+    this.metrics.expiryMs += durationMs;
+    this.#options.observer?.expired(durationMs);
   }
 
   #report(
@@ -171,8 +172,7 @@ export class Answers {
     reply: Reply,
   ): void {
     session.traffic.commands++;
-    this.onCommand?.(session, command, argv, durationMs, reply);
-    this.largeCommands?.ran(session, argv, reply);
+    this.#options.observer?.ran(session, command, argv, durationMs, reply);
   }
 
   monotonicMs(): number {
@@ -189,7 +189,7 @@ export class Answers {
     const { session } = pending;
     const command = pending.command.tries ?? pending.command;
     if (pending.restriction !== session.restriction && pending.command.path === "read") {
-      reply = this.revoked(pending) ?? reply;
+      reply = this.#options.revoked(pending) ?? reply;
     }
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, onNoSpace) === false) return false;

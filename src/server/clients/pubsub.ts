@@ -48,12 +48,16 @@ const NO_RELAY: PubSubRelay = {
  */
 export class PubSub {
   /** The connection to other nodes. */
-  relay: PubSubRelay = NO_RELAY;
+  readonly relay: PubSubRelay;
   readonly #spaces: Readonly<Record<ChannelSpace, Map<Bytes, Set<Subscriber>>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   };
+
+  constructor(makeRelay?: (hub: PubSub) => PubSubRelay) {
+    this.relay = makeRelay?.(this) ?? NO_RELAY;
+  }
 
   /** Returns an empty subscription. `changed` is called with the number of its channels. */
   open(subscriber: Subscriber, changed: (total: number) => void = () => {}): Subscription {

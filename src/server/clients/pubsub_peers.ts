@@ -4,8 +4,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { globMatches } from "../../commands/glob.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { BatchFormatError, decodeArguments, encodeArguments } from "../entries/batch.ts";
-import type { PeerLink } from "../cluster/peer_link.ts";
+import type { PeerMessages, PeerRun } from "../peer_link.ts";
 import { CHANNEL_SPACES, type PubSub, type PubSubRelay } from "./pubsub.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
@@ -30,34 +29,37 @@ interface Announcement {
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
  * message goes only to nodes with subscribers. Messages between nodes: `reset` (a new connection:
  * only the subscriptions that follow count), `counts ID space name count …` (answered by
- * `known ID`), `publish space channel payload`. Each node also sends the others its metrics for GET
- * /history: `figures value …`, and its health report: `health JSON`. `run` and `ran` belong to
- * `PeerCommands`. Earlier releases ignore unknown messages.
+ * `known ID`), `publish space channel payload`.
  */
 export class PubSubPeers implements PubSubRelay {
   readonly #hub: PubSub;
-  readonly #link: PeerLink;
+  readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #nodes = new Map<NodeId, RemoteCounts>();
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
-  /** Called with the metrics of another node. */
-  onMetrics: (from: NodeId, row: readonly number[]) => void = () => {};
-  /** Called with the health report of another node. */
-  onHealth: (from: NodeId, json: Bytes) => void = () => {};
-  /** Called with the messages of `PeerCommands`. */
-  onCommand: (from: NodeId, words: readonly Bytes[]) => void = () => {};
 
-  constructor(hub: PubSub, link: PeerLink, clock: Clock) {
+  constructor(hub: PubSub, peers: PeerMessages, clock: Clock) {
     this.#hub = hub;
-    this.#link = link;
+    this.#peers = peers;
     this.#clock = clock;
+    peers.on("publish", (_from, [, space, channel, payload]) => {
+      if (space === "channel" || space === "shard") hub.publishHere(space, channel, payload);
+    });
+    peers.on("reset", (from) => this.#nodes.set(from, noCounts()));
+    peers.on("counts", (from, words) => {
+      const counts = this.#nodes.get(from);
+      if (counts !== undefined) setCounts(counts, words);
+      if (words[1] !== "") peers.send(from, ["known", words[1]]);
+    });
+    peers.on("known", (from, [, id]) => this.#known(id, from));
+    peers.watch(this);
   }
 
   /** A connection to a node is up. Sends it all subscriptions, as it may know none. */
-  connected(node: NodeId): void {
+  connected({ nodeId: node }: PeerRun): void {
     if (!this.#nodes.has(node)) this.#nodes.set(node, noCounts());
-    this.#link.sendPubSub(node, encodeArguments(["reset"]));
+    this.#peers.send(node, ["reset"]);
     for (const space of CHANNEL_SPACES) {
       const names = [...this.#hub.namesHere(space)];
       for (let at = 0; at < names.length; at += NAMES_PER_FRAME) {
@@ -69,54 +71,6 @@ export class PubSubPeers implements PubSubRelay {
   disconnected(node: NodeId): void {
     this.#nodes.delete(node);
     for (const id of this.#announcements.keys()) this.#known(id, node);
-  }
-
-  sendMetrics(row: readonly number[]): void {
-    this.#broadcast(["figures", ...row.map(String)]);
-  }
-
-  sendHealth(json: Bytes): void {
-    this.#broadcast(["health", json]);
-  }
-
-  /** Sends a message to one node. Returns false if it is not connected. */
-  send(to: NodeId, words: readonly Bytes[]): boolean {
-    return this.#link.sendPubSub(to, encodeArguments(words));
-  }
-
-  #broadcast(argv: readonly Bytes[]): void {
-    if (this.#nodes.size === 0) return;
-    const words = encodeArguments(argv);
-    for (const node of this.#nodes.keys()) this.#link.sendPubSub(node, words);
-  }
-
-  /** Handles a message from another node. */
-  receive(from: NodeId, data: Uint8Array): void {
-    let words: Bytes[];
-    try {
-      words = decodeArguments(data);
-    } catch (error) {
-      if (error instanceof BatchFormatError) return;
-      throw error;
-    }
-    const [verb, second, third, fourth] = words;
-    if (verb === "publish" && (second === "channel" || second === "shard")) {
-      this.#hub.publishHere(second, third, fourth);
-    } else if (verb === "reset") {
-      this.#nodes.set(from, noCounts());
-    } else if (verb === "counts") {
-      const counts = this.#nodes.get(from);
-      if (counts !== undefined) setCounts(counts, words);
-      if (second !== "") this.#link.sendPubSub(from, encodeArguments(["known", second]));
-    } else if (verb === "known") {
-      this.#known(second, from);
-    } else if (verb === "figures") {
-      this.onMetrics(from, words.slice(1).map(Number));
-    } else if (verb === "health") {
-      this.onHealth(from, second ?? "");
-    } else if (verb === "run" || verb === "ran") {
-      this.onCommand(from, words);
-    }
   }
 
   announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined {
@@ -137,12 +91,10 @@ export class PubSubPeers implements PubSubRelay {
     // Only a script sends such a message, as PUBLISH refuses it.
     if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
     let receivers = 0;
-    let words: Bytes | undefined;
     for (const [node, counts] of this.#nodes) {
       const there = receiversOf(counts, space, channel);
       if (there === 0) continue;
-      words ??= encodeArguments(["publish", space, channel, payload]);
-      if (this.#link.sendPubSub(node, words)) receivers += there;
+      if (this.#peers.send(node, ["publish", space, channel, payload])) receivers += there;
     }
     return receivers;
   }
@@ -160,7 +112,7 @@ export class PubSubPeers implements PubSubRelay {
   #sendCounts(node: NodeId, id: string, space: ChannelSpace, names: readonly Bytes[]): boolean {
     const words: Bytes[] = ["counts", id];
     for (const name of names) words.push(space, name, String(this.#hub.countHere(space, name)));
-    return this.#link.sendPubSub(node, encodeArguments(words));
+    return this.#peers.send(node, words);
   }
 
   #known(id: string, node: NodeId): void {

@@ -17,7 +17,7 @@ import type { AccessControl } from "./access_control.ts";
 export interface RestTokensOptions {
   readonly access: AccessControl;
   readonly settings: SettingsTable;
-  readonly versions: StateVersions;
+  readonly versions: () => StateVersions;
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
 
@@ -35,7 +35,7 @@ export class RestTokens {
     if (settings.find(TOKEN_KEY_NAME) === undefined) {
       const argv = [TOKEN_KEY_NAME, newKey];
       // Members of an earlier release could not verify a signed token.
-      if (await versions.refusalInTime(SET_TOKEN_KEY, argv) !== undefined) {
+      if (await versions().refusalInTime(SET_TOKEN_KEY, argv) !== undefined) {
         return encodeRestToken({ kind: "plain", user, secret: password });
       }
       const reply = await runStep(SET_TOKEN_KEY, argv);

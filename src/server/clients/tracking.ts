@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { seesKey } from "../../commands/acl/check.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { keysOf } from "../../commands/table.ts";
 import {
@@ -17,6 +18,7 @@ import type { Touches, TouchListener } from "./touches.ts";
 const CHANNEL = "__redis__:invalidate";
 
 export interface TrackingOfNodeOptions {
+  readonly config: Pick<ConfigStore, "follow">;
   readonly answers: Answers;
   readonly touches: Touches;
   readonly sessions: ReadonlyMap<number, Session>;
@@ -33,7 +35,8 @@ export interface TrackingOfNodeOptions {
  * reply, and those by prefix are gathered.
  */
 export class Tracking implements TouchListener {
-  #keysMax = 1_000_000;
+  /** 0: no limit. */
+  #keysMax = 0;
   /** The session whose command is being applied. */
   #current: Session | undefined;
   readonly #options: TrackingOfNodeOptions;
@@ -55,6 +58,10 @@ export class Tracking implements TouchListener {
   constructor(options: TrackingOfNodeOptions) {
     this.#options = options;
     options.touches.add(this);
+    options.config.follow("tracking-table-max-keys", (keys) => {
+      this.#keysMax = Number(keys);
+      this.#dropOldest();
+    });
   }
 
   get isIdle(): boolean {
@@ -79,12 +86,6 @@ export class Tracking implements TouchListener {
 
   get keyCount(): number {
     return this.#readers.size;
-  }
-
-  /** CONFIG tracking-table-max-keys; 0: no limit. */
-  set keysMax(keys: number) {
-    this.#keysMax = keys;
-    this.#dropOldest();
   }
 
   enable(session: Session, options: TrackingOptions): void {

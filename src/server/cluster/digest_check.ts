@@ -1,6 +1,6 @@
 import type { RaftCore } from "../../raft/types.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
-import type { PeerLink } from "./peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 
 /** How often the leader sends its digest to the other nodes. */
 const ANNOUNCE_INTERVAL_MS = 1000;

@@ -1,19 +1,21 @@
 import { toBuffer } from "../../base/bytes.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Server } from "../server.ts";
+import type { RaftGroup } from "../group.ts";
+
+type Group = Pick<RaftGroup, "leadership" | "ops" | "raft">;
 
 /**
  * The number of other nodes that hold the log up to `index`, as far as this node knows. Replicas do
  * not count, as no write relies on them.
  */
-export function holdersHere(server: Server, index: number): number {
-  const { peers, id, configuration } = server.driver.raft.status();
-  if (server.leadership.isLeader) {
+export function holdersHere(group: Group, index: number): number {
+  const { peers, id, configuration } = group.raft.status();
+  if (group.leadership.isLeader) {
     return peers.filter((peer) => peer.match >= index && !isReplica(configuration, peer.id)).length;
   }
   // An applied entry is committed: a majority has it.
-  const voters = votersAsOfApplied(server);
+  const voters = votersAsOfApplied(group);
   return voters.length === 0 ? 0 : Math.floor(voters.length / 2) + (voters.includes(id) ? 0 : 1);
 }
 
@@ -22,10 +24,10 @@ export function holdersHere(server: Server, index: number): number {
  * for these entries yet. In joint consensus, the new voters count: the leader may have left the old
  * ones as soon as it was committed.
  */
-function votersAsOfApplied(server: Server): readonly NodeId[] {
-  const { configuration, index } = server.ops.applied;
+function votersAsOfApplied(group: Group): readonly NodeId[] {
+  const { configuration, index } = group.ops.applied;
   if (configuration !== "") return decodeConfiguration(toBuffer(configuration)).voters;
-  const latest = server.driver.raft.status();
+  const latest = group.raft.status();
   const { voters, votersOutgoing } = latest.configuration;
   return latest.configurationIndex <= index ? voters : votersOutgoing;
 }

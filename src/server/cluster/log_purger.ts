@@ -4,7 +4,7 @@ import { testSwitch } from "../../base/test_switch.ts";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { RaftStatus, SnapshotMeta } from "../../raft/types.ts";
-import { type DiskState, isShort } from "./disk_guard.ts";
+import { type DiskState, isShort } from "../disk/disk_guard.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 /** A position up to which the log can be purged. */

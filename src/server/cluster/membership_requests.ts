@@ -18,13 +18,25 @@ import type {
 } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
+import type { RaftGroup } from "../group.ts";
 import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
 import { holdersHere } from "./log_holders.ts";
-import type { Server } from "../server.ts";
 
 export interface ClusterOptions {
-  readonly server: Server;
+  readonly group: Pick<
+    RaftGroup,
+    | "changeMembership"
+    | "clientPorts"
+    | "disk"
+    | "leadership"
+    | "monotonicMs"
+    | "ops"
+    | "raft"
+    | "snapshotIndex"
+    | "transferLeader"
+    | "versions"
+  >;
   readonly identity: Identity;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -81,8 +93,8 @@ export class Cluster implements ClusterView {
   }
 
   status(): ClusterStatus {
-    const { server, identity } = this.#options;
-    const status = server.driver.raft.status();
+    const { group, identity } = this.#options;
+    const status = group.raft.status();
     const { configuration } = status;
     const { voters, votersOutgoing, learners, addresses } = configuration;
     const roleOf = (id: NodeId) =>
@@ -102,13 +114,11 @@ export class Cluster implements ClusterView {
           lag: status.lastIndex - peer.match,
           state: peer.isFed ? "fed" : peer.state,
         }),
-        clientPort: server.group.clientPorts.get(id)?.port,
-        clientTlsPort: server.group.clientPorts.get(id)?.tlsPort,
-        announcement: server.group.clientPorts.get(id)?.announcement,
-        knows: server.group.versions.knownBy(id),
-        isDiskFull: id === identity.nodeId
-          ? server.isDiskFull
-          : server.group.clusterSpace.isShort(id),
+        clientPort: group.clientPorts.get(id)?.port,
+        clientTlsPort: group.clientPorts.get(id)?.tlsPort,
+        announcement: group.clientPorts.get(id)?.announcement,
+        knows: group.versions.knownBy(id),
+        isDiskFull: id === identity.nodeId ? group.disk.isFull : group.disk.isShort(id),
       };
     });
     return this.#options.withHealth({
@@ -120,9 +130,9 @@ export class Cluster implements ClusterView {
       commit: status.commit,
       applied: status.applied,
       lastIndex: status.lastIndex,
-      snapshotIndex: server.snapshotIndex,
-      digest: server.ops.applied.digest.toString(16).padStart(8, "0"),
-      version: server.group.versions.current,
+      snapshotIndex: group.snapshotIndex,
+      digest: group.ops.applied.digest.toString(16).padStart(8, "0"),
+      version: group.versions.current,
       members,
     });
   }
@@ -132,7 +142,7 @@ export class Cluster implements ClusterView {
   }
 
   get #isLeaderThere(): boolean {
-    const { leader } = this.#options.server.leadership;
+    const { leader } = this.#options.group.leadership;
     return leader !== 0 && this.#isThere(leader);
   }
 
@@ -159,10 +169,10 @@ export class Cluster implements ClusterView {
   }
 
   async holders(index: number): Promise<number> {
-    const { server } = this.#options;
-    const { isLeader, leader } = server.leadership;
-    const known = holdersHere(server, index);
-    const address = server.driver.raft.status().configuration.addresses[leader];
+    const { group } = this.#options;
+    const { isLeader, leader } = group.leadership;
+    const known = holdersHere(group, index);
+    const address = group.raft.status().configuration.addresses[leader];
     if (isLeader || address === undefined) return known;
     try {
       const answer = await this.#options.ask(leader, address, { kind: "holders", id: index });
@@ -173,8 +183,8 @@ export class Cluster implements ClusterView {
   }
 
   async request(request: ClusterRequest): Promise<ClusterAnswer> {
-    const { server, logger } = this.#options;
-    const deadlineMs = server.monotonicMs() + REQUEST_TIMEOUT_MS;
+    const { group, logger } = this.#options;
+    const deadlineMs = group.monotonicMs() + REQUEST_TIMEOUT_MS;
     let answer: ClusterAnswer = { ok: false, error: "no leader" };
     // If the answer to a removal was lost and the node is not a member, the removal took effect.
     let isUnanswered = false;
@@ -187,8 +197,8 @@ export class Cluster implements ClusterView {
       // Leaders of earlier releases send the text alone.
       return isUnanswered || given.error === UNCONFIRMED ? { ...given, isUnknown: true } : given;
     };
-    while (server.monotonicMs() < deadlineMs) {
-      const { isLeader, leader } = server.leadership;
+    while (group.monotonicMs() < deadlineMs) {
+      const { isLeader, leader } = group.leadership;
       if (isLeader) {
         answer = await this.#carryOut(request, deadlineMs);
         // If a leader could not confirm a removal, especially its own, the next leader knows the
@@ -197,7 +207,7 @@ export class Cluster implements ClusterView {
         if (request.kind === "remove" && answer.error === UNCONFIRMED) isUnanswered = true;
         else if (!RETRIED.has(answer.error)) return explained(answer);
       } else if (leader !== 0 || this.#isRemoved) {
-        const { addresses } = server.driver.raft.status().configuration;
+        const { addresses } = group.raft.status().configuration;
         // A removed node is not informed of the leader, so it asks any member.
         const members = Object.keys(addresses).map(Number);
         const to = leader === 0 ? members[asked++ % members.length] : leader;
@@ -215,17 +225,17 @@ export class Cluster implements ClusterView {
   }
 
   get #isRemoved(): boolean {
-    const { server, identity } = this.#options;
-    const { addresses } = server.driver.raft.status().configuration;
+    const { group, identity } = this.#options;
+    const { addresses } = group.raft.status().configuration;
     return addresses[identity.nodeId] === undefined && Object.keys(addresses).length > 0;
   }
 
   /** Promotes learners that have caught up; `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
-    const { server, logger } = this.#options;
-    if (nowMs - this.#promoteCheckedMs < PROMOTE_CHECK_MS || !server.leadership.isLeader) return;
+    const { group, logger } = this.#options;
+    if (nowMs - this.#promoteCheckedMs < PROMOTE_CHECK_MS || !group.leadership.isLeader) return;
     this.#promoteCheckedMs = nowMs;
-    const { configuration, peers, lastIndex } = server.driver.raft.status();
+    const { configuration, peers, lastIndex } = group.raft.status();
     if (configuration.votersOutgoing.length > 0) return;
     if (this.#removeReplaced(configuration, peers, nowMs)) return;
     for (const id of configuration.learners) {
@@ -234,7 +244,7 @@ export class Cluster implements ClusterView {
       if (peer === undefined || !peer.active || peer.state !== "replicate") continue;
       if (lastIndex - peer.match > PROMOTE_LAG_MAX) continue;
       if (!this.#isSafeToPromote(id)) return;
-      const { ok } = server.changeMembership({ kind: "promote", id });
+      const { ok } = group.changeMembership({ kind: "promote", id });
       if (ok) logger.info("learner has caught up and becomes a voter", { node: id });
       break;
     }
@@ -243,7 +253,7 @@ export class Cluster implements ClusterView {
 
   /** Whether a majority of the future voters has answered since this learner caught up. */
   #isSafeToPromote(id: NodeId): boolean {
-    const status = this.#options.server.driver.raft.status();
+    const status = this.#options.group.raft.status();
     const { term, round } = status;
     if (this.#caughtUp?.id !== id || this.#caughtUp.term !== term) {
       this.#caughtUp = { id, term, round };
@@ -253,15 +263,15 @@ export class Cluster implements ClusterView {
 
   /** Waits for the voters that a change needs to answer a heartbeat. Returns the error if not. */
   async #checkMajority(change: MembershipChange): Promise<string | undefined> {
-    const { server, clock } = this.#options;
-    const { term, round, baseTimeoutMs } = server.driver.raft.status();
-    const deadlineMs = server.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
+    const { group, clock } = this.#options;
+    const { term, round, baseTimeoutMs } = group.raft.status();
+    const deadlineMs = group.monotonicMs() + Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
     for (;;) {
-      const status = server.driver.raft.status();
-      if (!server.leadership.isLeader || status.term !== term) return TEXTS.not_leader;
+      const status = group.raft.status();
+      if (!group.leadership.isLeader || status.term !== term) return TEXTS.not_leader;
       const missing = missingVoters(status, change, round);
       if (missing.length === 0) return undefined;
-      if (server.monotonicMs() >= deadlineMs) return noMajorityText(change, missing, status);
+      if (group.monotonicMs() >= deadlineMs) return noMajorityText(change, missing, status);
       await sleep(clock, 5);
     }
   }
@@ -277,7 +287,7 @@ export class Cluster implements ClusterView {
     peers: readonly PeerStatus[],
     nowMs: number,
   ): boolean {
-    const { server, logger } = this.#options;
+    const { group, logger } = this.#options;
     const members = [...voters, ...learners];
     for (const id of members) {
       // The member's address is unknown ("").
@@ -294,7 +304,7 @@ export class Cluster implements ClusterView {
       const successor = (isLearner ? members : voters).find((other) =>
         other !== id && addresses[other] === addresses[id] && isSuccessor(other)
       );
-      if (successor === undefined || !server.changeMembership({ kind: "remove", id }).ok) continue;
+      if (successor === undefined || !group.changeMembership({ kind: "remove", id }).ok) continue;
       logger.info("replaced by a new node at its address", { node: id, successor });
       return true;
     }
@@ -315,17 +325,17 @@ export class Cluster implements ClusterView {
   }
 
   async #carryOut(request: ClusterRequest, deadlineMs: number): Promise<ClusterAnswer> {
-    const { server } = this.#options;
+    const { group } = this.#options;
     if ((request.kind === "remove" || request.kind === "promote") && !request.force) {
       const error = await this.#checkMajority(request);
       if (error !== undefined) return { ok: false, error };
     }
-    const status = server.driver.raft.status();
+    const status = group.raft.status();
     if (request.kind === "holders") {
       // The count is for the node that asks: it leaves out that node, which has applied the entry,
       // and includes this leader, whose own disk may not hold the entry yet.
       const missing = status.persistedIndex < request.id ? 1 : 0;
-      return { ok: true, id: Math.max(0, holdersHere(server, request.id) - missing) };
+      return { ok: true, id: Math.max(0, holdersHere(group, request.id) - missing) };
     }
     if (request.kind === "prefer") {
       const error = this.#whyNotTo(request.id, status);
@@ -343,25 +353,25 @@ export class Cluster implements ClusterView {
       ? admission?.id ?? JOINED_ID_BASE + status.lastIndex + 1
       : request.id;
     const isForReplica = request.kind === "join" && request.replica === true;
-    if (isForReplica && server.group.versions.current < SINCE.readReplicas) {
+    if (isForReplica && group.versions.current < SINCE.readReplicas) {
       return { ok: false, error: TOO_EARLY_FOR_REPLICAS };
     }
     const change: MembershipChange = request.kind === "join" || request.kind === "add"
       ? { kind: isForReplica ? "add_replica" : "add_learner", id, address: request.address }
       : request;
-    const proposed = admission ?? server.changeMembership(change);
+    const proposed = admission ?? group.changeMembership(change);
     if (!proposed.ok) {
       return { ok: false, error: refusalText(proposed.reason, request, status.configuration) };
     }
     if (admission === undefined) this.#admissions.note(request, { ...proposed, id }, status);
-    while (server.monotonicMs() < deadlineMs) {
-      const { applied, configuration, configurationIndex } = server.driver.raft.status();
+    while (group.monotonicMs() < deadlineMs) {
+      const { applied, configuration, configurationIndex } = group.raft.status();
       // After a change of leader, another entry than the proposed one may be there. The end of
       // joint consensus must be committed too, as the old voters are needed until then.
       const isOver = applied >= Math.max(proposed.index, configurationIndex) &&
         configuration.votersOutgoing.length === 0;
       if (isOver && isInEffect(change, configuration)) return { ok: true, id };
-      if (!server.leadership.isLeader) break;
+      if (!group.leadership.isLeader) break;
       await sleep(this.#options.clock, 5);
     }
     return { ok: false, error: UNCONFIRMED };
@@ -383,20 +393,20 @@ export class Cluster implements ClusterView {
     const isClose = peer?.active && peer.state === "replicate" &&
       lastIndex - peer.match <= PROMOTE_LAG_MAX;
     if (!isClose) return "it has not caught up";
-    return this.#options.server.group.clusterSpace.isShort(id) ? "its disk is full" : undefined;
+    return this.#options.group.disk.isShort(id) ? "its disk is full" : undefined;
   }
 
   async #transfer(to: NodeId, deadlineMs: number): Promise<ClusterAnswer> {
-    const { server, identity } = this.#options;
+    const { group, identity } = this.#options;
     if (to === identity.nodeId) return { ok: true, id: to };
-    const refusal = server.transferLeader(to);
+    const refusal = group.transferLeader(to);
     if (refusal !== undefined) {
-      const { configuration } = server.driver.raft.status();
+      const { configuration } = group.raft.status();
       const error = refusalText(refusal, { kind: "transfer", id: to }, configuration);
       return { ok: false, error };
     }
-    while (server.monotonicMs() < deadlineMs) {
-      const { role, leader, transferTarget } = server.driver.raft.status();
+    while (group.monotonicMs() < deadlineMs) {
+      const { role, leader, transferTarget } = group.raft.status();
       if (leader !== 0 && leader !== identity.nodeId) return { ok: true, id: leader };
       if (role === "leader" && transferTarget === 0) {
         return {

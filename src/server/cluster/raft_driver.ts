@@ -15,7 +15,7 @@ import type {
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
-import type { DiskSpace } from "./disk_guard.ts";
+import type { LocalDisk } from "../disk/disk_guard.ts";
 import { Lag } from "./lag.ts";
 
 /** Receives what the driver hands on from the Raft core. */
@@ -62,7 +62,7 @@ export class RaftDriver {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #log: LogStore;
   readonly #events: RaftEvents;
-  readonly #diskSpace: Pick<DiskSpace, "takes">;
+  readonly #localDisk: Pick<LocalDisk, "takes">;
   /** What the core handed out and is not durable yet, in order. */
   readonly #unwritten: Persist[] = [];
   /** The number of items at the start of `#unwritten` that the log is writing. */
@@ -81,10 +81,10 @@ export class RaftDriver {
     log: LogStore,
     events: RaftEvents,
     clock: Pick<Clock, "monotonicMs">,
-    diskSpace: Pick<DiskSpace, "takes"> = { takes: () => true },
+    localDisk: Pick<LocalDisk, "takes"> = { takes: () => true },
   ) {
     this.#clock = clock;
-    this.#diskSpace = diskSpace;
+    this.#localDisk = localDisk;
     this.raft = raft;
     this.#log = log;
     this.#events = events;
@@ -226,7 +226,7 @@ export class RaftDriver {
     if (entries.length === 0 && !voteChanged) return true;
     // An entry that fills the disk would leave no space to flush, and so to purge the log.
     const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
-    if (bytes > SMALL_ENTRY_BYTES && !this.#diskSpace.takes(bytes)) {
+    if (bytes > SMALL_ENTRY_BYTES && !this.#localDisk.takes(bytes)) {
       this.#foundFull();
       return false;
     }

@@ -1,5 +1,5 @@
 import type { RaftCore } from "../../raft/types.ts";
-import type { ClusterSpace } from "./cluster_space.ts";
+import type { DiskSpace } from "../disk/disk_space.ts";
 import type { Leadership } from "./leadership.ts";
 
 /** Whether a node can serve writes, and if not, why. */
@@ -8,13 +8,11 @@ export interface Readiness {
   readonly reason: string;
 }
 
-/** The parts of a server that readiness depends on. */
+/** The parts of a Raft group that readiness depends on. */
 interface Sources {
   readonly leadership: Leadership;
-  readonly driver: { readonly raft: Pick<RaftCore, "status"> };
-  /** This node's disk has no space for more data. */
-  readonly isDiskFull: boolean;
-  readonly group: { readonly clusterSpace: Pick<ClusterSpace, "takesData"> };
+  readonly raft: Pick<RaftCore, "status">;
+  readonly disk: Pick<DiskSpace, "isFull" | "takesData">;
 }
 
 const NO_SPACE = "disk full";
@@ -24,15 +22,15 @@ export function hasStarted({ ready, reason }: Readiness): boolean {
   return ready || reason === NO_SPACE;
 }
 
-export function readinessOf(server: Sources, isStopping: boolean): Readiness {
-  const reason = obstacle(server, isStopping);
+export function readinessOf(group: Sources, isStopping: boolean): Readiness {
+  const reason = obstacle(group, isStopping);
   return { ready: reason === "", reason };
 }
 
-function obstacle(server: Sources, isStopping: boolean): string {
+function obstacle(group: Sources, isStopping: boolean): string {
   if (isStopping) return "stopping";
-  if (server.leadership.leader === 0) return "no leader";
-  const { applied, commit } = server.driver.raft.status();
+  if (group.leadership.leader === 0) return "no leader";
+  const { applied, commit } = group.raft.status();
   if (applied < commit || applied === 0) return "applying the log";
-  return server.isDiskFull || !server.group.clusterSpace.takesData ? NO_SPACE : "";
+  return group.disk.isFull || !group.disk.takesData ? NO_SPACE : "";
 }

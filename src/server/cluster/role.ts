@@ -2,7 +2,7 @@ import { splitAddress } from "../../commands/discovery/endpoints.ts";
 import type { RoleView } from "../../commands/local_context.ts";
 import { isReplica } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Server } from "../server.ts";
+import type { RaftGroup } from "../group.ts";
 
 /**
  * This node's part in replication, in the words of ROLE and INFO. Every node accepts every command,
@@ -11,10 +11,15 @@ import type { Server } from "../server.ts";
  * replicas that speak Redis's protocol, while there are any. While the cluster follows
  * another server, each node is a replica of that, with the source's offset.
  */
-export function roleOf(server: Server): RoleView {
-  const { configuration, peers, applied, commit } = server.driver.raft.status();
-  const { isLeader, leader } = server.leadership;
-  const { table: source } = server.group.source;
+export function roleOf(
+  group: Pick<
+    RaftGroup,
+    "clientPorts" | "identity" | "leadership" | "monotonicMs" | "raft" | "replicas" | "source"
+  >,
+): RoleView {
+  const { configuration, peers, applied, commit } = group.raft.status();
+  const { isLeader, leader } = group.leadership;
+  const { table: source } = group.source;
   if (source.isFollowing) {
     const { host, port, link, offset } = source.state;
     return {
@@ -27,16 +32,16 @@ export function roleOf(server: Server): RoleView {
   }
   const addressOf = (id: NodeId) => {
     const { host, port } = splitAddress(configuration.addresses[id] ?? "");
-    const reported = server.group.clientPorts.get(id);
+    const reported = group.clientPorts.get(id);
     const { replicaIp, replicaPort } = reported?.announcement ?? {};
     return { host: replicaIp || host, port: replicaPort || (reported?.port ?? port) };
   };
   if (isLeader) {
-    const { replicas: { id, offset, online } } = server.group;
+    const { replicas: { id, offset, online } } = group;
     const isStreaming = id !== undefined;
     const offsetAt = (index: number) => isStreaming ? offset - Math.max(0, applied - index) : index;
     const silentSeconds = (heardMs: number) =>
-      Math.max(0, Math.floor((server.monotonicMs() - heardMs) / 1000));
+      Math.max(0, Math.floor((group.monotonicMs() - heardMs) / 1000));
     const nodes = peers.map(({ id, match, heardMs }) => ({
       ...addressOf(id),
       offset: offsetAt(match),
@@ -49,8 +54,8 @@ export function roleOf(server: Server): RoleView {
     });
     return { role: "master", offset: offsetAt(applied), replicas: [...nodes, ...others] };
   }
-  const { nodeId } = server.identity;
-  const { isAlwaysMaster } = server.group.clientPorts.get(nodeId)?.announcement ?? {};
+  const { nodeId } = group.identity;
+  const { isAlwaysMaster } = group.clientPorts.get(nodeId)?.announcement ?? {};
   if (isAlwaysMaster && !isReplica(configuration, nodeId)) {
     return { role: "master", offset: applied, replicas: [] };
   }

@@ -1,7 +1,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { RAFT_DEFAULTS } from "../../constants.ts";
 import type { RaftCore } from "../../raft/types.ts";
-import type { PeerLink } from "./peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 
 export interface SignsOfLifeOptions {
   readonly raft: RaftCore;

@@ -6,14 +6,14 @@ export interface MissingSpace {
   readonly neededBytes: number;
 }
 
-/** Makes, sends, receives and installs snapshots for a server. */
+/** Makes, sends, receives and installs snapshots for a Raft group. */
 export interface SnapshotService {
   /** Set while this node cannot catch up, because a snapshot does not fit on its disk. */
   readonly missingSpace: MissingSpace | undefined;
-  /** These peers of this leader need a snapshot. `Server.snapshotSent` is called for each later. */
+  /** These peers of this leader need a snapshot. `RaftGroup.snapshotSent` is called for each. */
   needed(peers: readonly NodeId[]): void;
   /** Whether a received snapshot at this position is ready. */
   holds(snapshot: SnapshotMeta): boolean;
-  /** Installs the snapshot, then calls `Server.snapshotInstalled`. */
+  /** Installs the snapshot, then calls `RaftGroup.snapshotInstalled`. */
   install(snapshot: SnapshotMeta): void;
 }

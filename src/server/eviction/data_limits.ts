@@ -37,12 +37,9 @@ export class DataLimits {
   #policies: readonly (EvictionPolicy | undefined)[] = ALL.map(() => undefined);
   #peak = { bytes: 0, atMs: 0 };
 
-  constructor(ops: RedisOperations) {
+  /** Follows `config` from now on. */
+  constructor(ops: RedisOperations, config: ConfigStore) {
     this.#ops = ops;
-  }
-
-  /** Takes the values of a configuration, now and whenever they change. */
-  follow(config: ConfigStore): void {
     const take = () => this.#take(config);
     take();
     config.onChange((name) => {

@@ -1,8 +1,7 @@
 import type { NodeId } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { PeerLink } from "../cluster/peer_link.ts";
-import type { PeerRun } from "../cluster/peer_run.ts";
+import type { PeerLink, PeerRun } from "../peer_link.ts";
 
 const INTERVAL_MS = 100;
 

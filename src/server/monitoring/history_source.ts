@@ -1,21 +1,23 @@
 import process from "node:process";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import type { KeyMetrics } from "../metrics/key_metrics.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import type { Server } from "../server.ts";
 import type { HistorySource } from "./history.ts";
 
 /** Reads what a row of the history is made of. */
 export function readHistorySource(
-  { server, storage, loopLateMs, freeBytes }: {
-    readonly server: Server;
+  { server, keyMetrics, storage, loopLateMs, freeBytes }: {
+    readonly server: Pick<Server, "metrics" | "sessions">;
+    readonly keyMetrics: KeyMetrics;
     readonly storage: Pick<NodeStorage, "log" | "ops">;
     readonly loopLateMs: number;
     /** The free space on the disk of the data directory. */
     readonly freeBytes: number;
   },
 ): HistorySource {
-  const { metrics, keyMetrics } = server;
+  const { metrics } = server;
   const calls = { read: 0, write: 0, other: 0 };
   const latencies = new Float64Array(TIME_BOUNDS_MS.length + 1);
   for (const counts of metrics.commands.values()) {

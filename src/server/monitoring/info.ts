@@ -35,7 +35,7 @@ const SECTIONS: Record<string, Section> = {
   raft: raftSection,
   hotkeys: hotKeysSection,
   keyspace: keyspaceSection,
-  keysizes: ({ server }) => keySizesSection(server.ops.usage),
+  keysizes: ({ group }) => keySizesSection(group.ops.usage),
 };
 const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keysizes", "threads"]);
 /** Many programs ask for "all" every few seconds, and this section reads many keys. */
@@ -81,8 +81,8 @@ function modulesSection(): Lines {
 }
 
 function serverSection(sources: InfoSources): Lines {
-  const { server, config, sqlite, respPort, startedMs, limits, runId } = sources;
-  const uptimeSeconds = Math.floor((server.monotonicMs() - startedMs) / 1000);
+  const { group, config, sqlite, respPort, startedMs, limits, runId } = sources;
+  const uptimeSeconds = Math.floor((group.monotonicMs() - startedMs) / 1000);
   return [
     ["redis_version", REDIS_VERSION],
     ["balsa_version", BALSA_VERSION],
@@ -99,13 +99,13 @@ function serverSection(sources: InfoSources): Lines {
     ["process_supervised", "no"],
     ["run_id", runId],
     ["tcp_port", respPort],
-    ["server_time_usec", server.wallMs() * 1000],
+    ["server_time_usec", group.wallMs() * 1000],
     ["uptime_in_seconds", uptimeSeconds],
     ["uptime_in_days", Math.floor(uptimeSeconds / 86400)],
     ["hz", limits.hz],
     ["configured_hz", limits.hz],
     // Seconds in 24 bits, as Redis keeps the time of a key's last use.
-    ["lru_clock", Math.floor(server.wallMs() / 1000) & 0xffffff],
+    ["lru_clock", Math.floor(group.wallMs() / 1000) & 0xffffff],
     ["multiplexing_api", RUNTIME_NAME],
     ["io_threads_active", 0],
     ["executable", process.execPath],
@@ -128,31 +128,31 @@ function noEffectLines({ withoutEffect }: InfoSources): Lines {
   ];
 }
 
-function clientsSection({ server, limits }: InfoSources): Lines {
-  const { pause } = server.connections;
+function clientsSection({ group, connections, admission, metrics, limits }: InfoSources): Lines {
+  const { pause } = admission;
   let blocked = pause.heldCount;
   let subscribed = 0;
   let watching = 0;
   let active = 0;
   const watched = new Set<string>();
-  const blocking = server.group.waiters.keyCounts;
-  for (const session of server.sessions.values()) {
+  const blocking = group.waiters.keyCounts;
+  for (const session of connections.sessions.values()) {
     if (session.blocked !== undefined) blocked++;
     if (session.type === "pubsub") subscribed++;
-    if (session.lastActiveMs > server.answers.nowMs - ACTIVE_MS) active++;
+    if (session.lastActiveMs > connections.answers.nowMs - ACTIVE_MS) active++;
     const keys = session.watches?.keys ?? [];
     if (keys.length > 0) watching++;
     for (const { db, key } of keys) watched.add(`${db}:${key}`);
   }
   return [
-    ["connected_clients", server.sessions.size],
+    ["connected_clients", connections.sessions.size],
     ["cluster_connections", 0],
     ["maxclients", limits.clientsMax],
-    ["client_recent_max_input_buffer", server.metrics.recentInputBytes.value],
-    ["client_recent_max_output_buffer", server.metrics.recentOutputBytes.value],
+    ["client_recent_max_input_buffer", metrics.recentInputBytes.value],
+    ["client_recent_max_output_buffer", metrics.recentOutputBytes.value],
     ["blocked_clients", blocked],
-    ["throttled_clients", server.throttle.heldCount],
-    ["tracking_clients", server.connections.tracking.clientCount],
+    ["throttled_clients", admission.throttle.heldCount],
+    ["tracking_clients", connections.tracking.clientCount],
     ["pubsub_clients", subscribed],
     ["watching_clients", watching],
     ["clients_in_timeout_table", 0],
@@ -162,7 +162,7 @@ function clientsSection({ server, limits }: InfoSources): Lines {
     ["total_blocking_keys_on_nokey", blocking.orNone],
     ["paused_reason", pause.mode === "none" ? "none" : "client_pause"],
     ["paused_actions", pause.mode],
-    ["paused_timeout_milliseconds", Math.ceil(pause.leftMs(server.monotonicMs()))],
+    ["paused_timeout_milliseconds", Math.ceil(pause.leftMs(group.monotonicMs()))],
   ];
 }
 
@@ -171,7 +171,9 @@ function seconds(ms: number | undefined): number {
   return ms === undefined ? -1 : Math.floor(ms / 1000);
 }
 
-function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Lines {
+function persistenceSection(
+  { group, cluster, log, stateBytes, dumps }: InfoSources,
+): Lines {
   const { metrics } = log;
   return [
     ["loading", 0],
@@ -194,19 +196,19 @@ function persistenceSection({ server, log, stateBytes, dumps }: InfoSources): Li
     ["aof_last_rewrite_time_sec", -1],
     ["aof_current_rewrite_time_sec", -1],
     ["aof_last_bgrewrite_status", "ok"],
-    ["aof_last_write_status", server.driver.diskFull ? "err" : "ok"],
-    ["disk_full", server.isDiskFull ? 1 : 0],
-    ["cluster_disk_full", server.group.clusterSpace.takesData ? 0 : 1],
+    ["aof_last_write_status", group.disk.isLogFull ? "err" : "ok"],
+    ["disk_full", group.disk.isFull ? 1 : 0],
+    ["cluster_disk_full", group.disk.takesData ? 0 : 1],
     // The log is Redis's append-only file, and state.db its base.
     ["aof_current_size", log.bytes + stateBytes()],
     ["aof_base_size", stateBytes()],
     ["log_bytes", log.bytes],
     ["state_bytes", stateBytes()],
-    ["durable_applied_index", server.ops.durable.index],
+    ["durable_applied_index", group.ops.durable.index],
     ["fsyncs", metrics.fsyncs],
     ["fsync_ms_total", metrics.fsyncMsTotal.toFixed(3)],
     ["fsync_ms_max", metrics.fsyncMsMax.toFixed(3)],
-    ...backupLines(server.node.cluster.status().backup),
+    ...backupLines(cluster.status().backup),
   ];
 }
 
@@ -225,20 +227,19 @@ function backupLines(backup: BackupStatus | undefined): Lines {
   ];
 }
 
-function statsSection({ server, slowLog }: InfoSources): Lines {
-  const { metrics } = server;
-  const keyMetrics = metricsSince(metrics.keysBefore, server.keyMetrics);
-  const { refused } = server.connections.access;
-  const { syncs } = server.group.replicas;
+function statsSection({ group, connections, metrics, slowLog }: InfoSources): Lines {
+  const keyMetrics = metricsSince(metrics.keysBefore, group.keyMetrics);
+  const { refused } = connections.access;
+  const { syncs } = group.replicas;
   return [
     ["total_connections_received", metrics.connectionsReceived],
-    ["tracking_total_keys", server.connections.tracking.keyCount],
-    ["tracking_total_items", server.connections.tracking.itemCount],
-    ["tracking_total_prefixes", server.connections.tracking.prefixCount],
+    ["tracking_total_keys", connections.tracking.keyCount],
+    ["tracking_total_items", connections.tracking.itemCount],
+    ["tracking_total_prefixes", connections.tracking.prefixCount],
     ["total_commands_processed", metrics.commandsProcessed],
     ["instantaneous_ops_per_sec", metrics.operationsPerSecond],
-    ["clock_jumps", server.time.jumps],
-    ["clock_last_jump_ms", server.time.lastJumpMs],
+    ["clock_jumps", group.time.jumps],
+    ["clock_last_jump_ms", group.time.lastJumpMs],
     ["loop_late_ms_max", metrics.loopLateMsMax.toFixed(3)],
     ["total_net_input_bytes", metrics.bytesIn + metrics.sourceBytesIn],
     ["total_net_output_bytes", metrics.bytesOut],
@@ -265,10 +266,10 @@ function statsSection({ server, slowLog }: InfoSources): Lines {
     ["evicted_keys", keyMetrics.evictedKeys],
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
     ["client_output_buffer_limit_disconnections", metrics.largeOutputs],
-    ["evicted_clients", server.connections.clientMemory.evicted],
+    ["evicted_clients", connections.clientMemory.evicted],
     ["keyspace_hits", keyMetrics.hits],
     ["keyspace_misses", keyMetrics.misses],
-    ["migrate_cached_sockets", server.connections.migrations.connections.idleCount],
+    ["migrate_cached_sockets", connections.migrations.connections.idleCount],
     ["acl_access_denied_auth", refused.auth],
     ["acl_access_denied_cmd", refused.command],
     ["acl_access_denied_key", refused.key],
@@ -278,9 +279,9 @@ function statsSection({ server, slowLog }: InfoSources): Lines {
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
     ["total_command_defects", keyMetrics.defects],
-    ["pubsub_channels", server.connections.pubsub.names("channel").size],
-    ["pubsub_patterns", server.connections.pubsub.names("pattern").size],
-    ["pubsubshard_channels", server.connections.pubsub.names("shard").size],
+    ["pubsub_channels", connections.pubsub.names("channel").size],
+    ["pubsub_patterns", connections.pubsub.names("pattern").size],
+    ["pubsubshard_channels", connections.pubsub.names("shard").size],
     ["eventloop_cycles", metrics.turns],
     ["eventloop_duration_sum", Math.round(metrics.turnsMs * 1000)],
     ["eventloop_duration_cmd_sum", Math.round(metrics.commandsMs * 1000)],
@@ -302,10 +303,10 @@ function kib(bytes: number): string {
 }
 
 /** The link to the leader, or to the server that the cluster follows. */
-function linkLines(server: InfoSources["server"]): [string, string | number][] {
-  const { source } = server.group;
+function linkLines(group: InfoSources["group"]): [string, string | number][] {
+  const { source } = group;
   const { isFollowing, state: { link, problem } } = source.table;
-  if (!isFollowing) return leaderLinkLines(server);
+  if (!isFollowing) return leaderLinkLines(group);
   const isUp = link === "connected";
   const lines: [string, string | number][] = [
     ["master_last_io_seconds_ago", isUp ? source.silentSeconds : -1],
@@ -316,9 +317,9 @@ function linkLines(server: InfoSources["server"]): [string, string | number][] {
   return problem === "" ? lines : [...lines, ["master_link_problem", oneLine(problem)]];
 }
 
-function leaderLinkLines(server: InfoSources["server"]): [string, number][] {
-  const { leader, applied, commit, contactMs } = server.driver.raft.status();
-  const silentSeconds = Math.max(0, Math.floor((server.monotonicMs() - contactMs) / 1000));
+function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
+  const { leader, applied, commit, contactMs } = group.raft.status();
+  const silentSeconds = Math.max(0, Math.floor((group.monotonicMs() - contactMs) / 1000));
   const known = Number.isFinite(silentSeconds) ? silentSeconds : -1;
   return [
     ["master_last_io_seconds_ago", leader === 0 ? -1 : known],
@@ -327,11 +328,11 @@ function leaderLinkLines(server: InfoSources["server"]): [string, number][] {
   ];
 }
 
-function replicationSection({ server, log }: InfoSources): Lines {
-  const view = roleOf(server);
-  const { source, replicas: { id, offset, backlog, problem } } = server.group;
+function replicationSection({ group, admission, parameters, log }: InfoSources): Lines {
+  const view = roleOf(group);
+  const { source, replicas: { id, offset, backlog, problem } } = group;
   const { isFollowing } = source.table;
-  const votes = isVoter(server.driver.raft.status().configuration, log.identity!.nodeId);
+  const votes = isVoter(group.raft.status().configuration, log.identity!.nodeId);
   const lines: [string, string | number][] = view.role === "master"
     ? [["role", "master"], ["connected_slaves", view.replicas.length]]
     : [
@@ -339,13 +340,13 @@ function replicationSection({ server, log }: InfoSources): Lines {
       ["master_host", view.leaderHost],
       ["master_port", view.leaderPort],
       ["master_link_status", view.state === "connected" ? "up" : "down"],
-      ...linkLines(server),
+      ...linkLines(group),
       ["slave_read_repl_offset", view.offset],
       ["slave_repl_offset", view.offset],
       // Sentinel never promotes a replica with priority 0.
-      ["slave_priority", isFollowing ? source.priority : votes ? 100 : 0],
+      ["slave_priority", isFollowing ? parameters.number("replica-priority") : votes ? 100 : 0],
       ["slave_read_only", isFollowing ? 1 : 0],
-      ["replica_announced", source.isAnnounced ? 1 : 0],
+      ["replica_announced", parameters.flag("replica-announced") ? 1 : 0],
       ["connected_slaves", 0],
     ];
   if (view.role === "master") {
@@ -356,7 +357,7 @@ function replicationSection({ server, log }: InfoSources): Lines {
       ]);
     }
   }
-  const { min, connectedCount } = server.group.replicaLimit;
+  const { min, connectedCount } = admission.replicaLimit;
   if (min > 0) lines.push(["min_slaves_good_slaves", connectedCount]);
   if (problem !== "") lines.push(["repl_stream_problem", oneLine(problem)]);
   return [
@@ -377,12 +378,12 @@ function replicationSection({ server, log }: InfoSources): Lines {
 }
 
 /** The main thread serves all sockets. */
-function threadsSection({ server: { sessions, metrics } }: InfoSources): Lines {
+function threadsSection({ connections: { sessions }, metrics }: InfoSources): Lines {
   const { socketReads, socketWrites } = metrics;
   return [["io_thread_0", `clients=${sessions.size},reads=${socketReads},writes=${socketWrites}`]];
 }
 
-function cpuSection({ server }: InfoSources): Lines {
+function cpuSection({ metrics }: InfoSources): Lines {
   const { user, system } = process.cpuUsage();
   // Bun and Deno do not report it for one thread, but the main one does nearly all.
   const main = (process as { threadCpuUsage?: typeof process.cpuUsage }).threadCpuUsage?.() ??
@@ -394,13 +395,13 @@ function cpuSection({ server }: InfoSources): Lines {
     ["used_cpu_user_children", "0.000000"],
     ["used_cpu_sys_main_thread", (main.system / 1e6).toFixed(6)],
     ["used_cpu_user_main_thread", (main.user / 1e6).toFixed(6)],
-    ["used_active_time_main_thread", (server.metrics.turnsMs / 1000).toFixed(6)],
+    ["used_active_time_main_thread", (metrics.turnsMs / 1000).toFixed(6)],
   ];
 }
 
-function commandStatsSection({ server, slowLog }: InfoSources): Lines {
+function commandStatsSection({ metrics, slowLog }: InfoSources): Lines {
   const lines: [string, string][] = [];
-  for (const [name, { calls, totalMs, rejected, failed }] of server.metrics.commands) {
+  for (const [name, { calls, totalMs, rejected, failed }] of metrics.commands) {
     const usec = Math.round(totalMs * 1000);
     const perCall = calls === 0 ? "0.00" : (totalMs * 1000 / calls).toFixed(2);
     lines.push([
@@ -419,9 +420,9 @@ function slowFields(counts: SlowCounts | undefined): string {
     `,slowlog_time_ms_max=${counts.maxMs.toFixed(2)}`;
 }
 
-function latencyStatsSection({ server, limits }: InfoSources): Lines {
+function latencyStatsSection({ metrics, limits }: InfoSources): Lines {
   if (!limits.tracksLatency) return [];
-  return [...server.metrics.commands].filter(([, { calls }]) => calls > 0).map((
+  return [...metrics.commands].filter(([, { calls }]) => calls > 0).map((
     [name, { latencyMs }],
   ) => [
     `latency_percentiles_usec_${name}`,
@@ -431,8 +432,8 @@ function latencyStatsSection({ server, limits }: InfoSources): Lines {
   ]);
 }
 
-function errorStatsSection({ server }: InfoSources): Lines {
-  return [...server.metrics.errors].map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
+function errorStatsSection({ metrics }: InfoSources): Lines {
+  return [...metrics.errors].map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
 }
 
 /** Clients of Redis Cluster look here before they ask for slots. */
@@ -440,8 +441,8 @@ function clusterSection({ config }: InfoSources): Lines {
   return [["cluster_enabled", config.parameters?.["cluster-enabled"] === "no" ? 0 : 1]];
 }
 
-function raftSection({ server, log }: InfoSources): Lines {
-  const status = server.driver.raft.status();
+function raftSection({ group, log }: InfoSources): Lines {
+  const status = group.raft.status();
   const { learners, replicas = [] } = status.configuration;
   const lines: [string, string | number][] = [
     ["raft_role", status.role],
@@ -458,11 +459,11 @@ function raftSection({ server, log }: InfoSources): Lines {
     ["raft_snapshot_index", log.snapshot.index],
     ["raft_snapshot_term", log.snapshot.term],
     ["raft_log_bytes", log.bytes],
-    ["raft_digest", server.ops.applied.digest.toString(16).padStart(8, "0")],
-    ["raft_state_version", server.group.versions.current],
-    ["raft_state_version_known", server.group.versions.newest],
-    ["raft_log_time_ms", server.ops.applied.logTimeMs],
-    ["raft_wall_ahead_ms", server.ops.applied.wall.offsetMs],
+    ["raft_digest", group.ops.applied.digest.toString(16).padStart(8, "0")],
+    ["raft_state_version", group.versions.current],
+    ["raft_state_version_known", group.versions.newest],
+    ["raft_log_time_ms", group.ops.applied.logTimeMs],
+    ["raft_wall_ahead_ms", group.ops.applied.wall.offsetMs],
     ["raft_log_writer", log.writer],
     ["raft_fsyncs", log.metrics.fsyncs],
     ["raft_fsync_ms_total", log.metrics.fsyncMsTotal.toFixed(3)],
@@ -485,15 +486,15 @@ function oneLine(text: Bytes): Bytes {
   return text.replace(/[\r\n]+/g, " ");
 }
 
-function keyspaceSection({ server }: InfoSources): Lines {
+function keyspaceSection({ group }: InfoSources): Lines {
   const lines: [string, string][] = [];
   for (let db = 0; db < DATABASE_COUNT; db++) {
-    const keys = server.ops.size(db);
-    const expires = server.ops.sizeWithExpiry(db);
+    const keys = group.ops.size(db);
+    const expires = group.ops.sizeWithExpiry(db);
     if (keys === 0) continue;
-    const { usage } = server.ops;
-    const ttl = averageTtl(usage.sampler(db), server.time.nowMs());
-    const hashes = server.ops.sizeWithFieldExpiry(db);
+    const { usage } = group.ops;
+    const ttl = averageTtl(usage.sampler(db), group.time.nowMs());
+    const hashes = group.ops.sizeWithFieldExpiry(db);
     // No fifth field, such as Valkey's name for `subexpiry`: redis_exporter would ignore the line.
     lines.push([`db${db}`, `keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}`]);
   }

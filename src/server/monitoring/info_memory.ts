@@ -6,9 +6,9 @@ import type { InfoLines, InfoSources } from "./info_sources.ts";
 
 /** The lines of INFO memory, most of which MEMORY STATS has too. */
 export function memorySection(sources: InfoSources): InfoLines {
-  const { server, config, cache, logCacheBytes, programBytes } = sources;
+  const { group, metrics, config, cache, logCacheBytes, programBytes } = sources;
   const { heldBytes, dirtyBytes, freedObjects } = cache();
-  const { scripting, dataLimits } = server.group;
+  const { scripting, dataLimits } = group;
   const { rss, heapTotal, heapUsed } = process.memoryUsage();
   // Bun counts buffers beside the heap as used, but not in its size.
   const active = Math.max(heapTotal, heapUsed);
@@ -17,7 +17,7 @@ export function memorySection(sources: InfoSources): InfoLines {
   // As in Redis, what is compared with maxmemory: the data, wherever they lie.
   const used = dataLimits.usedBytes();
   const data = dataLimits.dataBytes();
-  const nowMs = server.monotonicMs();
+  const nowMs = group.monotonicMs();
   const { bytes: peak, atMs: peakAtMs } = dataLimits.peak(nowMs);
   // What the process needs, by the node's own count. used_memory_heap also has the garbage.
   const needed = programBytes + logCacheBytes() + clientBytes + scripting.table.bytes + heldBytes;
@@ -28,7 +28,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["used_memory_rss_human", human(rss)],
     ["used_memory_peak", peak],
     ["used_memory_peak_human", human(peak)],
-    ["used_memory_peak_time", Math.floor((server.wallMs() - (nowMs - peakAtMs)) / 1000)],
+    ["used_memory_peak_time", Math.floor((group.wallMs() - (nowMs - peakAtMs)) / 1000)],
     ["used_memory_peak_perc", percent(used, peak)],
     ["used_memory_overhead", used - data],
     ["used_memory_startup", dataLimits.emptyBytes],
@@ -42,7 +42,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["total_system_memory_human", human(totalmem())],
     [
       "command_memory_limit",
-      Math.min(sources.server.group.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
+      Math.min(sources.group.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
     ],
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],
@@ -81,15 +81,15 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["mem_allocator", RUNTIME_NAME],
     // Deleted keys leave the keyspace at once; their rows leave the disk later.
     ["lazyfree_pending_objects", 0],
-    ["lazyfreed_objects", freedObjects - server.metrics.freedBefore],
+    ["lazyfreed_objects", freedObjects - metrics.freedBefore],
   ];
 }
 
 function bytesOfClients(
-  { server }: InfoSources,
+  { connections }: InfoSources,
 ): { readonly normal: number; readonly slave: number } {
   const bytes = { normal: 0, slave: 0 };
-  for (const session of server.sessions.values()) {
+  for (const session of connections.sessions.values()) {
     const { queryBufferBytes, outputBufferBytes } = session;
     const type = session.type === "slave" ? "slave" : "normal";
     bytes[type] += CLIENT_BYTES + queryBufferBytes + outputBufferBytes;

@@ -1,16 +1,26 @@
+import type { ConfigStore } from "../../commands/config/store.ts";
 import type { IneffectiveSetting } from "../../commands/config/types.ts";
+import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import type { HotKeysView } from "../../commands/server/hot_keys_view.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import type { ServeConfig } from "../config.ts";
+import type { Connections } from "../connections.ts";
+import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
+import type { Metrics } from "../metrics/metrics.ts";
 import type { Dumps } from "../rdb_export/dumps.ts";
 import type { Server } from "../server.ts";
 import type { SlowLog } from "./slow_log.ts";
 
 /** The sources of INFO. */
 export interface InfoSources {
-  readonly server: Server;
+  readonly group: RaftGroup;
+  readonly connections: Connections;
+  readonly admission: Pick<Server["admission"], "pause" | "throttle" | "replicaLimit">;
+  readonly metrics: Metrics;
+  readonly cluster: Pick<ClusterView, "status">;
+  readonly parameters: Pick<ConfigStore, "number" | "flag">;
   readonly config: ServeConfig;
   readonly log: LogStore;
   readonly sqlite: SqliteDriver;

@@ -4,8 +4,6 @@ import type { Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
 import type { Session } from "../clients/session.ts";
 import type { Limits, SizeLogLimits } from "../limits.ts";
-import { MOVED_NAME } from "../writes/moved_key.ts";
-import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { CommandLog } from "./slow_log.ts";
 
 /** The logs of COMMANDLOG for commands with large requests, and with large replies. */
@@ -39,8 +37,7 @@ export class LargeCommandLogs {
     argv: readonly Bytes[],
     bytes: number,
   ): void {
-    // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
-    if (bytes < limits.bytes || argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
+    if (bytes < limits.bytes) return;
     const kept = { entriesMax: limits.entriesMax, words: this.#limits.slowLogWords };
     log.keep(session, argv, bytes, this.#clock.wallMs(), kept);
   }

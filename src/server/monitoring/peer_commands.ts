@@ -1,8 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
+import type { OptionalServices } from "../../base/optional_services.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { err, type Reply } from "../../resp/reply.ts";
+import type { PeerMessages } from "../peer_link.ts";
 
 /** Nodes of earlier releases never answer. */
 const ANSWER_MS_MAX = 2000;
@@ -23,8 +25,8 @@ export function isDiagnostic([name, second]: readonly Bytes[]): boolean {
 
 export interface PeerCommandsOptions {
   readonly clock: Pick<Clock, "after">;
-  /** Returns false if the node is not connected. */
-  readonly send: (to: NodeId, words: readonly Bytes[]) => boolean;
+  readonly peers: Pick<PeerMessages, "on" | "send">;
+  readonly services: Pick<OptionalServices, "runAsync">;
   /** Runs a command on this node. Never rejects. */
   readonly run: (argv: readonly Bytes[]) => Promise<Reply>;
 }
@@ -40,7 +42,13 @@ export class PeerCommands {
   #lastId = 0;
 
   constructor(options: PeerCommandsOptions) {
-    this.#options = options;
+    const { peers, services } = this.#options = options;
+    peers.on("ran", (from, [, id, reply]) => this.#waiting.get(`${from} ${id}`)?.(reply));
+    peers.on("run", (from, [, id, ...argv]) => {
+      if (!isDiagnostic(argv)) return;
+      const answer = async () => peers.send(from, ["ran", id, await this.#run(argv)]);
+      void services.runAsync("console", answer);
+    });
   }
 
   /** Returns each node's reply in RESP2; undefined for a node that did not answer in time. */
@@ -54,19 +62,13 @@ export class PeerCommands {
     );
   }
 
-  /** Handles `run` and `ran` from another node. */
-  async receive(from: NodeId, [verb, id, ...rest]: readonly Bytes[]): Promise<void> {
-    if (verb === "ran") this.#waiting.get(`${from} ${id}`)?.(rest[0]);
-    else if (isDiagnostic(rest)) this.#options.send(from, ["ran", id, await this.#run(rest)]);
-  }
-
   async #run(argv: readonly Bytes[]): Promise<Bytes> {
     const reply = encodeReply(await this.#options.run(argv), 2);
     return reply.length > ANSWER_BYTES_MAX ? encodeReply(TOO_LONG, 2) : reply;
   }
 
   #ask(node: NodeId, argv: readonly Bytes[]): Promise<Bytes | undefined> {
-    const { clock, send } = this.#options;
+    const { clock, peers } = this.#options;
     const id = String(++this.#lastId);
     return new Promise((resolve) => {
       const settle = (reply?: Bytes) => {
@@ -76,7 +78,7 @@ export class PeerCommands {
       };
       const timer = clock.after(ANSWER_MS_MAX, () => settle());
       this.#waiting.set(`${node} ${id}`, settle);
-      if (!send(node, ["run", id, ...argv])) settle();
+      if (!peers.send(node, ["run", id, ...argv])) settle();
     });
   }
 }

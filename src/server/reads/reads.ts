@@ -16,7 +16,7 @@ import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { HeldCalls } from "../monitoring/observed_calls.ts";
-import type { PeerLink } from "../cluster/peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 import { DataAge } from "./data_age.ts";
 import { WaitingReads } from "./waiting_reads.ts";
 import { Noops } from "./noops.ts";

@@ -1,6 +1,7 @@
 import { type Bytes, fromUint8Array, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
 import { DEFAULT_TARGET, type RdbTarget } from "../../commands/rdb/value.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -12,7 +13,7 @@ import type { Identity } from "../../storage/log/types.ts";
 import type { RdbFile } from "../rdb_export/task.ts";
 import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
-import type { Backlog } from "./backlog.ts";
+import { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
 
 const NEWLINE_MS = 1000;
@@ -33,11 +34,12 @@ export interface Replica {
 }
 
 export interface ReplicasOptions {
+  readonly config: Pick<ConfigStore, "number" | "follow">;
+  readonly rdb: RdbSource;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly identity: Identity;
   readonly metadata: { readonly stream: StreamTable; readonly source: SourceTable };
-  readonly backlog: Backlog;
   readonly logTimeMs: () => number;
   readonly versions: StateVersions;
   /** Runs a command in the log, before all that comes after this call. */
@@ -52,18 +54,11 @@ export interface RdbSource {
 
 /** The replicas that follow this node by Redis's protocol: PSYNC, SYNC and REPLCONF. */
 export class Replicas {
-  rdb: RdbSource | undefined;
-  /** The interval between pings to replicas. */
-  pingMs = 10_000;
-  /** A replica that confirms nothing for this long is disconnected (repl-timeout). */
-  timeoutMs = 60_000;
-  /** The stream ends when no replica has been there for this long (repl-backlog-ttl). */
-  unusedMs = 3_600_000;
   /**
    * Why replicas were last disconnected by a failure here; "" once one follows, or the stream ends.
    */
   problem: Bytes = "";
-  readonly backlog: Backlog;
+  readonly backlog: Backlog = new Backlog();
   /** Answers to replicas since the start. `refused`: a partial one was not possible. */
   readonly syncs = { full: 0, partial: 0, refused: 0 };
   readonly #options: ReplicasOptions;
@@ -78,8 +73,8 @@ export class Replicas {
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
-    this.backlog = options.backlog;
-    options.backlog.onAdded = ({ run, offset, text }) => {
+    options.config.follow("repl-backlog-size", (bytes) => this.backlog.bytesMax = Number(bytes));
+    this.backlog.onAdded = ({ run, offset, text }) => {
       for (const replica of this.#all.values()) {
         if (replica.run === 0) continue;
         // A snapshot has replaced the data, or a full sync: it must ask for what it lacks.
@@ -169,16 +164,20 @@ export class Replicas {
 
   /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
+    const { config, metadata: { stream }, logTimeMs } = this.#options;
     for (const [session, { offset }] of this.#all) {
+      const timeoutMs = 1000 * (config.number("repl-timeout") || 60);
       // Those that came by SYNC confirm nothing.
-      const isSilent = offset >= 0 && nowMs - session.lastActiveMs > this.timeoutMs;
+      const isSilent = offset >= 0 && nowMs - session.lastActiveMs > timeoutMs;
       if (isSilent) session.close(true);
       if (session.closed) this.#all.delete(session);
     }
-    const { metadata: { stream }, logTimeMs } = this.#options;
     if (!stream.state.isOn) this.problem = "";
-    if (!stream.state.isOn || this.#isReporting || nowMs - this.#reportedAtMs < this.pingMs) return;
-    const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > this.unusedMs;
+    if (!stream.state.isOn || this.#isReporting) return;
+    const pingMs = 1000 * (config.number("repl-ping-replica-period") || 10);
+    if (nowMs - this.#reportedAtMs < pingMs) return;
+    const unusedMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
+    const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > unusedMs;
     if (this.#all.size === 0 && !isUnused) return;
     this.#reportedAtMs = nowMs;
     this.#isReporting = true;
@@ -193,7 +192,7 @@ export class Replicas {
     if (isFollowing && link !== "connected") {
       return session.sendBytes("-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
     }
-    const { backlog } = this.#options;
+    const { backlog } = this;
     const { stream } = this.#options.metadata;
     const { run, offset } = stream.state;
     if (position !== undefined && position[0] === this.id) {
@@ -219,9 +218,8 @@ export class Replicas {
   /** Sends the data of one log index, and the stream from there. */
   async #sendAll(replica: Replica, run: number, isPsync: boolean): Promise<void> {
     const { session } = replica;
-    const { backlog, metadata: { stream } } = this.#options;
-    const rdb = this.rdb;
-    if (rdb === undefined) throw new Error("this node writes no RDB files");
+    const { backlog } = this;
+    const { rdb, metadata: { stream } } = this.#options;
     const target = this.#targets.get(session) ?? DEFAULT_TARGET;
     const made = rdb.write(target).finally(() => this.#step("made"));
     const file = await this.#meanwhile(session, made);

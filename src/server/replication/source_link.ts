@@ -3,6 +3,7 @@ import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -26,7 +27,19 @@ const MASTER_DOWN = new ErrorReply(
   "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 );
 
+/** What the node's start and its listeners decide about the connection to the source. */
+export interface SourceSetup {
+  /** --replicaof, for a cluster that has never received a REPLICAOF. */
+  readonly initial?: readonly [host: Bytes, port: number];
+  /** The certificates for tls-replication. */
+  readonly tls: () => ConnectionOptions;
+  /** This node's port for clients. */
+  readonly port: () => number;
+}
+
 export interface SourceLinkOptions {
+  readonly config: Pick<ConfigStore, "text" | "number" | "flag">;
+  readonly sourceSetup?: SourceSetup;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly table: SourceTable;
@@ -43,23 +56,6 @@ export interface SourceLinkOptions {
 
 /** The server that REPLICAOF names. The leader keeps a connection to it, and logs what it sends. */
 export class SourceLink {
-  /** The arguments of AUTH (masteruser, masterauth). */
-  credentials: () => readonly Bytes[] = () => [];
-  /** The TLS options for the source; undefined: no TLS (tls-replication). */
-  tls: () => ConnectionOptions | undefined = () => undefined;
-  /** This node's port for clients. */
-  port: () => number = () => 0;
-  /** replica-announce-ip; "": the source sees the address of the connection. */
-  ip: () => Bytes = () => "";
-  /** --replicaof, for a cluster that has never received a REPLICAOF. */
-  initial: readonly [host: Bytes, port: number] | undefined;
-  /** Whether clients may read while there is no connection (replica-serve-stale-data). */
-  servesStale = true;
-  /** What the source's Sentinels read in INFO (replica-priority, replica-announced). */
-  priority = 0;
-  isAnnounced = true;
-  /** How long the source may send nothing (repl-timeout). */
-  timeoutMs = 60_000;
   readonly #options: SourceLinkOptions;
   /** What is followed, as far as this node has applied the log. */
   readonly table: SourceTable;
@@ -102,7 +98,8 @@ export class SourceLink {
       ? session.transaction?.hasWrites === true
       : isRefusedAtReplica(command, argv);
     if (isWrite) return READ_ONLY;
-    if (this.table.state.link === "connected" || this.servesStale) return undefined;
+    const servesStale = this.#options.config.flag("replica-serve-stale-data");
+    if (this.table.state.link === "connected" || servesStale) return undefined;
     const queued = isExec ? session.transaction?.commands ?? [] : [{ command }];
     return queued.some(({ command: each }) => each.path !== "local" || each.name === "ping")
       ? MASTER_DOWN
@@ -148,10 +145,11 @@ export class SourceLink {
       this.#stopReason = undefined;
     }
     if (nowMs < this.#retryAtMs) return;
-    const isFirst = this.#isLeader && !this.#isStopped && !isSet && this.initial !== undefined;
+    const initial = this.#options.sourceSetup?.initial;
+    const isFirst = this.#isLeader && !this.#isStopped && !isSet && initial !== undefined;
     if (!isActive && !isFirst) return;
     this.#isBusy = true;
-    const work = isFirst ? this.follow(...this.initial!) : this.#connect();
+    const work = isFirst ? this.follow(...initial) : this.#connect();
     work.catch((error) => this.#stopFor(error)).finally(() => {
       this.#isBusy = false;
       this.#retryAtMs = this.#options.clock.monotonicMs() + this.#delayMs;
@@ -179,7 +177,7 @@ export class SourceLink {
 
   /** Replicates over one connection until it ends. */
   async #connect(): Promise<void> {
-    const { logger } = this.#options;
+    const { logger, config, sourceSetup } = this.#options;
     const { run, host, port } = this.table.state;
     const fields = { host: utf8Decode(host), port };
     if (this.#stopReason !== undefined) {
@@ -193,13 +191,14 @@ export class SourceLink {
     }
     const { state } = this.table;
     if (state.run !== run || state.link !== "connect" || !this.#isLeader) return;
+    const [user, password] = [config.text("masteruser"), config.text("masterauth")];
     const session = new SourceSession({
       state,
-      credentials: this.credentials(),
-      tls: this.tls(),
-      port: this.port(),
-      ip: this.ip(),
-      timeoutMs: () => this.timeoutMs,
+      credentials: password === "" ? [] : user === "" ? [password] : [user, password],
+      tls: config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined,
+      port: config.number("replica-announce-port") || (sourceSetup?.port() ?? 0),
+      ip: config.text("replica-announce-ip"),
+      timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),
       logger,
       limitBytes: this.#options.limitBytes,
       hasParts: () => this.#options.versions.current >= SINCE.commandMemoryLimit,

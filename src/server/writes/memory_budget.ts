@@ -1,4 +1,5 @@
 import { SETTINGS_NAME } from "../../commands/config/change.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
 import { COMMAND_MEMORY_IN_EFFECT, commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
@@ -12,6 +13,7 @@ const BYTES_MIN = 1024 * 1024;
 
 export interface MemoryBudgetOptions {
   readonly raft: RaftCore;
+  readonly config: Pick<ConfigStore, "follow">;
   readonly settings: SettingsTable;
   readonly versions: StateVersions;
   readonly writes: Writes;
@@ -41,18 +43,16 @@ export class MemoryBudget {
     this.#options = options;
     this.ownBytes = options.ownBytes;
     this.#reported.set(options.self, this.ownBytes ?? Infinity);
+    options.config.follow("command-memory-limit", (bytes) => {
+      this.#configuredBytes = bytes === "0" ? 0 : Math.max(BYTES_MIN, Number(bytes));
+      this.review();
+    });
   }
 
   /** The limit in effect. Until the log has one, requests to this node have this node's. */
   get bytes(): number {
     const bytes = commandMemoryBytes(this.#options.settings);
     return bytes === Infinity ? this.#configuredBytes || (this.ownBytes ?? Infinity) : bytes;
-  }
-
-  /** Takes the value of `command-memory-limit`. */
-  configure(bytes: number): void {
-    this.#configuredBytes = bytes === 0 ? 0 : Math.max(BYTES_MIN, bytes);
-    this.review();
   }
 
   reported(node: NodeId, bytes: number): void {

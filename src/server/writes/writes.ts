@@ -32,7 +32,7 @@ import type { LogClock } from "../cluster/log_clock.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { LargeCommands } from "./large_commands.ts";
 import { Outbox } from "./outbox.ts";
-import type { PeerLink } from "../cluster/peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 
 export interface WritesOptions {

@@ -266,7 +266,7 @@ class SimSession extends Session {
   /** The client caches what it reads, and is notified when that changes. */
   track(): void {
     const rules = { bcast: false, optin: false, optout: false, noloop: false };
-    this.node.server?.connections.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
+    this.node.core?.connections?.tracking.enable(this, { ...rules, redirect: 0, prefixes: [] });
     this.protocol = 3;
     this.#world.trackers.add(this);
   }
@@ -298,9 +298,9 @@ class SimSession extends Session {
   /** A cached value must not change without a message to the client. */
   #keep(key: Bytes, text: string): void {
     const kept = this.#kept.get(key)?.text;
-    const { server } = this.node;
+    const { group } = this.node;
     // Later changes in the same entry are not checked.
-    const at = Math.max(server?.position.index ?? 0, server?.ops.applied.index ?? 0);
+    const at = Math.max(group?.position.index ?? 0, group?.ops.applied.index ?? 0);
     this.#kept.set(key, { text, at });
     if (kept === undefined || kept === text) return;
     const before = this.#invalidations;
@@ -334,7 +334,7 @@ class SimSession extends Session {
       this.#watches(operation);
     }
     if (!(reply instanceof ErrorReply) && !operation.isPart) {
-      this.#workload.reads(operation, this.node.server?.ops.applied.index ?? Infinity);
+      this.#workload.reads(operation, this.node.group?.ops.applied.index ?? Infinity);
     }
     const isKept = this.tracking !== undefined && operation.argv[0] === "GET";
     if (isKept && !operation.isPart && !(reply instanceof ErrorReply)) {
@@ -406,10 +406,10 @@ class SimSession extends Session {
   }
 
   #pump(): void {
-    const server = this.node.server;
-    if (server === undefined || !this.isLive) return;
+    const { server, group } = this.node;
+    if (server === undefined || group === undefined || !this.isLive) return;
     for (let next; (next = this.#untaken[0]) !== undefined;) {
-      next.takenAt = server.ops.applied.index;
+      next.takenAt = group.ops.applied.index;
       if (!server.execute(this, next.argv as Bytes[])) return;
       this.#untaken.shift();
     }

@@ -2,14 +2,14 @@ import { memberIds } from "../../raft/membership.ts";
 import type { Entry, NodeId, Ready } from "../../raft/types.ts";
 import { decodeBatch, decodeSegment, type Segment } from "../../server/entries/batch.ts";
 import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
 import { SINCE } from "../../state_versions.ts";
 
 /** What the invariants about a leader's proposals are checked against. */
 export interface ProposalInvariantsOptions {
   readonly id: NodeId;
-  readonly server: Server;
+  readonly group: RaftGroup;
   /** The node's clock, and the log's time as far as this node has applied it. */
   readonly nowMs: () => number;
   readonly logTimeMs: () => number;
@@ -40,16 +40,16 @@ export class ProposalInvariants {
   /** Observes what comes from other nodes, and what goes into the log. */
   constructor(options: ProposalInvariantsOptions) {
     this.#options = options;
-    const { server } = options;
-    const { raft } = server.driver;
-    const receive = server.receiveForward.bind(server);
-    server.receiveForward = (from, term, segment) => {
+    const { group } = options;
+    const { raft } = group;
+    const receive = group.receiveForward.bind(group);
+    group.receiveForward = (from, term, segment) => {
       this.#enter(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
       receive(from, term, segment);
     };
-    const disconnected = server.peerDisconnected.bind(server);
-    server.peerDisconnected = (id) => {
+    const disconnected = group.peerDisconnected.bind(group);
+    group.peerDisconnected = (id) => {
       this.#due.delete(id);
       disconnected(id);
     };
@@ -96,8 +96,8 @@ export class ProposalInvariants {
     const { node, incarnation, firstSequence } = segment;
     // A machine may repeat what it has sent as another node before.
     if (node !== from) return;
-    if (!this.#options.server.leadership.isLeader || this.#due.has(node)) return;
-    const { origins } = this.#options.server.ops.applied;
+    if (!this.#options.group.leadership.isLeader || this.#due.has(node)) return;
+    const { origins } = this.#options.group.ops.applied;
     const known = origins.find((origin) => origin.node === node);
     if (known !== undefined && known.incarnation > incarnation) return;
     const applied = known?.incarnation === incarnation ? known.sequence : 0;
@@ -106,8 +106,8 @@ export class ProposalInvariants {
 
   /** All members know the version that the log is raised to. */
   #judgeRaise(version: number): void {
-    const { server, knownBy, violate } = this.#options;
-    for (const id of memberIds(server.driver.raft.status().configuration)) {
+    const { group, knownBy, violate } = this.#options;
+    for (const id of memberIds(group.raft.status().configuration)) {
       if (knownBy(id) >= version) continue;
       violate(
         "the version is raised only if all members support it",
@@ -117,10 +117,10 @@ export class ProposalInvariants {
   }
 
   #judge(data: Uint8Array): void {
-    const { id, server, nowMs, logTimeMs, dated, violate } = this.#options;
+    const { id, group, nowMs, logTimeMs, dated, violate } = this.#options;
     const { timeMs, segments } = decodeBatch(data);
     const expectedMs = Math.max(nowMs(), logTimeMs());
-    if (server.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
+    if (group.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
     else if (timeMs !== expectedMs) {
       violate("log time is the leader's, or stands still", `${timeMs}, not ${expectedMs}`);
     }

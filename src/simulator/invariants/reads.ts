@@ -7,14 +7,14 @@ import type {
   Ready,
 } from "../../raft/types.ts";
 
-import type { PeerLink } from "../../server/cluster/peer_link.ts";
-import type { Server } from "../../server/server.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { PeerLink } from "../../server/peer_link.ts";
 
 /** What the invariants about reads are checked against. */
 export interface ReadInvariantsOptions {
   readonly id: NodeId;
   readonly raft: RaftCore;
-  readonly server: Server;
+  readonly group: RaftGroup;
   readonly link: PeerLink;
   /** The last index that any node has committed. */
   readonly commit: () => number;
@@ -57,7 +57,7 @@ export class ReadInvariants {
   /** Observes what goes into the core and comes out of it. */
   constructor(options: ReadInvariantsOptions) {
     this.#options = options;
-    const { raft, server, link } = options;
+    const { raft, group, link } = options;
     const readIndex = raft.readIndex.bind(raft);
     raft.readIndex = (id) => {
       this.#ask(id);
@@ -65,8 +65,8 @@ export class ReadInvariants {
       if (refusal !== undefined) this.#asked.delete(id);
       return refusal;
     };
-    const receive = server.receiveReadRequest.bind(server);
-    server.receiveReadRequest = (from, id) => {
+    const receive = group.receiveReadRequest.bind(group);
+    group.receiveReadRequest = (from, id) => {
       // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
       if (!this.#requested.has(name)) this.#requested.set(name, options.commit());

@@ -1,9 +1,12 @@
 import type { Logger } from "../../base/log.ts";
 import { Prng } from "../../base/prng.ts";
+import { ConfigStore } from "../../commands/config/store.ts";
 import { TICK_MS } from "../../constants.ts";
 import { NodeCore } from "../../node/core.ts";
 import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
 import type { ServeConfig } from "../../server/config.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import { Limits } from "../../server/limits.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
 import type { Uptime } from "../../base/uptime.ts";
@@ -115,6 +118,11 @@ export class SimNode {
     return this.isUp && !this.#isClosing ? this.core?.server : undefined;
   }
 
+  /** The Raft group, while the server runs. */
+  get group(): RaftGroup | undefined {
+    return this.server && this.core?.group;
+  }
+
   get id(): number {
     return this.storage?.log.identity?.nodeId ?? 0;
   }
@@ -161,11 +169,11 @@ export class SimNode {
 
   /** Ends the process as its operator would: it writes and closes everything. */
   stop(): void {
-    const { process, core, storage, server } = this;
+    const { process, core, storage, group } = this;
     if (process === undefined || core === undefined || storage === undefined) return;
-    if (server === undefined || this.#isStopping) return;
+    if (group === undefined || this.#isStopping) return;
     this.#isStopping = true;
-    server.beginStop();
+    group.beginStop();
     process.clock.after(this.#random.next() * STOP_MS_MAX, () => {
       this.#isClosing = true;
       core.stop();
@@ -259,7 +267,12 @@ export class SimNode {
     const { index } = storage.ops.applied;
     world.oracle.restarted(nodeId, index, 0);
     world.checkState(this, "found at a start");
-    core.run((server) => watch(nodeId, server, core, storage, world.oracle, world));
+    const config = new ConfigStore({ "repl-backlog-size": "16384" });
+    core.run({
+      config,
+      limits: new Limits(config),
+      view: (loop) => watch(nodeId, loop, core, storage, world.oracle, world),
+    });
     const tick = () => {
       if (this.#isClosing) return;
       process.clock.after(TICK_MS, tick);

@@ -6,7 +6,7 @@ function sum(a: string, b: string): string {
   return formatLongDouble(addLongDoubles(parseLongDouble(a)!, parseLongDouble(b)!)!);
 }
 
-// The expected texts are those of redis-server 7.0.15 on x86-64; redis_rows.test.ts has more.
+// The expected texts are those of redis-server 7.0.15 on x86-64; ../compared/ has more.
 describe("long doubles", () => {
   test("round to 64 bits", () => {
     expect(sum("0.1", "0.2")).toBe("0.3");

@@ -69,7 +69,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     "no_majority member_down@3 member_down@4",
   ],
   ["removed", factsOf(THREE, { status: { nodeId: 9 } }), "not_a_member@9 health_unknown@9"],
-  ["not joined", factsOf([{}], { apart: "alone" }), "not_joined@1"],
+  ["not joined", factsOf([{}], { whyNotJoined: "alone" }), "not_joined@1"],
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
   ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
   [

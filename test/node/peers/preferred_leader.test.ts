@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterRequest, ClusterView } from "../../../src/commands/server/cluster_view.ts";
 import { PreferredLeader } from "../../../src/node/peers/preferred_leader.ts";
-import type { Server } from "../../../src/server/server.ts";
+import type { RaftGroup } from "../../../src/server/group.ts";
 
 const NOTHING = () => {};
 
@@ -15,10 +15,10 @@ function makeVoter() {
   });
   const status = { configuration: { voters: [1, 2, 3] }, id: 2, leader: 1, commit: 9, applied: 9 };
   const leadership = { isLeader: false };
-  const server = {
-    driver: { raft: { status: () => status } },
+  const group = {
+    raft: { status: () => status },
     identity: { nodeId: 2 },
-    isDiskFull: false,
+    disk: { isFull: false },
     leadership,
   };
   const asked: number[] = [];
@@ -33,22 +33,22 @@ function makeVoter() {
   const wait = async (seconds: number) => {
     for (let left = seconds; left > 0; left--) {
       nowMs += 1000;
-      preferred.tick(nowMs, server as unknown as Server, cluster as unknown as ClusterView);
+      preferred.tick(nowMs, group as unknown as RaftGroup, cluster as unknown as ClusterView);
       await Promise.resolve();
       await Promise.resolve();
     }
   };
-  return { asked, status, leadership, server, wait };
+  return { asked, status, leadership, group, wait };
 }
 
 test("a healthy voter asks to lead, one that lags or has a full disk does not", async () => {
-  const { asked, status, server, wait } = makeVoter();
+  const { asked, status, group, wait } = makeVoter();
   status.commit = 1000;
   await wait(20);
   status.commit = 9;
-  server.isDiskFull = true;
+  group.disk.isFull = true;
   await wait(20);
-  server.isDiskFull = false;
+  group.disk.isFull = false;
   expect(asked).toEqual([]);
   await wait(4);
   expect(asked).toEqual([44_000]);

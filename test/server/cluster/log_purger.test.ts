@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { LOG_AGE_MAX_MS, LOG_BYTES_HARD_MAX, LOG_BYTES_SOFT_MAX } from "../../../src/constants.ts";
 import type { PeerStatus, RaftStatus, SnapshotMeta } from "../../../src/raft/types.ts";
-import type { DiskState } from "../../../src/server/cluster/disk_guard.ts";
+import type { DiskState } from "../../../src/server/disk/disk_guard.ts";
 import { LogPurger, type LogUsers } from "../../../src/server/cluster/log_purger.ts";
 import type { NodeStorage } from "../../../src/server/node_storage.ts";
 

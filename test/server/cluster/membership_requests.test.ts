@@ -18,18 +18,18 @@ const STATUS: Partial<RaftStatus> = {
 test("a change whose position in the log was taken by another entry is not confirmed", async () => {
   let status = STATUS;
   const raft: Partial<RaftCore> = { status: () => status as RaftStatus };
-  const server = {
-    driver: { raft },
+  const group = {
+    raft,
     leadership: { isLeader: true, term: 1, leader: 1 },
     monotonicMs: () => performance.now(),
     changeMembership() {
       // Before this node looks again, another leader's entry takes the place of its own.
       status = { ...status, applied: 11, lastIndex: 11 };
-      server.leadership = { isLeader: false, term: 2, leader: 2 };
+      group.leadership = { isLeader: false, term: 2, leader: 2 };
       return { ok: true, index: 11, term: 1 };
     },
   };
-  const cluster = clusterWith(server);
+  const cluster = clusterWith(group);
   const answer = await cluster.request({ kind: "join", address: "d:1" });
   expect(answer).toEqual({
     ok: false,
@@ -39,7 +39,7 @@ test("a change whose position in the log was taken by another entry is not confi
 });
 
 test("one that asks again to join has the id it was given, and another from who leads next", async () => {
-  const { server, status, changes } = leading(MEMBERS);
+  const { group, status, changes } = leading(MEMBERS);
   const changeMembership = ({ id, address }: { id: number; address: string }) => {
     changes.push(id);
     const index = ++status.lastIndex;
@@ -52,7 +52,7 @@ test("one that asks again to join has the id it was given, and another from who 
     return { ok: true, index, term: status.term };
   };
   const cluster = clusterWith({
-    ...server,
+    ...group,
     changeMembership,
     monotonicMs: () => performance.now(),
   });
@@ -75,8 +75,8 @@ test("a removal is confirmed when the end of joint consensus is committed", asyn
   const end: Configuration = { ...MEMBERS, voters: [1, 2], addresses: { 1: "a:1", 2: "b:1" } };
   let status = STATUS;
   const raft: Partial<RaftCore> = { status: () => status as RaftStatus };
-  const server = {
-    driver: { raft },
+  const group = {
+    raft,
     leadership: { isLeader: true, term: 1, leader: 1 },
     monotonicMs: () => performance.now(),
     changeMembership() {
@@ -91,7 +91,7 @@ test("a removal is confirmed when the end of joint consensus is committed", asyn
       return { ok: true, index: 11, term: 1 };
     },
   };
-  const cluster = clusterWith(server);
+  const cluster = clusterWith(group);
   let isAnswered = false;
   const answer = cluster.request({ kind: "remove", id: 3 }).finally(() => isAnswered = true);
   await sleep(SYSTEM_CLOCK, 50);
@@ -111,24 +111,24 @@ function leading(configuration: Configuration) {
     term: 1,
     peers: [] as unknown[],
   };
-  const server = {
-    driver: { raft: { status: () => status } },
+  const group = {
+    raft: { status: () => status },
     leadership: { isLeader: true, term: 1, leader: 1 },
     changeMembership(change: unknown) {
       changes.push(change);
       return { ok: true, index: 11, term: 1 };
     },
   };
-  return { server, status, changes };
+  return { group, status, changes };
 }
 
 test("who replaced a member removes it, as the leader too", () => {
-  const { server, changes } = leading({
+  const { group, changes } = leading({
     ...MEMBERS,
     voters: [1, 2, 1007],
     addresses: { 1: "a:1", 2: "b:1", 1007: "a:1" },
   });
-  clusterWith(server, { connected: [2], nodeId: 1007 }).tick(1000);
+  clusterWith(group, { connected: [2], nodeId: 1007 }).tick(1000);
   expect(changes).toEqual([{ kind: "remove", id: 1 }]);
 });
 
@@ -136,8 +136,8 @@ test("who replaced a member removes it, as the leader too", () => {
 test("who has joined is not taken for gone while its predecessor only seems to be there", () => {
   const learners = [1007];
   const addresses = { ...MEMBERS.addresses, 1007: "b:1" };
-  const { server, status, changes } = leading({ ...MEMBERS, learners, addresses });
-  const cluster = clusterWith(server, { connected: [2, 3] });
+  const { group, status, changes } = leading({ ...MEMBERS, learners, addresses });
+  const cluster = clusterWith(group, { connected: [2, 3] });
   const peer = { id: 2, state: "replicate", match: 10, active: true, heardMs: 900 };
   for (let ms = 1000; ms <= 10_000; ms += 500) {
     // The last message of the old process comes late.
@@ -150,13 +150,13 @@ test("who has joined is not taken for gone while its predecessor only seems to b
 });
 
 test("an id that nobody took goes when its node is heard under the one it has", () => {
-  const { server, status, changes } = leading({
+  const { group, status, changes } = leading({
     ...MEMBERS,
     voters: [1, 2, 3, 1005],
     learners: [1007],
     addresses: { ...MEMBERS.addresses, 1005: "d:1", 1007: "d:1" },
   });
-  const cluster = clusterWith(server, { connected: [2, 3, 1005] });
+  const cluster = clusterWith(group, { connected: [2, 3, 1005] });
   for (let ms = 1000; ms <= 3000; ms += 500) {
     status.peers = [{ id: 1005, state: "replicate", match: 0, active: true, heardMs: ms - 10 }];
     cluster.tick(ms);
@@ -171,8 +171,8 @@ test("the same for a replica that another node feeds", () => {
   const learners = [1005, 1007];
   const addresses = { ...MEMBERS.addresses, 1005: "d:1", 1007: "d:1" };
   const replicas = learners;
-  const { server, status, changes } = leading({ ...MEMBERS, learners, replicas, addresses });
-  const cluster = clusterWith(server, { connected: [2, 3, 1005] });
+  const { group, status, changes } = leading({ ...MEMBERS, learners, replicas, addresses });
+  const cluster = clusterWith(group, { connected: [2, 3, 1005] });
   const peer = { id: 1005, state: "probe", match: 0, active: true, isFed: true };
   for (let ms = 1000; ms <= 3500; ms += 500) {
     status.peers = [{ ...peer, heardMs: ms - 10 }];
@@ -182,12 +182,12 @@ test("the same for a replica that another node feeds", () => {
 });
 
 test("a leader that is deposed amid a removal asks its successor what became of it", async () => {
-  const server = {
-    driver: { raft: { status: () => STATUS } },
+  const group = {
+    raft: { status: () => STATUS },
     leadership: { isLeader: true, term: 1, leader: 1 },
     monotonicMs: () => performance.now(),
     changeMembership() {
-      server.leadership = { isLeader: false, term: 2, leader: 2 };
+      group.leadership = { isLeader: false, term: 2, leader: 2 };
       return { ok: true, index: 11, term: 1 };
     },
   };
@@ -196,7 +196,7 @@ test("a leader that is deposed amid a removal asks its successor what became of 
     asked.push(leader);
     return Promise.resolve<ClusterAnswer>({ ok: false, error: "node 3 is no member" });
   };
-  const answer = await clusterWith(server, { ask }).request({ kind: "remove", id: 3 });
+  const answer = await clusterWith(group, { ask }).request({ kind: "remove", id: 3 });
   expect(answer).toEqual({ ok: true, id: 3 });
   expect(asked).toEqual([2]);
 });

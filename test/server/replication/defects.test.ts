@@ -30,6 +30,7 @@ test("a defect in following is logged as the reason of a stop", async () => {
   const steps: (readonly string[])[] = [];
   let nowMs = 0;
   const link = new SourceLink({
+    config: { text: defect, number: defect, flag: defect },
     clock: { monotonicMs: () => nowMs },
     logger: { error: () => {} },
     table: source,
@@ -37,7 +38,6 @@ test("a defect in following is logged as the reason of a stop", async () => {
     runStep: (_: unknown, argv: readonly string[]) => steps.push(argv.slice(1)),
   } as unknown as SourceLinkOptions);
   // It is called before a connection is made.
-  link.credentials = defect;
   link.roleChanged(true);
   await until(() => {
     link.tick(nowMs += 1000);

@@ -84,7 +84,7 @@ export class ModelRedisOperations implements RedisOperations {
   readonly work = new WorkMeter();
   /** The model does not count how keys are used. */
   readonly usage = {
-    use: { isReported: false, isKept: false, counting: [], takeReads: () => [] },
+    use: { isReported: false, isKept: false, counting: [], takeReads: () => [], configure() {} },
     bytes: () => 0,
     set() {},
   } as unknown as KeyUsage;

@@ -1,5 +1,7 @@
+import type { Clock } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
-import type { DiskReserve } from "../../storage/reserve.ts";
+import type { NodeStorage } from "../node_storage.ts";
 
 /**
  * The safety margin: space that is kept free, so that everything accepted can always be written.
@@ -47,7 +49,8 @@ export function diskReserveBytes(disk: Disk, path: string): number {
 }
 
 /** The free space on the file system of the data directory, for what will be written to it. */
-export interface DiskSpace {
+export interface LocalDisk {
+  readonly state: DiskState;
   /** The size of the commands that still fit, in the log and in state.db. */
   readonly spareBytes: number;
   /** The total number of bytes ever appended to the log. */
@@ -59,21 +62,17 @@ export interface DiskSpace {
 }
 
 export interface DiskGuardOptions {
-  readonly disk: Disk;
-  readonly path: string;
-  readonly reserve: DiskReserve;
-  /** Size of the accepted data that is not in state.db yet. */
-  readonly unflushedBytes: () => number;
-  /** The number of bytes by which a checkpoint would grow state.db. */
-  readonly growthBytes: () => number;
-  /** The total number of bytes ever appended to the log. */
-  readonly loggedBytes: () => number;
+  readonly storage: Pick<NodeStorage, "disk" | "directory" | "reserve" | "ops" | "log">;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly logger: Logger;
+  /** Called when writes need no longer wait for the node to shrink its files. */
+  readonly onShrunk: () => void;
   /** Whether the node has already released all the space that it can. */
   readonly isTidy: () => boolean;
 }
 
 /** Reports how much space the file system of the data directory has. */
-export class DiskGuard implements DiskSpace {
+export class DiskGuard implements LocalDisk {
   readonly #options: DiskGuardOptions;
   readonly #keptFree: number;
   #checkedAtMs = -Infinity;
@@ -88,11 +87,18 @@ export class DiskGuard implements DiskSpace {
 
   constructor(options: DiskGuardOptions) {
     this.#options = options;
-    this.#keptFree = diskReserveBytes(options.disk, options.path);
+    this.#keptFree = diskReserveBytes(options.storage.disk, options.storage.directory.path);
   }
 
-  /** The space at the last check. */
-  get diskState(): DiskState {
+  get state(): DiskState {
+    const { clock, storage } = this.#options;
+    // Fast writes fill a disk between two checks. Each request asks, so the clock is not read.
+    if (this.#isOutdated) this.tick(clock.monotonicMs());
+    return storage.ops.diskFull && !isShort(this.#diskState) ? "low" : this.#diskState;
+  }
+
+  /** The state by the free space at the last check, whether or not a flush has failed. */
+  get measured(): DiskState {
     return this.#diskState;
   }
 
@@ -102,13 +108,13 @@ export class DiskGuard implements DiskSpace {
   }
 
   get loggedBytes(): number {
-    return this.#options.loggedBytes();
+    return this.#options.storage.log.endBytes;
   }
 
   takes(bytes: number): boolean {
     const spare = this.#spare - this.#loggedSince * WRITES_OF_A_COMMAND;
     // Others may have filled the disk since the entry was accepted, and deletions wait after it.
-    const bytesMax = Math.max(spare, this.#options.reserve.bytesFor("append"));
+    const bytesMax = Math.max(spare, this.#options.storage.reserve.bytesFor("append"));
     return bytes * WRITES_OF_A_FLUSH < bytesMax;
   }
 
@@ -122,7 +128,7 @@ export class DiskGuard implements DiskSpace {
   }
 
   /** Whether so much was written since the last check that the next one is due at once. */
-  get isOutdated(): boolean {
+  get #isOutdated(): boolean {
     return this.#loggedSince > this.#keptFree * CHECK_SHARE;
   }
 
@@ -130,17 +136,29 @@ export class DiskGuard implements DiskSpace {
   tick(nowMs: number): void {
     const isAmple = this.#diskState === "ample";
     const intervalMs = isAmple ? CHECK_INTERVAL_MS : CHECK_INTERVAL_MS_MIN;
-    if (nowMs - this.#checkedAtMs < intervalMs && !this.isOutdated) return;
+    if (nowMs - this.#checkedAtMs < intervalMs && !this.#isOutdated) return;
     this.#checkedAtMs = nowMs;
     this.#checkedAtBytes = this.loggedBytes;
-    this.#diskState = this.#measure(nowMs);
+    const { storage, logger, onShrunk } = this.#options;
+    const before = this.#diskState;
+    const diskState = this.#diskState = this.#measure(nowMs);
+    if (diskState === "crowded") storage.ops.schedule.isUrgent = true;
+    else if (before === "crowded") onShrunk();
+    const { freeBytes } = this;
+    if (diskState !== before) logger.debug("disk state changed", { diskState, freeBytes });
+    if (isShort(diskState) === isShort(before)) return;
+    if (isShort(diskState)) {
+      logger.warn("disk nearly full: writes that add data are refused, deletions are accepted", {
+        freeBytes,
+      });
+    } else logger.info("disk has free space again: all writes are accepted", { freeBytes });
   }
 
   #measure(nowMs: number): DiskState {
-    const { disk, path, reserve, unflushedBytes, growthBytes, isTidy } = this.#options;
-    const free = this.freeBytes = disk.freeBytes(path);
-    const growth = growthBytes();
-    const left = free - unflushedBytes() * WRITES_OF_A_FLUSH;
+    const { storage: { disk, directory, reserve, ops }, isTidy } = this.#options;
+    const free = this.freeBytes = disk.freeBytes(directory.path);
+    const growth = ops.growthBytes;
+    const left = free - ops.memory.dirtyBytes * WRITES_OF_A_FLUSH;
     this.#spare = left - growth;
     const isWanted = this.#isWanted;
     this.#isWanted = false;

@@ -1,17 +1,20 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { PeerStatus, RaftCore } from "../../../src/raft/types.ts";
-import { ClusterSpace } from "../../../src/server/cluster/cluster_space.ts";
-import type { PeerLink } from "../../../src/server/cluster/peer_link.ts";
-import type { DiskState } from "../../../src/server/cluster/disk_guard.ts";
+import { DiskSpace } from "../../../src/server/disk/disk_space.ts";
+import type { PeerLink } from "../../../src/server/peer_link.ts";
+import type { DiskState } from "../../../src/server/disk/disk_guard.ts";
+import { SILENT } from "../fakes.ts";
 
 /** One of three nodes that hear each other at once; the first leads. */
 class Node {
   readonly id: number;
-  diskState: DiskState = "ample";
+  state: DiskState = "ample";
   knows = 2;
   spareBytes = Infinity;
   loggedBytes = 0;
-  readonly cluster: ClusterSpace;
+  readonly takes = () => true;
+  readonly requestShrink = () => {};
+  readonly cluster: DiskSpace;
 
   constructor(id: number) {
     this.id = id;
@@ -22,11 +25,13 @@ class Node {
       );
     const status = () => ({ id, leader, configuration, peers: leader === id ? peers() : [] });
     const reportSpace = (to: number, said: number) => nodes[to - 1].cluster.received(id, said);
-    this.cluster = new ClusterSpace({
+    this.cluster = new DiskSpace({
       raft: { status } as unknown as RaftCore,
       link: { reportSpace } as unknown as PeerLink,
-      diskState: () => this.diskState,
-      diskSpace: this,
+      logger: SILENT,
+      isLogFull: () => false,
+      transferLeader: () => {},
+      localDisk: this,
     });
   }
 }
@@ -60,20 +65,20 @@ const takers = () => nodes.filter(({ cluster }) => cluster.takesData).map(({ id 
 
 test("a full leader hands over to a voter with space, and data is taken meanwhile", () => {
   connect();
-  nodes[0].diskState = "low";
+  nodes[0].state = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([3, [1, 2, 3]]);
-  nodes[2].diskState = "low";
+  nodes[2].state = "low";
   pass(100);
   expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
 });
 
 test("without enough voters with space no data is taken anywhere, and leadership stays", () => {
   connect();
-  for (const node of nodes) node.diskState = "low";
+  for (const node of nodes) node.state = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([undefined, []]);
-  nodes[0].diskState = nodes[1].diskState = "ample";
+  nodes[0].state = nodes[1].state = "ample";
   pass(100);
   // DiskState that comes and goes does not count.
   expect(takers()).toEqual([]);
@@ -84,7 +89,7 @@ test("without enough voters with space no data is taken anywhere, and leadership
 test("a node that says nothing of its disk is asked to lead, and not again and again", () => {
   for (const node of nodes) node.knows = 1;
   connect();
-  nodes[0].diskState = "low";
+  nodes[0].state = "low";
   pass(100);
   expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
   expect(nodes[0].cluster.transferTarget(nowMs + 60_000)).toBeUndefined();
@@ -92,7 +97,7 @@ test("a node that says nothing of its disk is asked to lead, and not again and a
 });
 
 test("a node that is alone takes no data on a full disk", () => {
-  nodes[0].diskState = "low";
+  nodes[0].state = "low";
   pass(100);
   expect([nodes[0].cluster.transferTarget(nowMs), nodes[0].cluster.takesData]).toEqual([
     undefined,

@@ -1,12 +1,12 @@
-import type { ServerOptions } from "./options.ts";
+import type { LoopOptions } from "./options.ts";
 
 /** Gathers what happens in a turn of the event loop: the work on it is done once, at its end. */
-export class Turns {
-  readonly #options: Pick<ServerOptions, "schedule" | "fatal">;
+export class TurnScheduler {
+  readonly #options: Pick<LoopOptions, "schedule" | "fatal">;
   readonly #work: () => void;
   #isScheduled = false;
 
-  constructor(options: Pick<ServerOptions, "schedule" | "fatal">, work: () => void) {
+  constructor(options: Pick<LoopOptions, "schedule" | "fatal">, work: () => void) {
     this.#options = options;
     this.#work = work;
   }

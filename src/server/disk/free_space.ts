@@ -1,5 +1,5 @@
 import type { NodeId, RaftStatus } from "../../raft/types.ts";
-import type { DiskSpace } from "./disk_guard.ts";
+import type { LocalDisk } from "./disk_guard.ts";
 
 const UNIT_BYTES = 64 * 1024;
 /** Free space above this is reported as unlimited. */
@@ -14,7 +14,7 @@ interface Report {
 }
 
 export interface ClusterFreeSpaceOptions {
-  readonly diskSpace: Pick<DiskSpace, "spareBytes" | "loggedBytes">;
+  readonly localDisk: Pick<LocalDisk, "spareBytes" | "loggedBytes">;
 }
 
 /**
@@ -35,7 +35,7 @@ export class ClusterFreeSpace {
 
   /** Whether there is space for commands of this size that are not in the log yet. */
   hasSpaceFor(bytes: number): boolean {
-    if (this.#isOwnNeeded && bytes >= this.#options.diskSpace.spareBytes) return false;
+    if (this.#isOwnNeeded && bytes >= this.#options.localDisk.spareBytes) return false;
     return this.#leader === undefined || bytes < this.#left(this.#leader);
   }
 
@@ -43,7 +43,7 @@ export class ClusterFreeSpace {
   received(from: NodeId, units: number): void {
     if (units === 0) return;
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
-    this.#reported.set(from, { bytes, loggedBytes: this.#options.diskSpace.loggedBytes });
+    this.#reported.set(from, { bytes, loggedBytes: this.#options.localDisk.loggedBytes });
   }
 
   disconnected(node: NodeId): void {
@@ -59,19 +59,19 @@ export class ClusterFreeSpace {
     }
     const { voters } = configuration;
     const all = voters.filter((voter) => voter === id || isConnected(voter)).map((voter) => {
-      if (voter === id) return this.#options.diskSpace.spareBytes;
+      if (voter === id) return this.#options.localDisk.spareBytes;
       const report = this.#reported.get(voter);
       return report === undefined ? Infinity : this.#left(report);
     });
     // Without a connected majority, commands fail for that reason, and not for lack of space.
     const bytes = all.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? Infinity;
-    this.#leader = { bytes, loggedBytes: this.#options.diskSpace.loggedBytes };
+    this.#leader = { bytes, loggedBytes: this.#options.localDisk.loggedBytes };
   }
 
   /** What this node reports. */
   get units(): number {
     const ofMajority = this.#isOwnNeeded ? this.#leader?.bytes : undefined;
-    const bytes = ofMajority ?? this.#options.diskSpace.spareBytes;
+    const bytes = ofMajority ?? this.#options.localDisk.spareBytes;
     return 1 + Math.max(0, Math.min(Math.floor(bytes / UNIT_BYTES), UNITS_MAX));
   }
 
@@ -86,6 +86,6 @@ export class ClusterFreeSpace {
 
   /** The reported space minus the log growth since the report, which is the same on each node. */
   #left({ bytes, loggedBytes }: Report): number {
-    return bytes - (this.#options.diskSpace.loggedBytes - loggedBytes);
+    return bytes - (this.#options.localDisk.loggedBytes - loggedBytes);
   }
 }

@@ -1,15 +1,15 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { RaftStatus } from "../../../src/raft/types.ts";
-import { ClusterFreeSpace } from "../../../src/server/cluster/free_space.ts";
+import { ClusterFreeSpace } from "../../../src/server/disk/free_space.ts";
 
 const MIB = 1024 * 1024;
-const diskSpace = { spareBytes: 0, loggedBytes: 0 };
+const localDisk = { spareBytes: 0, loggedBytes: 0 };
 const reachable = new Set([2, 3]);
 let space: ClusterFreeSpace;
 
 beforeEach(() => {
-  Object.assign(diskSpace, { spareBytes: 10 * MIB, loggedBytes: 0 });
-  space = new ClusterFreeSpace({ diskSpace });
+  Object.assign(localDisk, { spareBytes: 10 * MIB, loggedBytes: 0 });
+  space = new ClusterFreeSpace({ localDisk });
 });
 
 const tick = (leader: number, connected = reachable) => {
@@ -19,7 +19,7 @@ const tick = (leader: number, connected = reachable) => {
 
 /** What a node with this space reports. */
 function unitsOf(spareBytes: number): number {
-  const other = new ClusterFreeSpace({ diskSpace: { spareBytes, loggedBytes: 0 } });
+  const other = new ClusterFreeSpace({ localDisk: { spareBytes, loggedBytes: 0 } });
   other.tick(
     { id: 2, leader: 1, configuration: { voters: [] } } as unknown as RaftStatus,
     () => true,
@@ -41,7 +41,7 @@ test("a follower counts on what the leader reports, less what the log has taken 
   space.received(2, unitsOf(4 * MIB));
   tick(2);
   expect([space.hasSpaceFor(3 * MIB), space.hasSpaceFor(5 * MIB)]).toEqual([true, false]);
-  diskSpace.loggedBytes = 2 * MIB;
+  localDisk.loggedBytes = 2 * MIB;
   expect([space.hasSpaceFor(1 * MIB), space.hasSpaceFor(3 * MIB)]).toEqual([true, false]);
 });
 
@@ -56,13 +56,13 @@ test("nodes of earlier releases do not report, and hold up nobody", () => {
 test("free space is reported when it has changed much, and not while there is plenty", () => {
   tick(2);
   space.reported();
-  diskSpace.spareBytes = 9.9 * MIB;
+  localDisk.spareBytes = 9.9 * MIB;
   expect(space.hasChanged).toBe(false);
-  diskSpace.spareBytes = 5 * MIB;
+  localDisk.spareBytes = 5 * MIB;
   expect(space.hasChanged).toBe(true);
-  diskSpace.spareBytes = 9000 * MIB;
+  localDisk.spareBytes = 9000 * MIB;
   space.reported();
-  diskSpace.spareBytes = 2000 * MIB;
+  localDisk.spareBytes = 2000 * MIB;
   expect(space.hasChanged).toBe(false);
 });
 

@@ -1,9 +1,9 @@
-import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
+import type { Logger } from "../../base/log.ts";
+import type { NodeId, PeerStatus, RaftCore, RaftStatus } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { PeerRun } from "./peer_run.ts";
-import { type DiskSpace, type DiskState, isShort } from "./disk_guard.ts";
+import { type DiskState, isShort, type LocalDisk } from "./disk_guard.ts";
 import { ClusterFreeSpace } from "./free_space.ts";
-import type { PeerLink } from "./peer_link.ts";
+import type { PeerLink, PeerRun } from "../peer_link.ts";
 
 /** What a node reports of itself, as bits: its disk is nearly full … */
 const IS_SHORT = 1;
@@ -18,22 +18,30 @@ const REPEAT_MS = 1000;
 const SHORT_MS_MIN = 1000;
 /** A node of the first release does not report its disk: it is asked to lead at most this often. */
 const BLIND_MS = 300_000;
+/** A leader whose disk stays full this long asks a voter with free disk space to take over. */
+const HANDOVER_MS = 500;
+const HANDOVER_RETRY_MS = 2000;
 
-export interface ClusterSpaceOptions {
+export interface DiskSpaceOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
-  readonly diskState: () => DiskState;
-  readonly diskSpace: Pick<DiskSpace, "spareBytes" | "loggedBytes">;
+  readonly logger: Logger;
+  readonly localDisk: LocalDisk;
+  /** Whether the last append to the log has found no space. */
+  readonly isLogFull: () => boolean;
+  readonly transferLeader: (to: NodeId) => void;
 }
 
 /**
+ * Answers all questions about disk space, of this node and of the cluster.
+ *
  * Tracks which nodes have free disk space, from their reports. A leader with a full disk transfers
  * leadership to a voter with free space, and keeps leading if there is none. The cluster accepts
  * data while a majority of voters can write it.
  */
-export class ClusterSpace {
-  readonly #options: ClusterSpaceOptions;
-  readonly freeSpace: ClusterFreeSpace;
+export class DiskSpace {
+  readonly #options: DiskSpaceOptions;
+  readonly #freeSpace: ClusterFreeSpace;
   /** The number of voters at the last tick. */
   votersCount = 1;
   /** The connected nodes and their reports; undefined: none yet. */
@@ -45,10 +53,38 @@ export class ClusterSpace {
   #shortMs = -Infinity;
   #reportedMs = -Infinity;
   #blindMs = -Infinity;
+  /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
+  #handOverAtMs = Infinity;
+  #wasLogFull = false;
 
-  constructor(options: ClusterSpaceOptions) {
+  constructor(options: DiskSpaceOptions) {
     this.#options = options;
-    this.freeSpace = new ClusterFreeSpace({ diskSpace: options.diskSpace });
+    this.#freeSpace = new ClusterFreeSpace({ localDisk: options.localDisk });
+  }
+
+  /** The state of this node's disk. */
+  get state(): DiskState {
+    return this.#options.localDisk.state;
+  }
+
+  /** Whether this node cannot write its log, and so can apply nothing new. */
+  get isLogFull(): boolean {
+    return this.#options.isLogFull();
+  }
+
+  /** Whether this node's disk has no space for more data. */
+  get isFull(): boolean {
+    return this.isLogFull || isShort(this.state);
+  }
+
+  /** Whether the cluster has space for commands of this size that are not in the log yet. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.#freeSpace.hasSpaceFor(bytes);
+  }
+
+  /** Asks this node to shrink its files soon, because a command waits for space. */
+  requestShrink(): void {
+    this.#options.localDisk.requestShrink();
   }
 
   /** Whether the cluster has free space for more data, as far as this node knows. */
@@ -70,24 +106,48 @@ export class ClusterSpace {
   disconnected(node: NodeId): void {
     this.#reports.delete(node);
     this.#silent.delete(node);
-    this.freeSpace.disconnected(node);
+    this.#freeSpace.disconnected(node);
   }
 
   received(from: NodeId, report: number): void {
     if (!this.#reports.has(from)) return;
     this.#reports.set(from, report % FREE_SPACE_FACTOR);
-    this.freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
+    this.#freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
   /** `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
-    const { raft, link, diskState } = this.#options;
+    const { raft, logger } = this.#options;
     const status = raft.status();
+    this.#exchangeReports(status, nowMs);
+    this.#handOverWhenFull(status.role === "leader", nowMs);
+    if (this.isLogFull === this.#wasLogFull) return;
+    this.#wasLogFull = this.isLogFull;
+    if (this.isLogFull) logger.error("disk full: log.db cannot be written");
+    else logger.info("log.db can be written again");
+  }
+
+  #handOverWhenFull(isLeader: boolean, nowMs: number): void {
+    if (!isLeader || !this.isFull) {
+      this.#handOverAtMs = Infinity;
+    } else if (this.#handOverAtMs === Infinity) {
+      this.#handOverAtMs = nowMs + HANDOVER_MS;
+    } else if (nowMs >= this.#handOverAtMs) {
+      this.#handOverAtMs = nowMs + HANDOVER_RETRY_MS;
+      const target = this.transferTarget(nowMs);
+      if (target === undefined) return;
+      this.#options.logger.warn("disk full: another node is asked to lead", { node: target });
+      this.#options.transferLeader(target);
+    }
+  }
+
+  #exchangeReports(status: RaftStatus, nowMs: number): void {
+    const { link } = this.#options;
     const { id, leader, configuration, peers } = status;
     this.#leader = leader;
     this.votersCount = configuration.voters.length;
-    this.freeSpace.tick(status, (node) => this.#reports.has(node));
-    if (isShort(diskState())) this.#shortMs = nowMs;
+    this.#freeSpace.tick(status, (node) => this.#reports.has(node));
+    if (isShort(this.state)) this.#shortMs = nowMs;
     const before = this.#own;
     this.#own = nowMs - this.#shortMs < SHORT_MS_MIN ? IS_SHORT : 0;
     if (leader === id) {
@@ -97,17 +157,17 @@ export class ClusterSpace {
       const isToStay = this.#own !== 0 && this.#bestWithFreeSpace(peers, voters) === undefined;
       if (!isQuorumLeft || isToStay) this.#own |= REFUSES;
     }
-    const hasChanged = this.#own !== before || this.freeSpace.hasChanged;
+    const hasChanged = this.#own !== before || this.#freeSpace.hasChanged;
     if (!hasChanged && nowMs - this.#reportedMs < REPEAT_MS) return;
     this.#reportedMs = nowMs;
-    this.freeSpace.reported();
+    this.#freeSpace.reported();
     for (const node of this.#reports.keys()) {
       if (!this.#silent.has(node)) link.reportSpace(node, this.#report);
     }
   }
 
   get #report(): number {
-    return this.#own + this.freeSpace.units * FREE_SPACE_FACTOR;
+    return this.#own + this.#freeSpace.units * FREE_SPACE_FACTOR;
   }
 
   /** The voter that should lead in place of this node, whose disk is full; undefined: none. */

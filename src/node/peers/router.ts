@@ -1,0 +1,85 @@
+import type { Buffer } from "node:buffer";
+import { assert } from "../../base/assert.ts";
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import type { RepeatedLines } from "../../base/repeated_lines.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { DecodeError } from "../../raft/wire.ts";
+import { BatchFormatError, decodeArguments, encodeArguments } from "../../server/entries/batch.ts";
+import type {
+  MessageHandler,
+  PeerListener,
+  PeerMessages,
+  PeerRun,
+} from "../../server/peer_link.ts";
+import { FRAME, type Frame } from "../../transport/frame.ts";
+import type { Peers } from "../../transport/peers.ts";
+
+/** Receives a frame. Unless `isOwn`, the payload's memory is reused after the call. */
+export type FrameRoute = (from: NodeId, payload: Buffer, isOwn?: boolean) => void;
+
+/** Dispatches all frames and connection events of other members to their receivers. */
+export class PeerRouter implements PeerMessages {
+  readonly #peers: () => Pick<Peers, "send" | "connected">;
+  readonly #repeated: Pick<RepeatedLines, "log">;
+  /** By frame type. */
+  readonly #routes: FrameRoute[][] = [];
+  readonly #handlers = new Map<string, MessageHandler>();
+  readonly #listeners: PeerListener[] = [];
+
+  constructor(
+    peers: () => Pick<Peers, "send" | "connected">,
+    repeated: Pick<RepeatedLines, "log">,
+  ) {
+    this.#peers = peers;
+    this.#repeated = repeated;
+    this.onFrame(FRAME.named, (from, payload) => {
+      const words = decodeArguments(payload);
+      this.#handlers.get(words[0])?.(from, words);
+    });
+  }
+
+  /** Adds a receiver of a type of frame. Frames without a receiver are dropped. */
+  onFrame(type: number, route: FrameRoute): void {
+    (this.#routes[type] ??= []).push(route);
+  }
+
+  on(name: string, handler: MessageHandler): void {
+    assert(!this.#handlers.has(name), "a named message has one handler");
+    this.#handlers.set(name, handler);
+  }
+
+  watch(listener: PeerListener): void {
+    this.#listeners.push(listener);
+    for (const peer of this.#peers().connected()) listener.connected(peer);
+  }
+
+  send(to: NodeId, words: readonly Bytes[]): boolean {
+    return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(words)));
+  }
+
+  broadcast(words: readonly Bytes[]): void {
+    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, words);
+  }
+
+  /** Dispatches a frame from a member. An invalid frame is logged, and throws nothing. */
+  receive(from: NodeId, { type, payload, isOwn }: Frame): void {
+    const routes = this.#routes[type];
+    if (routes === undefined) return;
+    try {
+      for (let i = 0; i < routes.length; i++) routes[i](from, payload, isOwn);
+    } catch (error) {
+      const isInvalid = error instanceof DecodeError || error instanceof BatchFormatError ||
+        error instanceof RangeError;
+      if (!isInvalid) throw error;
+      this.#repeated.log("warn", "invalid message from a peer", { node: from, type });
+    }
+  }
+
+  connected(peer: PeerRun): void {
+    for (const listener of this.#listeners) listener.connected(peer);
+  }
+
+  disconnected(node: NodeId): void {
+    for (const listener of this.#listeners) listener.disconnected(node);
+  }
+}

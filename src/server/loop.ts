@@ -1,0 +1,114 @@
+import { assert } from "../base/assert.ts";
+import { Waiters } from "./blocked_clients/waiters.ts";
+import type { RunStep, Submit } from "./clients/inner_session.ts";
+import { Touches } from "./clients/touches.ts";
+import { Connections } from "./connections.ts";
+import { RaftGroup } from "./group.ts";
+import type { GroupClients } from "./group_clients.ts";
+import type { LoopOptions } from "./options.ts";
+import { LongReads } from "./search/long_reads.ts";
+import { Server } from "./server.ts";
+import { TurnScheduler } from "./turn_scheduler.ts";
+
+/**
+ * The main loop of a node, and the one place that connects its clients with its Raft group. Data
+ * commands are gathered until the end of a turn, so that all sessions share one log entry, one
+ * fsync and one read point. Then committed entries are applied, and the replies delivered.
+ */
+export class Loop {
+  readonly connections: Connections;
+  readonly group: RaftGroup;
+  readonly server: Server;
+  readonly longReads: LongReads;
+  readonly #clock: LoopOptions["clock"];
+  readonly #scheduler: TurnScheduler;
+
+  constructor(options: LoopOptions) {
+    const { metadata, log: { identity } } = options;
+    assert(identity !== undefined, "a node that runs has an identity");
+    this.#clock = options.clock;
+    const scheduler = this.#scheduler = new TurnScheduler(options, () => this.#endTurn());
+    const touches = new Touches(metadata.changes.recorder);
+    const waiters = new Waiters(() => touches.update(), metadata.waiters);
+    touches.add(waiters);
+    const common = { ...options, identity, touches, waiters, schedule: () => scheduler.schedule() };
+    const submit: Submit = (session, command, argv) => this.server.submit(session, command, argv);
+    const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
+    const memoryBytes = () => this.group.memoryBudget.bytes;
+
+    const connections = this.connections = new Connections({
+      ...common,
+      submit,
+      runStep,
+      memoryBytes,
+      versions: () => this.group.versions,
+      enqueue: (pending) => this.group.writes.enqueue(pending),
+      setNotifier: (notifier) => this.group.setNotifier(notifier),
+    });
+    const clients = this.#groupClients(runStep);
+    const group = this.group = new RaftGroup({ ...common, scheduler, clients });
+    this.server = new Server({ ...common, connections, group });
+    this.longReads = new LongReads({
+      ...options,
+      catalog: metadata.search,
+      resultsMax: () => options.limits.searchResultsMax,
+      submit,
+      memoryBytes,
+      threw: (error) => group.readThrew(error),
+    });
+    options.config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
+  }
+
+  /** Runs the periodic work; call it every few milliseconds. */
+  tick(): void {
+    const { answers } = this.connections;
+    this.#scheduler.guard(() => {
+      const nowMs = answers.nowMs = this.#clock.monotonicMs();
+      this.connections.tick(nowMs);
+      this.server.admission.tick(nowMs);
+      this.group.tick(nowMs);
+      answers.flush();
+    });
+  }
+
+  /** Sends everything that was gathered in a turn. */
+  #endTurn(): void {
+    const { answers, tracking } = this.connections;
+    answers.resetTurnClock();
+    const startMs = this.#clock.monotonicMs();
+    this.#scheduler.guard(() => {
+      this.group.endTurn();
+      tracking.flush();
+      answers.flush();
+    });
+    answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
+    // The next command may come after a long stall.
+    answers.resetTurnClock();
+  }
+
+  #groupClients(runStep: RunStep): GroupClients {
+    const { answers, blocking, notifications } = this.connections;
+    return {
+      blocking,
+      notifications,
+      runStep,
+      ownMessages: answers.ownMessages,
+      unread: answers.unread,
+      reply: (pending, reply, durationMs) => this.server.completeLogged(pending, reply, durationMs),
+      complete: (pending, reply, durationMs) =>
+        answers.complete(pending, reply, durationMs, "wait"),
+      giveUp: (pending, reply) => {
+        pending.session.onGiveUp?.();
+        answers.complete(pending, reply, 0);
+      },
+      toLog: (pending) => this.server.toLog(pending),
+      expired: (durationMs) => answers.expired(durationMs),
+      countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
+      isEvictionAwaited: () => this.server.admission.isEvictionAwaited,
+      entriesBegin: () => this.server.admission.entriesBegin(),
+      applied: (session) => this.server.admission.commandApplied(session),
+      entriesApplied: (bytes) => this.server.admission.entriesApplied(bytes),
+      snapshotInstalled: () => this.connections.snapshotInstalled(),
+    };
+  }
+}

@@ -1,0 +1,73 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { OptionalServices } from "../../base/optional_services.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { CommandObserver } from "../clients/answers.ts";
+import type { Session } from "../clients/session.ts";
+import type { Limits } from "../limits.ts";
+import { MOVED_NAME } from "../writes/moved_key.ts";
+import { EXEC_NAME } from "../writes/transaction_entry.ts";
+import { HotKeys } from "./hot_keys.ts";
+import { LargeCommandLogs } from "./large_commands.ts";
+import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
+import { SlowLog } from "./slow_log.ts";
+
+/** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
+export class Diagnostics implements CommandObserver {
+  readonly slowLog: SlowLog = new SlowLog();
+  readonly latencyMonitor: LatencyMonitor = new LatencyMonitor();
+  readonly hotKeys: HotKeys;
+  readonly largeCommands: LargeCommandLogs;
+  readonly #limits: Limits;
+  readonly #clock: Clock;
+  readonly #services: Pick<OptionalServices, "stop">;
+  #isStopped = false;
+
+  constructor(limits: Limits, clock: Clock, services: Pick<OptionalServices, "stop">) {
+    this.hotKeys = new HotKeys(clock);
+    this.largeCommands = new LargeCommandLogs(limits, clock);
+    this.#limits = limits;
+    this.#clock = clock;
+    this.#services = services;
+  }
+
+  ran(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    durationMs: number,
+    reply: Reply,
+  ): void {
+    if (this.#isStopped) return;
+    // Every command passes here, so there is no closure for `services.run`.
+    try {
+      this.hotKeys.ran(session.protocol, command, argv, durationMs, reply);
+      if (durationMs >= this.#limits.latencyEventMs) {
+        this.latencyMonitor.add(latencyEventOf(command), durationMs, this.#clock.wallMs());
+      }
+      // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
+      if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
+      this.#logIfSlow(session, argv, durationMs);
+      this.largeCommands.ran(session, argv, reply);
+    } catch (error) {
+      this.#isStopped = true;
+      this.#services.stop("slow log, latency monitor and hot keys", error);
+    }
+  }
+
+  calledByScript(session: Session, argv: readonly Bytes[], durationMs: number): void {
+    this.#logIfSlow(session, argv, durationMs);
+  }
+
+  expired(durationMs: number): void {
+    if (durationMs < this.#limits.latencyEventMs) return;
+    this.latencyMonitor.add("expire-cycle", durationMs, this.#clock.wallMs());
+  }
+
+  #logIfSlow(session: Session, argv: readonly Bytes[], durationMs: number): void {
+    const { slowLogUs } = this.#limits;
+    if (slowLogUs < 0 || durationMs * 1000 < slowLogUs) return;
+    this.slowLog.add(session, argv, durationMs, this.#clock.wallMs(), this.#limits);
+  }
+}

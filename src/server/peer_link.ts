@@ -1,0 +1,52 @@
+import type { Bytes } from "../base/bytes.ts";
+import type { Message, NodeId } from "../raft/types.ts";
+
+/** Sends the server's messages to other nodes. None is certain to arrive. */
+export interface PeerLink {
+  send(messages: readonly Message[]): void;
+  /** Sends commands to the leader of `term`, as an encoded segment; false if it is out of reach. */
+  forward(leader: NodeId, term: number, segment: Bytes): boolean;
+  /** Asks the leader for a read point; false if it is out of reach. */
+  requestReadPoint(leader: NodeId, id: number): boolean;
+  /** Answers a request for a read point; `index` -1: this node no longer leads. */
+  answerReadPoint(to: NodeId, id: number, index: number): void;
+  /** Sends the digest of this leader's state at an applied index, for comparison. */
+  announceDigest(to: NodeId, index: number, digest: number): void;
+  /** Reports the space on this node's disk: see DiskSpace. */
+  reportSpace(to: NodeId, report: number): void;
+  /** Reports which keys clients have read on this node, by their hashes. */
+  reportReads(to: NodeId, hashes: Uint32Array): void;
+}
+
+/** A connected node. */
+export interface PeerRun {
+  readonly nodeId: NodeId;
+  /** Identifies the current run of its process. */
+  readonly incarnation: number;
+  /** The newest version of the state machine that it knows. */
+  readonly knows: number;
+}
+
+/** Observes the connections to the other members. */
+export interface PeerListener {
+  connected(peer: PeerRun): void;
+  disconnected(node: NodeId): void;
+}
+
+/** Receives a named message. `words[0]` is its name. */
+export type MessageHandler = (from: NodeId, words: readonly Bytes[]) => void;
+
+/**
+ * Named messages between nodes: lists of words, of which the first selects the handler. None is
+ * certain to arrive. All releases ignore the names that they do not know.
+ */
+export interface PeerMessages {
+  /** Sets the handler of a name. */
+  on(name: string, handler: MessageHandler): void;
+  /** Returns false if the node is not connected. */
+  send(to: NodeId, words: readonly Bytes[]): boolean;
+  /** Sends a message to all connected members. */
+  broadcast(words: readonly Bytes[]): void;
+  /** Adds a listener, and reports the existing connections to it. */
+  watch(listener: PeerListener): void;
+}
