@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect } from "bun:test";
-import { type Browser, chromium, type Page } from "playwright-core";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
 import { buildConsole } from "../../console/build.ts";
 import type { ClusterNode } from "../system/cluster/cluster.ts";
 
@@ -59,10 +59,26 @@ export function httpPortOf(node: ClusterNode): number {
   return Number([...node.output.matchAll(/http:\/\/127\.0\.0\.1:(\d+)/gi)].at(-1)?.[1]);
 }
 
-/** Clicks the button of this name: in the open dialog, or in the row that has a text. */
+/**
+ * The open dialog. It may open long after the click that asks for it, so its fields and buttons are
+ * looked up here: the page may have others of the same name.
+ */
+export function dialogOf(page: Page): Locator {
+  return page.locator("dialog[open]");
+}
+
+/** Waits for a dialog, and clicks its button of this name. */
+export function answer(page: Page, name: string): Promise<void> {
+  return pressIn(dialogOf(page), name);
+}
+
+/** Waits until no dialog is open, and clicks a button of the page, or of the row that has a text. */
 export function press(page: Page, name: string, row?: string): Promise<void> {
-  const scope = row === undefined
-    ? page.locator("body:not(:has(dialog[open])), dialog[open]")
-    : page.getByRole("row").filter({ hasText: row });
+  const body = page.locator("body:not(:has(dialog[open]))");
+  return pressIn(row === undefined ? body : body.getByRole("row").filter({ hasText: row }), name);
+}
+
+/** Clicks the button of this name in a part of the page. */
+export function pressIn(scope: Locator, name: string): Promise<void> {
   return scope.getByRole("button", { name, exact: true }).click();
 }

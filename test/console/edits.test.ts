@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { describeWith } from "../machine.ts";
 import { cleanupAll, type Server, startBalsa } from "../system/harness.ts";
 import { type Decoded, RespClient } from "../system/resp_client.ts";
-import { press, useBrowser } from "./browser.ts";
+import { answer, dialogOf, press, pressIn, useBrowser } from "./browser.ts";
 
 afterAll(cleanupAll);
 
@@ -56,14 +56,21 @@ describeWith("chromium")("edits in the console", () => {
     await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
   }
 
+  /** An element is edited in a dialog, and a whole value on the page. */
+  async function openEditor(page: Page, isElement: boolean): Promise<Locator> {
+    if (!isElement) return page.getByRole("main");
+    await press(page, "Edit");
+    return dialogOf(page);
+  }
+
   async function undo(page: Page): Promise<void> {
     await press(page, "Undo");
     await done(page, "Undone");
   }
 
   async function conflict(page: Page): Promise<void> {
-    await page.getByRole("dialog").getByText("Nothing was written").waitFor();
-    await press(page, "Close");
+    await dialogOf(page).getByText("Nothing was written").waitFor();
+    await answer(page, "Close");
     await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
   }
 
@@ -90,15 +97,15 @@ describeWith("chromium")("edits in the console", () => {
     const page = await openKey("queue");
     await press(page, "Edit", "job2");
     await run("LPUSH queue job0");
-    await page.getByRole("dialog").getByRole("textbox", { name: "Value" }).fill("changed");
-    await press(page, "Save");
+    await dialogOf(page).getByRole("textbox", { name: "Value" }).fill("changed");
+    await answer(page, "Save");
     await conflict(page);
     expect(await run("LRANGE queue 0 -1")).toEqual(["job0", "job1", "job2", "job3"]);
 
     await page.getByRole("cell", { name: "job0" }).waitFor();
     await run("LPUSH queue first");
     await press(page, "Remove", "job2");
-    await press(page, "Remove by value");
+    await answer(page, "Remove by value");
     await done(page, "Removed");
     expect(await run("LRANGE queue 0 -1")).toEqual(["first", "job0", "job1", "job3"]);
   });
@@ -115,10 +122,10 @@ describeWith("chromium")("edits in the console", () => {
     for (const [key, create, change, read, kept] of cases) {
       await run(create);
       await show(page, key);
-      if (/^(HSET|ZADD)/.test(create)) await press(page, "Edit");
-      await page.getByRole("textbox", { name: /^(Value|Score|Document)$/ }).fill("3");
+      const editor = await openEditor(page, /^(HSET|ZADD)/.test(create));
+      await editor.getByRole("textbox", { name: /^(Value|Score|Document)$/ }).fill("3");
       await run(change);
-      await press(page, "Save");
+      await pressIn(editor, "Save");
       await conflict(page);
       expect([key, await run(read)]).toEqual([key, kept]);
     }
@@ -136,14 +143,14 @@ describeWith("chromium")("edits in the console", () => {
         for (const [type, [command, ...more]] of Object.entries(reads)) {
           const key = `b:${type}:${i}`;
           await show(page, key);
-          await press(page, type === "string" ? "Text" : "Edit");
-          await press(page, "Save");
+          if (type === "string") await press(page, "Text");
+          await pressIn(await openEditor(page, type !== "string"), "Save");
           await done(page, `No changes to ${key}`);
           expect(await client.command(command, key, ...more)).toBe(bytes);
-          if (type !== "string") await press(page, "Edit");
-          await page.getByRole("textbox", { name: "Value" }).press("Control+End");
+          const editor = await openEditor(page, type !== "string");
+          await editor.getByRole("textbox", { name: "Value" }).press("Control+End");
           await page.keyboard.type("!");
-          await press(page, "Save");
+          await pressIn(editor, "Save");
           await done(page, `Changed ${key}`);
           expect(await client.command(command, key, ...more)).toBe(`${bytes}!`);
         }
@@ -170,11 +177,11 @@ describeWith("chromium")("edits in the console", () => {
     await run("ZADD m:zset 0.30000000000000004", ALL_BYTES);
     await show(page, "m:zset");
     await press(page, "Edit");
-    await press(page, "Save");
+    await answer(page, "Save");
     await done(page, "No changes");
     await press(page, "Edit");
-    await page.getByRole("textbox", { name: "Score" }).fill("7");
-    await press(page, "Save");
+    await dialogOf(page).getByRole("textbox", { name: "Score" }).fill("7");
+    await answer(page, "Save");
     await done(page, "Changed");
     expect(await run("ZRANGE m:zset 0 -1 WITHSCORES")).toEqual([ALL_BYTES, "7"]);
     await undo(page);
@@ -239,7 +246,7 @@ describeWith("chromium")("edits in the console", () => {
         await run(change);
         await press(page, action);
         if (field !== undefined) {
-          await page.getByLabel(field[0]).fill(field[1]);
+          await dialogOf(page).getByLabel(field[0]).fill(field[1]);
           await page.keyboard.press("Enter");
         }
         await conflict(page);
@@ -255,7 +262,7 @@ describeWith("chromium")("edits in the console", () => {
     await loaded(page);
     const steps = async (meanwhile: boolean) => {
       await press(page, "Set TTL");
-      await page.getByLabel("Seconds from now").fill("");
+      await dialogOf(page).getByLabel("Seconds from now").fill("");
       await page.keyboard.press("Enter");
       await done(page, "Removed the TTL");
       expect(await run("TTL u:key")).toBe(-1);
@@ -263,7 +270,7 @@ describeWith("chromium")("edits in the console", () => {
       if (meanwhile) await press(page, "Undo").then(() => conflict(page));
       else await undo(page);
       await press(page, "Rename");
-      await page.getByLabel("New name").fill("u:other");
+      await dialogOf(page).getByLabel("New name").fill("u:other");
       await page.keyboard.press("Enter");
       await done(page, "Renamed");
       if (meanwhile) await run("SET u:key newer");
@@ -289,19 +296,19 @@ describeWith("chromium")("edits in the console", () => {
     await run("HEXPIRE a:hash 1000 FIELDS 1 f");
     const page = await openKey("a:hash");
     await press(page, "Add");
-    await page.getByRole("textbox", { name: "Field" }).fill("f");
-    await press(page, "Add");
+    await dialogOf(page).getByRole("textbox", { name: "Field" }).fill("f");
+    await answer(page, "Add");
     await conflict(page);
     await press(page, "New key");
-    await page.getByLabel("Name").fill("a:hash");
-    await press(page, "Create");
+    await dialogOf(page).getByLabel("Name").fill("a:hash");
+    await answer(page, "Create");
     await conflict(page);
     expect(await run("HGETALL a:hash")).toEqual(["f", "old"]);
 
     const expiry = await run("HPEXPIRETIME a:hash FIELDS 1 f");
     await press(page, "Edit");
-    await page.getByRole("textbox", { name: "Value" }).fill("new");
-    await press(page, "Save");
+    await dialogOf(page).getByRole("textbox", { name: "Value" }).fill("new");
+    await answer(page, "Save");
     await done(page, "Changed");
     await press(page, "Remove");
     await done(page, "Removed");
@@ -321,15 +328,15 @@ describeWith("chromium")("edits in the console", () => {
     try {
       const page = await openKey("busy");
       await press(page, "Edit", "name");
-      await page.getByRole("textbox", { name: "Value" }).fill("Bob");
-      await press(page, "Save");
+      await dialogOf(page).getByRole("textbox", { name: "Value" }).fill("Bob");
+      await answer(page, "Save");
       await done(page, "Changed");
       expect(await run("HGET busy name")).toBe("Bob");
       await undo(page);
       await press(page, "Set TTL");
-      await page.getByLabel("Seconds from now").fill("1h");
+      await dialogOf(page).getByLabel("Seconds from now").fill("1h");
       await page.keyboard.press("Enter");
-      await press(page, "Set TTL anyway");
+      await answer(page, "Set TTL anyway");
       await done(page, "Set the TTL");
     } finally {
       isWriting = false;
@@ -355,12 +362,12 @@ describeWith("chromium")("edits in the console", () => {
     await press(page, "Acknowledge", "1-1");
     await conflict(page);
     await press(page, "Claim all", "stuck");
-    await page.getByLabel("New owner").fill("fresh");
+    await dialogOf(page).getByLabel("New owner").fill("fresh");
     await page.keyboard.press("Enter");
     await done(page, "Claimed 3 entries");
     expect(await owners()).toEqual(["1-1other", "1-2fresh", "1-3fresh", "1-4fresh"]);
     await press(page, "Acknowledge all", "fresh");
-    await press(page, "Acknowledge");
+    await answer(page, "Acknowledge");
     await done(page, "Acknowledged 3 entries");
     expect(await owners()).toEqual(["1-1other"]);
   });
@@ -377,10 +384,10 @@ describeWith("chromium")("edits in the console", () => {
     await undo(page);
     expect(await run("GET app:1")).toBe("old");
     await press(page, "Rename");
-    await page.getByLabel("New name").fill("app:2");
+    await dialogOf(page).getByLabel("New name").fill("app:2");
     await page.keyboard.press("Enter");
     await page.getByText("This user may not run RENAMENX").waitFor();
-    await press(page, "Close");
+    await answer(page, "Close");
     await page.evaluate(`location.hash = "/data/0/shared:1"`);
     await page.getByText("This user may read this key, but not change it").waitFor();
     expect(await page.getByRole("button", { name: "Save" }).isVisible()).toBe(false);
@@ -423,11 +430,11 @@ describeWith("chromium")("edits in the console", () => {
     const page = await open(server.httpPort, "/users", { token: TOKEN });
     await press(page, "Delete", "intern");
     await run("ACL SETUSER intern ~b");
-    await press(page, "Delete");
+    await answer(page, "Delete");
     await conflict(page);
     await page.reload();
     await press(page, "Delete", "~a ~b");
-    await press(page, "Delete");
+    await answer(page, "Delete");
     await done(page, "Deleted the user");
     expect(await run("ACL GETUSER intern")).toBeNull();
   });
@@ -459,7 +466,7 @@ describeWith("chromium")("edits in the console", () => {
     };
     for (const line of ['"flushdb"', "'FLUSHALL'", '"\\x66lushdb" async']) {
       await enter(line);
-      await press(page, "Cancel");
+      await answer(page, "Cancel");
     }
     expect(await run("GET kept")).toBe("1");
     for (const line of ["multi", 'set p:1 "\\xfe\\x80"', "set p:2 voilà", "exec"]) {

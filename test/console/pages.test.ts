@@ -8,7 +8,7 @@ import { utf8Encode } from "../../src/base/bytes.ts";
 import { describeWith } from "../machine.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, ROOT, startBalsa } from "../system/harness.ts";
-import { httpPortOf, useBrowser } from "./browser.ts";
+import { answer, dialogOf, httpPortOf, useBrowser } from "./browser.ts";
 
 afterAll(cleanupAll);
 
@@ -34,9 +34,9 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("button", { name: "<img src=x" }).click();
     await page.getByRole("cell", { name: "<i>v</i>" }).waitFor();
     await page.getByRole("button", { name: "New key" }).click();
-    await page.getByLabel("Name").fill("user:1");
-    await page.getByLabel("First value").fill("Zoë");
-    await page.getByRole("button", { name: "Create" }).click();
+    await dialogOf(page).getByLabel("Name").fill("user:1");
+    await dialogOf(page).getByLabel("First value").fill("Zoë");
+    await answer(page, "Create");
     await page.getByRole("heading", { name: "user:1" }).waitFor();
     expect(await node.command("GET", "user:1")).toBe(utf8Encode("Zoë"));
     await page.getByRole("textbox", { name: "Value" }).fill("Ann");
@@ -58,7 +58,7 @@ describeWith("chromium")("the console", () => {
     await page.getByText("(integer) 1").waitFor();
     await prompt.fill("flushall");
     await prompt.press("Enter");
-    await page.getByRole("button", { name: "Cancel" }).click();
+    await answer(page, "Cancel");
     expect(await node.command("GET", "visits")).toBe("1");
 
     await page.getByRole("link", { name: "Diagnostics" }).click();
@@ -107,7 +107,7 @@ describeWith("chromium")("the console", () => {
     await page.getByLabel("Find keys").fill("*:4321:*");
     await page.getByRole("button", { name: /^name string/ }).click();
     await page.getByRole("button", { name: "Set TTL" }).click();
-    await page.getByLabel("Seconds from now").fill("2h");
+    await dialogOf(page).getByLabel("Seconds from now").fill("2h");
     await page.keyboard.press("Enter");
     await page.getByText("expires in").waitFor();
     expect(await client.call("TTL", "user:4321:name")).toBeGreaterThan(7000);
@@ -115,10 +115,10 @@ describeWith("chromium")("the console", () => {
     await page.getByLabel("Database").selectOption("3");
     await page.getByText("Database 3 is empty").waitFor();
     await page.getByRole("button", { name: "New key" }).click();
-    await page.getByLabel("Name").fill("user:1");
-    await page.locator("dialog select").selectOption("list");
-    await page.getByLabel("First value").fill("Ann");
-    await page.getByRole("button", { name: "Create" }).click();
+    await dialogOf(page).getByLabel("Name").fill("user:1");
+    await dialogOf(page).locator("select").selectOption("list");
+    await dialogOf(page).getByLabel("First value").fill("Ann");
+    await answer(page, "Create");
     await page.getByRole("cell", { name: "Ann" }).waitFor();
     await page.getByRole("button", { name: "Delete" }).click();
     await page.getByText("Deleted user:1").waitFor();
@@ -211,7 +211,7 @@ describeWith("chromium")("the console", () => {
     await page.getByRole("button", { name: "Find keys" }).click();
     await next.getByRole("button", { name: "Replace 2 keys" }).click();
     await node.command("HSET", "user:1", "name", "Bob");
-    await next.getByRole("button", { name: "Replace", exact: true }).click();
+    await answer(next, "Replace");
     await page.getByText("1 key brought back; 1 in conflict and not written").waitFor();
     await page.getByText("user:1: changed since the preview").waitFor();
     expect(await node.command("HGET", "user:1", "name")).toBe("Bob");

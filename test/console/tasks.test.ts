@@ -4,7 +4,7 @@ import { BALSA_VERSION } from "../../src/constants.ts";
 import { describeWith } from "../machine.ts";
 import { type ClusterNode, TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, until } from "../system/harness.ts";
-import { httpPortOf, press, useBrowser } from "./browser.ts";
+import { answer, dialogOf, httpPortOf, press, useBrowser } from "./browser.ts";
 
 afterAll(cleanupAll);
 
@@ -65,12 +65,12 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     expect(texts).toEqual(expected.map((text) => expect.stringContaining(text)));
     const restore = async () => {
       await versions.filter({ hasText: "free" }).getByRole("button", { name: "Restore" }).click();
-      await press(page, "Restore");
+      await answer(page, "Restore");
     };
     await run("HSET plan tier enterprise");
     await restore();
     await page.getByText("Nothing was written").waitFor();
-    await press(page, "Close");
+    await answer(page, "Close");
     await page.getByRole("cell", { name: "enterprise" }).waitFor();
     await restore();
     await page.getByText("Restored plan").waitFor();
@@ -82,7 +82,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await page.getByRole("cell", { name: "enterprise" }).waitFor();
     await run("HSET plan seats 5");
     await restore();
-    await press(page, "Restore anyway");
+    await answer(page, "Restore anyway");
     await page.getByText(/^Restored plan/).waitFor();
     expect(await run("GET plan")).toBe("free");
   });
@@ -194,8 +194,8 @@ describeWith("chromium")("an operator's tasks in the console", () => {
   test("a new user's token signs in, and each page says what is not permitted", async () => {
     const admin = await openPage("/users");
     await press(admin, "New user");
-    await admin.getByLabel("Name").fill("oncall");
-    await press(admin, "Create");
+    await dialogOf(admin).getByLabel("Name").fill("oncall");
+    await answer(admin, "Create");
     const token = await admin.getByRole("group", { name: "Token" }).locator("code").innerText();
     const ask = (path: string) =>
       fetch(`http://127.0.0.1:${httpPortOf(node)}${path}?_token=${token}`);
@@ -231,13 +231,13 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     const page = await openPage("/settings");
     const set = async (value: string) => {
       await press(page, "Edit", "The limit for the size");
-      await page.getByRole("dialog").getByLabel("Value").fill(value);
-      await press(page, "Save");
+      await dialogOf(page).getByLabel("Value").fill(value);
+      await answer(page, "Save");
     };
     await set("1mb");
     await page.getByText("more than the limit of 1.0 MB: writes that add data are refused")
       .waitFor();
-    await press(page, "Cancel");
+    await answer(page, "Cancel");
     await set("2gb");
     await page.getByRole("cell", { name: "2.0 GB" }).waitFor();
     await cluster.converged();
@@ -245,8 +245,8 @@ describeWith("chromium")("an operator's tasks in the console", () => {
 
     await press(page, "Edit", "The limit for the size");
     await run("CONFIG SET maxmemory 3gb");
-    await page.getByRole("dialog").getByLabel("Value").fill("4gb");
-    await press(page, "Save");
+    await dialogOf(page).getByLabel("Value").fill("4gb");
+    await answer(page, "Save");
     await page.getByText("Somebody has set maxmemory to 3.0 GB").waitFor();
     expect(await run("CONFIG GET maxmemory")).toEqual(["maxmemory", "3221225472"]);
   });
@@ -265,7 +265,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await page.getByRole("cell", { name: "down" }).waitFor();
     await press(page, "Remove", leader.address);
     await page.getByText("to 2 of 2. With 1 of them up, that is no majority").waitFor();
-    await press(page, "Cancel");
+    await answer(page, "Cancel");
     await rate.getByText("no data").waitFor();
 
     node.signal("SIGSTOP");
