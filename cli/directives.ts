@@ -15,10 +15,8 @@ export interface Directive {
 
 /** Directives that are unsafe to ignore, each with a remedy. */
 const REFUSED: ReadonlyMap<string, string> = new Map([
-  ["aclfile", "make the users with ACL SETUSER: all nodes keep them"],
   ["loadmodule", "there are no modules; JSON, search and Bloom filters are built in"],
   ["rename-command", "take commands away with ACL SETUSER, such as: ACL SETUSER default -flushall"],
-  ["user", "make users with ACL SETUSER: all nodes keep them"],
 ]);
 /** The modules that come with Redis 8. Its image loads them, and CONFIG REWRITE records that. */
 const BUNDLED_MODULE = /(^|[/\\])(rejson|redisbloom|redisearch|redistimeseries)\.so$|rejson/i;
@@ -108,6 +106,11 @@ export function settingsOf(
   for (const { name: given, words, where } of directives) {
     const name = RENAMED.get(given) ?? given;
     if (name === "user" && isDefaultUser(words, password)) continue;
+    if (name === "user") {
+      const line = words.map(withoutPassword).join(" ");
+      settings.set(name, { value: `${settings.get(name)?.value ?? ""}${line}\n`, where });
+      continue;
+    }
     if (name === "loadmodule" && BUNDLED_MODULE.test(words[0] ?? "")) {
       if (/rejson/i.test(words[0])) continue;
       warn(`loadmodule ${words[0]} has no effect: only the built-in commands are available`);
@@ -131,10 +134,15 @@ export function settingsOf(
   return settings;
 }
 
+/** Replaces the password of a rule, which may have blanks, by its hash. */
+function withoutPassword(rule: string): string {
+  if (!/^[<>]/.test(rule)) return rule;
+  return (rule[0] === ">" ? "#" : "!") + createHash("sha256").update(rule.slice(1)).digest("hex");
+}
+
 /** Whether a `user` line only repeats `requirepass`. */
 function isDefaultUser([name, ...rules]: readonly string[], password: string): boolean {
-  const hash = createHash("sha256").update(password).digest("hex");
-  const same = password === "" ? ["nopass"] : [`#${hash}`, `>${password}`];
+  const same = password === "" ? ["nopass"] : [withoutPassword(`>${password}`), `>${password}`];
   const others = rules.filter((rule) => !DEFAULT_RULE.test(rule));
   const has = (pattern: RegExp) => rules.some((rule) => pattern.test(rule));
   return name === "default" && others.length === 1 && same.includes(others[0]) &&
@@ -167,10 +175,14 @@ export function editDirectives(text: string, values: ReadonlyMap<string, string>
   const newline = text.includes("\r\n") ? "\r\n" : "\n";
   const lines = text.replace(/\r?\n$|\r$/, "").split(LINE_END);
   const left = new Map(values);
+  const wordsOf = (line = "") => splitInline(utf8Encode(line))?.slice(1).map(utf8Decode) ?? [];
+  const password = wordsOf(lines.findLast((line) => nameOf(line) === "requirepass")).join(" ");
   const edited = lines.flatMap((line) => {
     const name = nameOf(line);
     // It repeats the former password.
-    if (name === "user" && values.has("requirepass")) return [];
+    if (name === "user" && values.has("requirepass") && isDefaultUser(wordsOf(line), password)) {
+      return [];
+    }
     if (name === undefined || !values.has(name)) return [line];
     const value = left.get(name);
     left.delete(name);

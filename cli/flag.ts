@@ -13,6 +13,8 @@ export interface Flag<T> {
   readonly short?: string;
   /** Given several times, the texts are joined with blanks; otherwise the last one counts. */
   readonly isRepeatable?: boolean;
+  /** The texts of the file and of all flags count, each as a line. */
+  readonly isCumulative?: boolean;
   /** Errors never show the value. */
   readonly secret?: boolean;
   /** The configuration file may not contain it. */

@@ -83,7 +83,9 @@ export function parseCommandLine<const T extends FlagTable>(
       const isOverridden = sources.prefersFile
         ? namesOf(name, flag).some((each) => values.has(each))
         : settings[name] !== undefined;
-      if (each === undefined || isOverridden) continue;
+      if (each === undefined) continue;
+      if (isOverridden && flag.isCumulative) settings[name] = `${file[each]}\n${settings[name]}`;
+      if (isOverridden) continue;
       settings[name] = file[each];
       if (warnings.has(each)) differences.push(warnings.get(each)!);
     }

@@ -10,19 +10,23 @@ import { SERVE_FLAGS } from "./serve/flags.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
 import { isLoading } from "./serve/loading.ts";
 import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
+import { wasRemoved } from "./serve/removal.ts";
 import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 
 const FLAGS = { data: SERVE_FLAGS.data, config: SERVE_FLAGS.config };
 const TIMEOUT_MS = 10_000;
 
-/** `balsa healthcheck`. Returns 0 if the node on this machine answers clients, or makes progress in loading its data, and else 1. */
+/**
+ * `balsa healthcheck`. Returns 0 if the node on this machine is a member that answers clients, or
+ * makes progress in loading its data, and else 1.
+ */
 export async function healthcheck(args: readonly string[]): Promise<number> {
   const { help, positionals } = parseCommandLine(FLAGS, { args });
   if (help) {
     console.log(
       "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
-        "clients, or is still\nimporting or converting its data.\n" +
+        "clients, or is still\nimporting or converting its data. A removed node is unhealthy.\n" +
         "Needs no password. Finds the ports\nin the node's data directory, or else in " +
         `the settings of balsa serve.\n\n${flagHelp(FLAGS)}`,
     );
@@ -40,6 +44,7 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
     setTimeout(() => reject(new Error("no answer")), TIMEOUT_MS)
   );
   try {
+    if (wasRemoved(dataDirectoryIn(data))) throw new Error("the node was removed from its cluster");
     await Promise.race([probe(listeners), late]);
     console.log("healthy");
     return 0;

@@ -60,8 +60,9 @@ export function parseTokens(
           `--${token.name}=VALUE)`,
       );
     }
-    const former = flag.isRepeatable ? values.get(token.name) : undefined;
-    values.set(token.name, former === undefined ? token.value : `${former} ${token.value}`);
+    const former = flag.isRepeatable || flag.isCumulative ? values.get(token.name) : undefined;
+    const separator = flag.isCumulative ? "\n" : " ";
+    values.set(token.name, former === undefined ? token.value : former + separator + token.value);
   }
   return { values, positionals, help };
 }

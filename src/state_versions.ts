@@ -133,6 +133,8 @@ export const SINCE = {
 
   /** FT.DROP, SVS-VAMANA and more vector types. */
   searchExtended: 7,
+  /** The users of `user` lines and of an ACL file. */
+  declaredUsers: 7,
   /** The retry of a request whose reply was too long to remember answers UNKNOWN. */
   forgottenReplyUnknown: 7,
   /** A command whose size is known is refused for its memory before it changes anything. */

@@ -98,6 +98,13 @@ export const SERVE_FLAGS = {
     aliases: ["requirepass"],
     secret: true,
   },
+  user: {
+    kind: kinds.text("NAME RULES"),
+    help: "an ACL user, as in a redis.conf; repeatable",
+    isCumulative: true,
+    notInEnvironment: true,
+    secret: true,
+  },
   token: {
     kind: kinds.text("TEXT"),
     help: "token for HTTP clients",
@@ -265,7 +272,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "sentinel-announce-port",
   ],
   "HTTP and the console": ["http-port", "cors-origin", "http-host-names", "console"],
-  "Authentication": ["password", "token", "readonly-token", "insecure"],
+  "Authentication": ["password", "user", "token", "readonly-token", "insecure"],
   "Cluster": [
     "peer-port",
     "advertise",

@@ -5,7 +5,7 @@ import { UsageError } from "../usage_error.ts";
 const SEVERAL_WORDS = new Set([
   ...["save", "bind", "client-output-buffer-limit", "replicaof", "slaveof", "tls-protocols"],
   ...["oom-score-adj-values", "latency-tracking-info-percentiles", "ignore-warnings"],
-  ...["shutdown-on-sigint", "shutdown-on-sigterm"],
+  ...["shutdown-on-sigint", "shutdown-on-sigterm", "user"],
 ]);
 /** Parameters whose values may begin with "-". */
 const ANY_TEXT = new Set(["requirepass", "masterauth", "primaryauth"]);
@@ -40,8 +40,9 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
     while (end < words.length && !words[end].startsWith("--")) end++;
     const values = words.slice(at + 1, end);
     const isWhole = values.length > 0 || name === "save";
-    if ((SEVERAL_WORDS.has(name) && isWhole) || (isSpecialDirective(name) && name !== "aclfile")) {
-      const split = values.flatMap((value) => value.trim().split(/\s+/));
+    if ((SEVERAL_WORDS.has(name) && isWhole) || isSpecialDirective(name)) {
+      // The password of a user may have blanks.
+      const split = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/));
       directives.push({ name, words: split, where: "the command line" });
       at = end - 1;
     } else if (ANY_TEXT.has(name) && values.length > 0) {

@@ -68,13 +68,14 @@ function textOf(name: string, value: Bytes): string {
   return text;
 }
 
-function replaceFile(path: string, text: string): void {
+/** Replaces the content of a file atomically, and keeps its mode. */
+export function replaceFile(path: string, content: string | Uint8Array): void {
   const temporary = `${path}.tmp`;
   const { mode } = statSync(path);
   try {
     const fd = openSync(temporary, "w", 0o600);
     try {
-      writeFileSync(fd, text);
+      writeFileSync(fd, content);
       fchmodSync(fd, mode & 0o777);
       fsyncSync(fd);
     } finally {

@@ -17,6 +17,8 @@ import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
 import { recordListeners } from "./listeners_file.ts";
+import { recordMembership } from "./removal.ts";
+import { bareHost, isLoopback } from "../peer_address.ts";
 import { redisArguments } from "./redis_arguments.ts";
 import { dumpPlace, reportUnloaded } from "./redis_files.ts";
 import { examineVolume, hasNodeData, type Volume } from "./volume.ts";
@@ -100,11 +102,28 @@ async function serveWith(
     : settings.host === "*"
     ? await allAddresses()
     : settings.host;
+  const declared = settings.user || parameters["aclfile"]
+    ? await (await import("./users.ts")).configuredUsers({
+      lines: settings.user,
+      parameters,
+      directory: volume.path,
+      password,
+      needsPassword: !insecure && !isLoopback(bareHost(host)),
+    })
+    : { users: new Map(), password, warnings: [] };
   const withoutEffect = settingsWithoutEffect(settings);
   const config: ServeConfig = {
-    ...serveConfig({ ...settings, host, insecure, password, data: volume.dataDirectory }),
+    ...serveConfig({
+      ...settings,
+      host,
+      insecure,
+      password: declared.password,
+      data: volume.dataDirectory,
+    }),
     ...(isSocketOnly && { port: "off" }),
     dumpPlace: dumpPlace(volume),
+    declaredUsers: declared,
+    onMembership: (isMember) => recordMembership(volume.dataDirectory, isMember),
     program: selfCommand(),
     parameters,
     withoutEffect,
@@ -119,6 +138,7 @@ async function serveWith(
       ...unknown,
       ...line.differences,
       ...differences,
+      ...declared.warnings,
       ...withoutEffect.map(noEffectWarning),
       ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
     ],

@@ -42,6 +42,7 @@ import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
+import { DeclaredUsers } from "./declared_users.ts";
 import type { Net } from "../transport/net.ts";
 import { namesOf } from "../transport/names.ts";
 import { secureNet } from "../transport/secure_net.ts";
@@ -129,6 +130,7 @@ export class Node implements RunningServer {
       logger,
       rewriteFile: config.rewriteFile,
       withoutEffect: config.withoutEffect,
+      declaresDefaultUser: config.declaredUsers?.users.has("default"),
       replicaOf: config.replicaOf,
     });
     this.#limits = new Limits(this.#parameters, config.commandMemoryBytes);
@@ -437,6 +439,7 @@ export class Node implements RunningServer {
       search: loop.longReads,
       config: this.#parameters,
       settings: this.#settings,
+      aclFile: this.#declareUsers(loop)?.file,
       limits: this.#limits,
       diagnostics: this.#diagnostics,
       cluster,
@@ -446,6 +449,22 @@ export class Node implements RunningServer {
       infoSources: () => this.#infoSources(loop),
       shutdown: () => this.#shutdownByCommand(),
     });
+  }
+
+  #declareUsers({ group, connections }: Loop): DeclaredUsers | undefined {
+    const config = this.#config.declaredUsers;
+    if (config === undefined) return undefined;
+    const users = new DeclaredUsers({
+      config,
+      group,
+      connections,
+      storage: this.#storage,
+      clock,
+      logger: this.#logger,
+      isStopping: () => this.#stopping !== undefined,
+    });
+    users.start().catch((error) => this.#fatal(error));
+    return users;
   }
 
   #infoSources({ group, connections, server: { admission, metrics } }: Loop): InfoSources {

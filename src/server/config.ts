@@ -4,6 +4,7 @@ import type { Logger } from "../base/log.ts";
 import type { SelfCommand } from "../runtime/self_command.ts";
 import type { LogWriterMode } from "../storage/log/types.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
+import type { User } from "../storage/metadata/users.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "none";
 export type LogFormat = "text" | "json";
@@ -118,6 +119,10 @@ export interface ServeConfig {
    * without such a file. Throws if it cannot.
    */
   readonly rewriteFile?: (values: ReadonlyMap<string, Bytes>) => void;
+  /** Absent: the users that an earlier start declared stay as they are. */
+  readonly declaredUsers?: UsersConfig;
+  /** Called whenever the node finds that it is a member of its cluster, or was removed. */
+  readonly onMembership?: (isMember: boolean) => void;
   readonly clientsMax: number;
   /** A client that is silent this long is disconnected; 0 = never. */
   readonly clientIdleTimeoutMs: number;
@@ -195,4 +200,16 @@ export interface RunningServer {
   readonly whyNotJoined: string | undefined;
   /** Whether the node answers a linearizable read, as GET /ready asks for, also on a full disk. */
   answers(): Promise<boolean>;
+}
+
+/** The users of `user` lines or of an ACL file, by name. */
+export interface UsersConfig {
+  readonly users: ReadonlyMap<Bytes, User>;
+  readonly file?: AclFile;
+}
+
+/** The file of `aclfile`. Both methods throw an error whose message is meant for the operator. */
+export interface AclFile {
+  read(): ReadonlyMap<Bytes, User>;
+  write(users: ReadonlyMap<Bytes, User>): void;
 }

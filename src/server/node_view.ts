@@ -40,6 +40,7 @@ export interface NodeViewOptions {
   readonly search: SearchView;
   readonly config: ConfigStore;
   readonly settings: Settings;
+  readonly aclFile: AclView["file"];
   readonly limits: Limits;
   readonly diagnostics: Diagnostics;
   readonly cluster: ClusterView;
@@ -105,6 +106,7 @@ export class ServerNodeView implements NodeView {
     const access = this.#access;
     return {
       names: access.names,
+      file: this.#options.aclFile,
       user: (name) => access.user(name),
       checkPassword: (...pair) => access.checkPassword(...pair),
       restToken: (...pair) =>

@@ -35,6 +35,8 @@ export interface SettingsOptions {
   readonly logger: Logger;
   /** The settings of this start that have no effect. They are logged already. */
   readonly withoutEffect?: readonly IneffectiveSetting[];
+  /** Whether the configuration has rules for the default user, which replace the password. */
+  readonly declaresDefaultUser?: boolean;
   /** The server of --replicaof. */
   readonly replicaOf?: readonly [host: Bytes, port: number];
   /** Writes values, by name, to the configuration file; absent without one. */
@@ -102,7 +104,7 @@ export class Settings {
     }
     const atStart = config.text(PASSWORD);
     const user = storage.metadata.users.find(DEFAULT);
-    if (atStart === "" || user === undefined) return;
+    if (atStart === "" || user === undefined || this.#options.declaresDefaultUser) return;
     if (user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
       "--password does not count: CONFIG SET requirepass or ACL SETUSER has changed that of the " +

@@ -59,6 +59,9 @@ const TOO_SLOW = "the handshake took too long";
 export const WRONG_SECRET = "it does not know the cluster's secret";
 /** The peer has the cluster's ID and secret, but was removed. Earlier releases send this text too. */
 export const NOT_A_MEMBER = "it is no member of this cluster";
+/** That refusal, as the refused node reports it. */
+export const REMOVED =
+  "This node was removed from the cluster. To rejoin, start it with an empty data directory.";
 
 const UNKNOWN_PEER: PeerIdentity = Object.freeze({
   clusterId: "",
@@ -287,9 +290,7 @@ export class PeerConnection {
 
 /** Words a peer's refusal for the log of the refused node, with the remedy where one is known. */
 function explainRefusal(reason: string): string {
-  if (reason === NOT_A_MEMBER) {
-    return "This node was removed from the cluster. To rejoin, start it with an empty data directory.";
-  }
+  if (reason === NOT_A_MEMBER) return REMOVED;
   if (reason === WRONG_SECRET) {
     return `the peer refused this node: ${reason} (set the same --cluster-secret on all nodes)`;
   }

@@ -12,6 +12,7 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   NOT_A_MEMBER,
   PeerConnection,
+  REMOVED,
   SPEAKS_TLS,
   WRONG_SECRET,
 } from "./peer_connection.ts";
@@ -35,6 +36,8 @@ export interface PeersOptions {
   /** A message connection to `remote` is established. */
   readonly connected: (remote: PeerIdentity) => void;
   readonly disconnected: (nodeId: number) => void;
+  /** A member has refused this node, because it was removed. */
+  readonly removed?: () => void;
   /** The payload of a ping; empty: none. */
   readonly word: () => Uint8Array;
   /** A ping with a payload has arrived. */
@@ -264,6 +267,7 @@ export class Peers {
     if (member.foundAt === address) member.foundAt = undefined;
     // The member has dialed this node in the meantime.
     if (member.connection !== undefined) return;
+    if (reason === REMOVED) this.#options.removed?.();
     if (reason !== "") this.#warn("no connection", { node: member.id, address, reason });
     member.retryMs = Math.min(member.retryMs * 2, DIAL_RETRY_MS_MAX);
     this.#planDial(member, member.retryMs * (0.5 + randomFraction(this.#options.entropy) / 2));

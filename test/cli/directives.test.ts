@@ -171,7 +171,6 @@ test("what cannot be used is refused with its line", () => {
   );
   expect(refusal("port abc")).toThrow('redis.conf, line 1: "port": "abc" must be a whole number');
   expect(refusal('port "1')).toThrow("line 1: a quote is not closed");
-  expect(refusal("user alice on >x ~* +@all")).toThrow("make users with ACL SETUSER");
   expect(refusal('rename-command FLUSHALL ""')).toThrow("ACL SETUSER default -flushall");
   expect(refusal("loadmodule /lib/redisgraph.so")).toThrow("there are no modules");
   expect(refusal("loadmodule ./modules/rejson/rejson.so")).not.toThrow();

@@ -153,10 +153,10 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
     ["getuser", 3, getUser],
     ["help", 2, () => helpReply("ACL", HELP_LINES)],
     ["list", 2, list],
-    ["load", 2, () => NO_FILE],
+    ["load", 2, ({ node }) => node.acl.file?.load() ?? NO_FILE],
     ["log", -2, aclLogReply],
     ["resttoken", 4, makeRestToken],
-    ["save", 2, () => NO_FILE],
+    ["save", 2, ({ node }) => node.acl.file?.save() ?? NO_FILE],
     ["users", 2, ({ node }) => node.acl.names],
     ["whoami", 2, ({ client }) => client.user],
   ], aclChangeCommands(table));

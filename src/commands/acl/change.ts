@@ -53,19 +53,25 @@ function prepared(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
   const { nodePassword, newUserChannels } = node.acl;
   const [hash = ""] = defaultUser(nodePassword).passwords;
   const base = argv[2] === DEFAULT ? hash : newUserChannels;
-  const rules = argv.slice(3).map(hashedRule).flatMap((rule) => {
-    if (newUserChannels === "resetchannels") return [rule];
-    if (rule.startsWith("(")) return [`(${newUserChannels} ${rule.slice(1)}`];
-    return rule.toLowerCase() === "reset" ? [rule, newUserChannels] : [rule];
-  });
+  const rules = withChannelDefault(argv.slice(3).map(hashedRule), newUserChannels);
   return [...argv.slice(0, 3), base, ...rules];
+}
+
+/** Adds `channels`, the rule of `acl-pubsub-default`, to each selector and after each reset. */
+export function withChannelDefault(rules: readonly Bytes[], channels: Bytes): readonly Bytes[] {
+  if (channels === "resetchannels") return rules;
+  return rules.flatMap((rule) => {
+    if (rule.startsWith("(")) return [`(${channels} ${rule.slice(1)}`];
+    return rule.toLowerCase() === "reset" ? [rule, channels] : [rule];
+  });
 }
 
 function needsVersion(argv: readonly Bytes[]): number {
   return argv.slice(3).some(hasDatabaseRule) ? SINCE.aclDatabases : STATE_VERSION_FIRST;
 }
 
-function vocabularyAt(table: ReadonlyMap<string, Command>, version: number): Vocabulary {
+/** What rules may name at a version of the state machine. */
+export function vocabularyAt(table: ReadonlyMap<string, Command>, version: number): Vocabulary {
   const release = Math.max(version, SINCE.versionedAclCommands);
   return {
     kindOf: (name) => kindOf(table, name, release),

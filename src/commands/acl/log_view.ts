@@ -20,6 +20,12 @@ export interface AclLogEntry {
   clientInfo: Bytes;
 }
 
+/** ACL LOAD and ACL SAVE. */
+export interface AclFileView {
+  load(): Reply | Promise<Reply>;
+  save(): Reply;
+}
+
 /** The users as this node knows them, and the log of refusals. */
 export interface AclView {
   /** Sorted by their bytes. */
@@ -29,6 +35,8 @@ export interface AclView {
   checkPassword(user: Bytes, password: Bytes): boolean;
   /** The token of ACL RESTTOKEN for a password that `checkPassword` has accepted. */
   restToken(user: Bytes, password: Bytes): Promise<Reply>;
+  /** Absent without `aclfile`. */
+  readonly file?: AclFileView;
   /** Newest first. */
   readonly log: { readonly entries: readonly AclLogEntry[]; reset(): void };
   /** Random hexadecimal digits. */

@@ -4,6 +4,8 @@ import { hashPassword } from "../../storage/metadata/users.ts";
 import { MODULE_TYPES } from "../module_types.ts";
 import type { KeyPattern, Selector, User } from "../../storage/metadata/users.ts";
 
+export type { User };
+
 /** The kind of command that a name in a rule means; undefined for an unknown name. */
 export type CommandKind = "command" | "container" | "subcommand" | undefined;
 

@@ -162,8 +162,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("DEBUG is a matter of ACLs, as in ACL SETUSER default -debug", [
     ["enable-debug-command", "yes", text(), FIXED],
   ]),
-  ...because("users are created with ACL SETUSER, and all nodes keep them", [
-    ["aclfile", "", text(), FIXED],
+  ...because("clients log in with AUTH, not by the name in a certificate", [
     ["tls-auth-clients-user", "off", choice("off", "cn"), UNCHANGEABLE],
   ]),
   ...because("tls-peers turns on TLS between nodes", [

@@ -220,6 +220,7 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     type: choice("no", "yes", "optional"),
     immutable: "another value",
   },
+  { name: "aclfile", value: "", type: text(), immutable: "after start" },
   { name: "unixsocket", value: "", type: text(), immutable: "after start" },
   { name: "unixsocketperm", value: "0", type: octal(), immutable: "after start" },
 

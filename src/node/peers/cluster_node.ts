@@ -296,8 +296,15 @@ export class ClusterNode {
       local: () => this.#identity(),
       refuse: (remote, purpose) => this.#refuse(remote, purpose),
       mayBeNew: (nodeId) => this.#mayBeNew(nodeId),
-      connected: (peer) => this.router.connected(peer),
+      connected: (peer) => {
+        // A peer may have refused this node for a removal that was never committed.
+        if (this.#configuration?.addresses[this.#identity().nodeId]) {
+          this.#config.onMembership?.(true);
+        }
+        this.router.connected(peer);
+      },
       disconnected: (nodeId) => this.router.disconnected(nodeId),
+      removed: () => this.#config.onMembership?.(false),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
       message: (from, frame) => this.router.receive(from, frame),
@@ -492,7 +499,9 @@ export class ClusterNode {
     this.#peers.setMembers(members, isAwaited);
     this.#others = new Set(members.keys());
     this.#remember(() => this.#memory.keep(this.#others));
-    if (addresses[self] === undefined && !isAwaited(self)) {
+    const isRemoved = addresses[self] === undefined && !isAwaited(self);
+    this.#config.onMembership?.(!isRemoved);
+    if (isRemoved) {
       const what = "this node was removed from its cluster: stop it, or to rejoin, " +
         "start it with an empty data directory";
       this.#repeated.log("warn", what, { node: self });

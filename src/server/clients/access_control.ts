@@ -10,6 +10,7 @@ import {
   readsAllKeys,
 } from "../../commands/acl/check.ts";
 import { type Denial, denialReply } from "../../commands/acl/denial.ts";
+import type { UserChanges } from "../../commands/acl/replace.ts";
 import { defaultUser, NEW_USER } from "../../commands/acl/user.ts";
 import type { AclLogEntry } from "../../commands/acl/log_view.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
@@ -51,6 +52,7 @@ export class AccessControl {
   /** The number of refusals since the start, by reason. */
   readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
   #entries = 0;
+  #anticipated: UserChanges = new Map();
   #isSilent = false;
   readonly #options: AccessControlOptions;
   #default: { readonly password: Bytes; readonly user: User } | undefined;
@@ -71,18 +73,27 @@ export class AccessControl {
     return this.#options.limits.password;
   }
 
-  /** The users' names, in the order of their bytes. */
-  get names(): readonly Bytes[] {
-    return [...new Set([...this.#options.users.names, DEFAULT])].sort();
+  /** Applies changes on this node before they are in the state. Replaces those of the last call. */
+  anticipate(changes: UserChanges): void {
+    this.#anticipated = changes;
+    this.#changed(undefined);
   }
 
-  /** Whether ACL SETUSER ever had an effect in this cluster. */
+  /** The users' names, in the order of their bytes. */
+  get names(): readonly Bytes[] {
+    const names = new Set([...this.#options.users.names, ...this.#anticipated.keys(), DEFAULT]);
+    return [...names].filter((name) => this.user(name) !== undefined).sort();
+  }
+
+  /** Whether there are other rules than the node's password. */
   get hasUsers(): boolean {
-    return this.#options.users.size > 0;
+    return this.#options.users.size > 0 || this.#anticipated.size > 0;
   }
 
   user(name: Bytes): User | undefined {
-    const user = this.#options.users.find(name);
+    const user = this.#anticipated.has(name)
+      ? this.#anticipated.get(name)
+      : this.#options.users.find(name);
     return user ?? (name === DEFAULT ? this.#defaultUser() : undefined);
   }
 
@@ -96,14 +107,14 @@ export class AccessControl {
 
   /** Whether a connection must authenticate before anything else. */
   get passwordRequired(): boolean {
-    if (this.#options.users.size === 0) return this.nodePassword !== "";
+    if (!this.hasUsers) return this.nodePassword !== "";
     const { isOn, noPass } = this.user(DEFAULT)!;
     return !isOn || !noPass;
   }
 
   /** The rules that restrict a user; undefined if it may do everything. */
   restrictionOf(name: Bytes): User | undefined {
-    if (this.#options.users.size === 0 && name === DEFAULT) return undefined;
+    if (!this.hasUsers && name === DEFAULT) return undefined;
     const user = this.user(name) ?? NOTHING;
     return isUnrestricted(user) ? undefined : user;
   }

@@ -1,3 +1,4 @@
+import { REPLACE_USERS, USERS_NAME } from "../../commands/acl/replace.ts";
 import { SET_TOKEN_KEY, TOKEN_KEY_NAME } from "../../commands/acl/rest_token.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
@@ -23,6 +24,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
     if (argv[0] === EVICT_NAME) return EVICT;
     if (argv[0] === RETIME_NAME) return RETIME;
     if (argv[0] === SETTINGS_NAME) return CHANGE_SETTINGS;
+    if (argv[0] === USERS_NAME) return REPLACE_USERS;
     if (argv[0] === TOKEN_KEY_NAME) return SET_TOKEN_KEY;
     if (argv[0] === SOURCE_NAME) return SOURCE;
     if (argv[0] === STREAM_NAME) return STREAM;

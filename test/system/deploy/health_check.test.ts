@@ -1,7 +1,8 @@
-// `balsa healthcheck` before a node listens.
+// `balsa healthcheck` before a node listens, and after its removal.
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { TestCluster } from "../cluster/cluster.ts";
 import * as harness from "../harness.ts";
 
 afterAll(harness.cleanupAll);
@@ -45,3 +46,24 @@ test("an import is alive until it stalls or dies", async () => {
   await server.kill9();
   expect(await check(data)).toStartWith("1 unhealthy");
 }, LONG);
+
+test.each(["running", "stopped"])(
+  "a node that was removed while %s is unhealthy",
+  async (state) => {
+    const cluster = await TestCluster.start();
+    const leader = await cluster.leader();
+    const [removed, other] = await cluster.followers();
+    const id = (await removed.info())!.raft_node_id;
+    expect(await check(removed.data)).toBe("0 healthy\n");
+    if (state === "stopped") await removed.stop();
+    expect(await leader.command("RAFT.NODE", "REMOVE", id)).toBe("OK");
+    if (state === "stopped") removed.start();
+    const isReported = async () => /^1 unhealthy: .*removed/.test(await check(removed.data));
+    await harness.until(isReported, "the health check to fail");
+    // A restart does not help a member without a majority.
+    await leader.kill9();
+    expect(await check(other.data)).toBe("0 healthy\n");
+    await cluster.kill();
+  },
+  LONG,
+);

@@ -107,12 +107,15 @@ describe("command lines", () => {
     await server.stop();
   });
 
-  test("directives that restrict access are refused, not ignored", async () => {
-    const { exec } = await container();
+  test("directives that restrict access are never ignored", async () => {
+    const { exec, start, cli } = await container();
     expect(exec(["--rename-command", "FLUSHALL", ""]).stderr).toContain("ACL SETUSER");
-    for (const rules of ["on nopass ~* +@all", "on >x ~* +@all -flushall", "on >x +@all"]) {
-      const file = fileWith(`requirepass x\nuser default ${rules}\n`);
-      expect(exec(["redis-server", file]).stderr).toContain('"user" cannot be used here');
+    const fileOf = (rules: string) => fileWith(`requirepass x\nuser default ${rules}\n`);
+    expect(exec(["redis-server", fileOf("on nopass ~* +@all")]).stderr).toContain("nopass");
+    for (const rules of ["on >x ~* +@all -get", "on >x +@all"]) {
+      const server = await start(["redis-server", fileOf(rules)]);
+      expect(cli("-a", "x", "get", "a")).toStartWith("NOPERM");
+      await server.stop();
     }
   });
 
