@@ -80,10 +80,10 @@ export interface DataCommand extends CommandBase {
   /** Writes as much as it reads, however short the request is. */
   readonly copiesData?: "always" | "with STORE";
   /**
-   * It counts the memory that it collects before its first change, and counts each change. If the
-   * limit is reached before that, the state machine has nothing to undo.
+   * It changes nothing but keys, as every command with `keys` does. If it reaches the memory limit
+   * before its first change, the state machine has nothing to undo.
    */
-  readonly countsMemoryFirst?: boolean;
+  readonly changesOnlyKeys?: boolean;
   /** The log stores the request with this node's stream-node-max-* settings. */
   readonly usesNodeLimits?: boolean;
   /** What Redis replicas receive for the command. Default: the new content of the changed keys. */
@@ -180,7 +180,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     noScript: from.noScript,
     runsScript: from.runsScript,
     copiesData: from.copiesData,
-    countsMemoryFirst: from.countsMemoryFirst,
+    changesOnlyKeys: from.changesOnlyKeys ?? from.keys !== undefined,
     usesNodeLimits: from.usesNodeLimits,
     rewrite: from.rewrite,
     changesExpiryOnly: from.changesExpiryOnly,

@@ -274,7 +274,7 @@ export class DataContext {
 
   /**
    * Checks before the first change that the command may keep `bytes` of changes. A refusal then has
-   * nothing to undo: see `countsMemoryFirst`.
+   * nothing to undo: see `changesOnlyKeys`.
    */
   willKeep(bytes: number): void {
     if (this.version >= SINCE.refusalBeforeChanges) this.ops.work.memory.need(bytes);

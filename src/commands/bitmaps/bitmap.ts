@@ -334,7 +334,6 @@ export const bitmapCommands: readonly Command[] = [
       keys: BITOP_KEYS,
       denyOom: true,
       copiesData: "always",
-      countsMemoryFirst: true,
       rewrite: fromVersion(SINCE.exactReplication, rewriteBitop),
     }),
     (argv) => NEWER_OPERATIONS.includes(optionName(argv[1])),

@@ -195,7 +195,6 @@ export const hyperloglogCommands: readonly Command[] = [
     keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
     denyOom: true,
     copiesData: "always",
-    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, verbatim),
   }),
   writeCommand("pfdebug", 3, guarded(pfdebug), {

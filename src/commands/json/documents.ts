@@ -1,4 +1,5 @@
 import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
@@ -60,6 +61,20 @@ export function readDocument(context: DataContext, key: Bytes): JsonOperations |
   const found = context.read(key, JSON_TYPE);
   if (found instanceof ErrorReply) throw new Refusal(WRONG_TYPE);
   return found;
+}
+
+/**
+ * Returns the root of a document in which `path` will be removed or replaced; undefined when there
+ * is none. If that is the whole document, it is not loaded, and null stands for it.
+ */
+export function rootToReplaceIn(
+  context: DataContext,
+  key: Bytes,
+  path: JsonPath,
+): JsonValue | undefined {
+  const json = readDocument(context, key);
+  const isWhole = path.segments.length === 0 && context.version >= SINCE.chargedForWhatItHolds;
+  return json !== undefined && isWhole ? null : json?.root;
 }
 
 /** Returns the document of a key for changes. */

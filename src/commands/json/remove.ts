@@ -13,7 +13,7 @@ import {
   editDocument,
   newDocument,
   pathOf,
-  readDocument,
+  rootToReplaceIn,
   selectIn,
   setAt,
 } from "./documents.ts";
@@ -26,7 +26,7 @@ import { fromVersion, verbatim } from "../rewrite.ts";
  */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(argv[2]);
-  const root = readDocument(context, argv[1])?.root;
+  const root = rootToReplaceIn(context, argv[1], path);
   if (root === undefined) return 0;
   const locations = outermost(selectIn(context, root, path));
   if (locations.length === 0) return 0;

@@ -19,6 +19,7 @@ import {
   pathOf,
   readDocument,
   Refusal,
+  rootToReplaceIn,
   selectIn,
   setAt,
   valueOf,
@@ -98,7 +99,7 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 5 || !["", "nx", "xx"].includes(condition)) return SYNTAX_ERROR;
   if (argv.length === 5 && condition === "") return SYNTAX_ERROR;
   const { key, path, value } = assignment;
-  const root = readDocument(context, key)?.root;
+  const root = rootToReplaceIn(context, key, path);
   if (path.segments.length === 0) {
     if (condition === (root === undefined ? "xx" : "nx")) return null;
     assignRoot(context, assignment);

@@ -216,13 +216,12 @@ export const keyspaceCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
-    countsMemoryFirst: true,
     rewrite(argv, _reply, { ops, db }) {
       const type = moduleType(ops.findWithoutUse(db, argv[1])?.type ?? "none");
       return type?.isCopiedByRedis === false ? undefined : [argv];
     },
   }),
-  writeCommand("move", 3, move, { keys: FIRST_KEY, countsMemoryFirst: true, rewrite: verbatim }),
+  writeCommand("move", 3, move, { keys: FIRST_KEY, rewrite: verbatim }),
   readCommand("randomkey", 1, randomkey, { readOnlyToken: false }),
   readCommand("dbsize", 1, dbsize),
   writeCommand("flushdb", -1, flushdb, { rewrite: verbatim }),

@@ -219,7 +219,6 @@ export const dumpCommands: readonly Command[] = [
   readCommand("dump", 2, dump, { keys: FIRST_KEY }),
   writeCommand("restore", -4, restore, {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     denyOom: true,
     rewrite: rewriteRestore,
   }),

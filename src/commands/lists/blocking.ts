@@ -116,6 +116,7 @@ export const listBlockingCommands: readonly Command[] = [
     noHttp: true,
   }),
   blockingCommand("blmpop", -5, blmpop, {
+    changesOnlyKeys: true,
     type: "list",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),

@@ -277,13 +277,11 @@ export const listCommands: readonly Command[] = [
   }),
   writeCommand("lpop", -2, pop("head"), {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),
   writeCommand("rpop", -2, pop("tail"), {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),

@@ -134,5 +134,9 @@ export const listMoveCommands: readonly Command[] = [
     rewrite: verbatim,
     noopReply: ifMissing(null),
   }),
-  writeCommand("lmpop", -4, lmpop, { rewrite: rewriteMultiPop(1), noopReply: lmpopNoop }),
+  writeCommand("lmpop", -4, lmpop, {
+    changesOnlyKeys: true,
+    rewrite: rewriteMultiPop(1),
+    noopReply: lmpopNoop,
+  }),
 ];

@@ -267,7 +267,6 @@ export const setCommands: readonly Command[] = [
   readCommand("smembers", 2, smembers, { keys: FIRST_KEY }),
   writeCommand("spop", -2, spop, {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     rewrite: ([, key], reply) => [["SREM", key, ...textsOf(reply)]],
     noopReply: ifNothingToPop(null, EMPTY_SET),
   }),

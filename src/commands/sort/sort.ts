@@ -303,7 +303,6 @@ export const sortCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    countsMemoryFirst: true,
     rewrite: fromVersion(SINCE.exactReplication, rewriteSort),
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,

@@ -69,6 +69,7 @@ export const zsetBlockingCommands: readonly Command[] = [
     noHttp: true,
   }),
   blockingCommand("bzmpop", -5, bzmpop, {
+    changesOnlyKeys: true,
     type: "zset",
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),

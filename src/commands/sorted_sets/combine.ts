@@ -189,7 +189,6 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
         keys: FIRST_KEY,
         denyOom: true,
         copiesData: "always",
-        countsMemoryFirst: true,
         needsVersion: (argv) =>
           aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST,
         rewrite: fromVersion(

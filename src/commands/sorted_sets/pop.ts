@@ -7,6 +7,7 @@ import {
   type Reply,
   SYNTAX_ERROR,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, ifNothingToPop, writeCommand } from "../define.ts";
@@ -49,7 +50,9 @@ export function popMembers(
   const popped = members.map(({ name, score }) =>
     [name, doubleReply(score, context.version)] as const
   );
-  for (const { name } of members) zset.remove(name);
+  const remove = () => members.forEach(({ name }) => zset.remove(name));
+  if (context.version < SINCE.chargedForWhatItHolds) remove();
+  else context.ops.work.memory.freeing(remove);
   if (popped.length > 0) notifyRemoved(context, key, `zpop${end}`, zset);
   return popped;
 }
@@ -113,15 +116,17 @@ const nothingToPop = ifNothingToPop([], new PairsReply([]));
 export const zsetPopCommands: readonly Command[] = [
   writeCommand("zpopmin", -2, zpop("min"), {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),
   writeCommand("zpopmax", -2, zpop("max"), {
     keys: FIRST_KEY,
-    countsMemoryFirst: true,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),
-  writeCommand("zmpop", -4, zmpop, { rewrite: rewriteMultiPop(1), noopReply: zmpopNoop }),
+  writeCommand("zmpop", -4, zmpop, {
+    changesOnlyKeys: true,
+    rewrite: rewriteMultiPop(1),
+    noopReply: zmpopNoop,
+  }),
 ];

@@ -244,7 +244,6 @@ export const zsetRangeCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
-    countsMemoryFirst: true,
     rewrite: verbatim,
   }),
   readCommand("zcount", 4, zcount, { keys: FIRST_KEY }),

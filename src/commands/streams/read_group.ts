@@ -189,8 +189,8 @@ function readSource(
     });
   bounds.end(claimed.length + entries.length);
   if (!noAck && entries.length > 0) {
-    // A node reads all pending entries of a stream at once, so only their growth can be refused.
-    context.ops.work.memory.need((group.pendingCount + entries.length) * ITEM_BYTES);
+    const charged = context.version < SINCE.chargedForWhatItHolds ? group.pendingCount : 0;
+    context.ops.work.memory.need((charged + entries.length) * ITEM_BYTES);
     for (const { ms, seq } of entries) {
       group.setPending({ ms, seq, consumer, deliveredAtMs: context.nowMs, deliveries: 1 });
     }
@@ -367,6 +367,7 @@ export const streamReadGroupCommands: readonly Command[] = [
   since(
     SINCE.redis8Commands,
     blockingCommand("xreadgroup", -7, xreadgroup, {
+      changesOnlyKeys: true,
       type: "stream",
       nil: NIL_ARRAY,
       mayWait: (argv) => readMayWait(argv, true),

@@ -7,6 +7,7 @@ import {
   WRONG_TYPE,
   wrongArity,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -301,6 +302,7 @@ function getex(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.find(argv[1]);
   if (record === undefined) return null;
   if (record.type !== "string") return WRONG_TYPE;
+  const value = context.version >= SINCE.refusalBeforeChanges ? record.value : undefined;
   if (options.unit !== undefined) {
     const expireAtMs = parseExpiry(options.expiry, options.unit, context, "getex");
     if (expireAtMs instanceof ErrorReply) return expireAtMs;
@@ -309,7 +311,7 @@ function getex(context: DataContext, argv: readonly Bytes[]): Reply {
     context.ops.setExpiry(context.db, argv[1], NO_EXPIRY);
     context.notify("generic", "persist", argv[1]);
   }
-  return record.value;
+  return value ?? record.value;
 }
 
 /** GETEX that leaves the expiry as it is. */

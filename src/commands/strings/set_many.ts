@@ -55,5 +55,8 @@ function lastExpiry(argv: readonly Bytes[], optionsAt: number): readonly Bytes[]
 
 /** The command MSETEX. */
 export const stringSetManyCommands: readonly Command[] = [
-  since(SINCE.redis8Commands, writeCommand("msetex", -4, msetex, { denyOom: true })),
+  since(
+    SINCE.redis8Commands,
+    writeCommand("msetex", -4, msetex, { changesOnlyKeys: true, denyOom: true }),
+  ),
 ];

@@ -84,6 +84,8 @@ export class StateMachine implements Applying {
   #step = 0;
   /** The running command; null if no client of this node waits for it, undefined if none runs. */
   #running: Pending | null | undefined;
+  /** The number of changes of keys before the running command. */
+  #touchesBefore = 0;
   readonly undo: Undo;
   readonly #limit: WorkLimit;
   /** The digest with the bytes of the current entry, and the replies to its writes so far. */
@@ -350,6 +352,7 @@ export class StateMachine implements Applying {
     }
     this.#context.beginCommand(logged.db, !isWrite, session, calls);
     this.#running = client ?? null;
+    this.#touchesBefore = recorder.touchCount;
     if (isWrite) this.#limit.begin(logged.argv);
     const reply = failure ??
       (command.waiting === undefined
@@ -371,18 +374,26 @@ export class StateMachine implements Applying {
     if (client !== undefined) local.notifications.current = undefined;
   }
 
-  /** A command that exceeds the memory limit before its first change needs no undo. */
   #runOrRefuse(command: DataCommand, argv: readonly Bytes[]): Reply {
     try {
       return runIfAllowed(this.#context, command, argv);
     } catch (error) {
-      const isEarly = error instanceof TooMuchMemory && this.#limit.hasKeptNothing &&
-        this.#context.version >= SINCE.refusalBeforeChanges;
-      // The client's node may have another object for the command, but all must decide alike.
-      const logged = isEarly ? resolveLogged(argv) : undefined;
-      if (logged instanceof ErrorReply || logged?.countsMemoryFirst !== true) throw error;
-      return this.#limit.memoryRefusal;
+      return this.#earlyRefusal(error, argv);
     }
+  }
+
+  /**
+   * Returns the reply to a command that has exceeded the memory limit before its first change, and
+   * so needs no undo. Otherwise throws the error again.
+   */
+  #earlyRefusal(error: unknown, argv: readonly Bytes[]): ErrorReply {
+    const isEarly = error instanceof TooMuchMemory && this.#limit.hasKeptNothing &&
+      this.#metadata.changes.recorder.touchCount === this.#touchesBefore &&
+      this.#context.version >= SINCE.refusalBeforeChanges;
+    // The client's node may have another object for the command, but all must decide alike.
+    const logged = isEarly ? resolveLogged(argv) : undefined;
+    if (logged instanceof ErrorReply || logged?.changesOnlyKeys !== true) throw error;
+    return this.#limit.memoryRefusal;
   }
 
   /** The client's command of this number, in the step that begins. */
@@ -413,7 +424,12 @@ export class StateMachine implements Applying {
     client: Pending | undefined,
   ): Reply | undefined {
     if (command.path === "read") return this.#readWaiting(client!, command);
-    const reply = this.#waiting.run(command, origin, logged);
+    let reply: Reply | Waiting;
+    try {
+      reply = this.#waiting.run(command, origin, logged);
+    } catch (error) {
+      reply = this.#earlyRefusal(error, logged.argv);
+    }
     this.#ends();
     const { blocking } = this.#local;
     if (reply instanceof Waiting) {

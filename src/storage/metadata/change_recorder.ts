@@ -44,6 +44,8 @@ export class ChangeRecorder {
   #kinds: ChangeKind[] = [];
   #dbs: number[] = [];
   #keys: Bytes[] = [];
+  /** The number of calls of `touch` since the start. */
+  touchCount = 0;
   #count = 0;
   /** Equal for equal keys. Comparing numbers is several times as fast as comparing the keys. */
   readonly #marks = new Int32Array(COMPARED_MAX);
@@ -52,6 +54,7 @@ export class ChangeRecorder {
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
 
   touch(touched: TouchKind, db: number, key: Bytes): void {
+    this.touchCount++;
     if (this.listener !== undefined) this.listener(touched, db, key);
     const kind = isSignalOnly(touched) ? "set" : touched;
     const last = this.#count - 1;

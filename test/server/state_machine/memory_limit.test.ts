@@ -30,6 +30,21 @@ function setVersion(version: number): void {
   }
 }
 
+function setLimit(bytes: number): void {
+  apply([SETTINGS_NAME, COMMAND_MEMORY_IN_EFFECT, String(bytes)], 3);
+}
+
+/** Adds a string, a document and a pending list, each above the limit. */
+function addOtherTypes(): void {
+  setLimit(100 * LIMIT_BYTES);
+  apply(["SET", "string", "x".repeat(2_000_000)]);
+  apply(["JSON.SET", "json", "$", JSON.stringify(Array(100).fill("v".repeat(12_000)))]);
+  apply(["EVAL", `for i = 1, ${SIZE} do redis.call('XADD', 'stream', i, 'f', 'v') end`, "0"]);
+  apply(["XGROUP", "CREATE", "stream", "g", "0"]);
+  apply("XREADGROUP GROUP g c COUNT 4000 STREAMS stream >".split(" "));
+  setLimit(LIMIT_BYTES);
+}
+
 beforeEach(() => {
   nodes = [new ApplyingNode(1), new ApplyingNode(2)];
   sequences = [0, 0, 0, 0];
@@ -41,7 +56,7 @@ beforeEach(() => {
   apply(["ZADD", "zset", ...names.flatMap((name) => ["0", name])]);
   apply(["HSET", "hash", ...names.slice(0, 500).flatMap((name) => [name, "v".repeat(1000)])]);
   apply(["SET", "target", "old"]);
-  apply([SETTINGS_NAME, COMMAND_MEMORY_IN_EFFECT, String(LIMIT_BYTES)], 3);
+  setLimit(LIMIT_BYTES);
 });
 afterEach(() => Promise.all(nodes.map(({ storage }) => storage.close())));
 afterAll(removeAll);
@@ -55,6 +70,7 @@ const inScript = (command: string) =>
   ]);
 
 test("a command whose size is known is refused without replaying the log", () => {
+  addOtherTypes();
   const replays = nodes.map(({ storage }) => spyOn(storage.ops, "goBack"));
   const before = nodes.map(({ storage }) => storage.ops.changeCount);
   for (
@@ -70,6 +86,15 @@ test("a command whose size is known is refused without replaying the log", () =>
       "LPOP list 4000",
       "SPOP set 4000",
       "ZPOPMIN zset 4000",
+      "LMPOP 1 list LEFT COUNT 4000",
+      "BLMPOP 0 1 list LEFT COUNT 4000",
+      "ZMPOP 1 zset MIN COUNT 4000",
+      "BZMPOP 0 1 zset MIN COUNT 4000",
+      "GETDEL string",
+      "SET string new GET",
+      "GETEX string EX 5",
+      "INCR string",
+      "JSON.ARRPOP json",
     ]
   ) expect([command, apply(command.split(" "))]).toEqual([command, REFUSED]);
   expect(replays.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
@@ -86,16 +111,32 @@ test.each([
   ["ZREMRANGEBYRANK zset 10 4009", 4000],
   ["ZREMRANGEBYLEX zset [m10010 (m14010", 4000],
   ["ZREMRANGEBYSCORE zset -inf 0", SIZE],
+  ["XREADGROUP GROUP g c COUNT 1 STREAMS stream >", 1],
+  ["JSON.DEL json", 1],
+  ["JSON.SET json $ 1", 0],
   ["HKEYS hash", 500],
   ["HRANDFIELD hash 500", 500],
   ["SINTERCARD 2 set set", SIZE],
   ["SUNIONCARD 2 set half", SIZE],
   ["ZINTERCARD 2 zset set", SIZE],
 ])("%s is charged for what it holds, and for more in earlier logs", (command, count) => {
+  if (/json|stream/.test(command)) addOtherTypes();
   setVersion(SINCE.chargedForWhatItHolds - 1);
   expect(inScript(command)).toEqual(REFUSED);
   setVersion(STATE_VERSION_NEWEST);
   expect(inScript(command)).toBe(count);
+});
+
+test("a pop is charged for its reply alone", () => {
+  expect(apply(["ZPOPMIN", "zset", "2000"])).not.toEqual(REFUSED);
+  expect(inScript("ZCARD zset")).toBe(SIZE - 2000);
+});
+
+test("a refused command that has changed only a consumer group is undone", () => {
+  addOtherTypes();
+  expect(apply("XREADGROUP GROUP g c STREAMS stream 0".split(" "))).toEqual(REFUSED);
+  expect(apply("XAUTOCLAIM stream g other 0 0 COUNT 4000".split(" "))).toEqual(REFUSED);
+  expect(inScript("XINFO CONSUMERS stream g")).toBe(1);
 });
 
 test("a long range is removed from its first member to its last", () => {
