@@ -1,10 +1,11 @@
 import { Buffer } from "node:buffer";
-import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions } from "node:tls";
-import { type Bytes, joinBuffers } from "../../src/base/bytes.ts";
+import type { ConnectionOptions } from "node:tls";
+import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { encodeRequest } from "../../src/resp/encoder.ts";
 import { PushReply, type Reply } from "../../src/resp/reply.ts";
 import { ReplyDecoder } from "../../src/resp/reply_decoder.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
+import { type RespAddress, RespConnection } from "../../src/server/resp_connection.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The errors of BoringSSL, OpenSSL and rustls for a reply that is not TLS. */
@@ -26,7 +27,7 @@ export class ConnectionError extends Error {
 export class RespClient {
   /** Receives RESP3 pushes, and replies without a request (RESP2 messages, MONITOR). */
   onMessage: (reply: Reply) => void = () => {};
-  readonly #socket: Socket;
+  readonly #connection: RespConnection;
   readonly #decoder = new ReplyDecoder();
   readonly #waiting: PromiseWithResolvers<Reply>[] = [];
   /** The received text that was not a valid reply. It ends the connection. */
@@ -35,61 +36,41 @@ export class RespClient {
   #hasReplied = false;
   readonly #closed = Promise.withResolvers<void>();
 
-  private constructor(socket: Socket, isPlainTcp: boolean) {
-    this.#socket = socket;
-    socket.setNoDelay(true);
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    // TLS and peer ports close the connection at the first plain request, without a reply.
-    const lost = (message: string) =>
-      this.#fail(isPlainTcp && !this.#hasReplied ? `${message}. ${CLOSED_REMEDY}` : message);
-    socket.on("error", (error) => lost(`Connection lost: ${error.message}`));
-    socket.on("close", () => lost("Server closed the connection"));
+  private constructor(address: RespAddress) {
+    const isPlainTcp = "host" in address && address.tls === undefined;
+    this.#connection = new RespConnection(address, {
+      received: (chunk) => this.#receive(chunk),
+      closed: (error) => {
+        const message = error
+          ? `Connection lost: ${error.message}`
+          : "Server closed the connection";
+        // TLS and peer ports close the connection at the first plain request, without a reply.
+        const isWrongPort = isPlainTcp && !this.#hasReplied;
+        this.#fail(isWrongPort ? `${message}. ${CLOSED_REMEDY}` : message, error);
+      },
+    });
   }
 
   /** Connects. Throws ConnectionError. */
-  static connect(host: string, port: number, tls?: ConnectionOptions): Promise<RespClient> {
-    const open = () =>
-      tls === undefined
-        ? connect({ host, port })
-        : connectTls({ host, port, ...isIP(host) ? {} : { servername: host }, ...tls });
-    return RespClient.#connect(open, hostPort(host, port), tls);
+  static async connect(host: string, port: number, tls?: ConnectionOptions): Promise<RespClient> {
+    const client = new RespClient({ host, port, tls });
+    return await client.#connected(hostPort(host, port), tls !== undefined);
   }
 
   /** Connects to a Unix socket. Throws ConnectionError. */
-  static connectToSocket(path: string): Promise<RespClient> {
-    return RespClient.#connect(() => connect({ path }), path);
+  static async connectToSocket(path: string): Promise<RespClient> {
+    return await new RespClient({ path }).#connected(path, false);
   }
 
-  static #connect(
-    open: () => Socket,
-    address: string,
-    tls?: ConnectionOptions,
-  ): Promise<RespClient> {
-    return new Promise((resolve, reject) => {
-      const socket = open();
-      const fail = (reason: string) => {
-        socket.destroy();
-        const message = `Could not connect to Balsa at ${address}: ${reason}`;
-        reject(new ConnectionError(message));
-      };
-      let timeoutReason = "no answer";
-      if (tls !== undefined) {
-        socket.once(
-          "connect",
-          () => timeoutReason = `no answer to the TLS handshake. ${TLS_REMEDY}`,
-        );
-      }
-      const timer = setTimeout(() => fail(timeoutReason), CONNECT_TIMEOUT_MS);
-      socket.once("error", (error) => {
-        clearTimeout(timer);
-        fail(connectReason(error, tls !== undefined));
-      });
-      socket.once(tls === undefined ? "connect" : "secureConnect", () => {
-        clearTimeout(timer);
-        socket.removeAllListeners("error");
-        resolve(new RespClient(socket, tls === undefined && socket.remotePort !== undefined));
-      });
-    });
+  async #connected(address: string, isTls: boolean): Promise<this> {
+    const connection = this.#connection;
+    await connection.until(() => connection.state === "open", CONNECT_TIMEOUT_MS);
+    if (connection.state === "open") return this;
+    const cause = this.#failure?.cause;
+    const step = connection.state === "handshake" ? ` to the TLS handshake. ${TLS_REMEDY}` : "";
+    const reason = cause instanceof Error ? connectReason(cause, isTls) : `no answer${step}`;
+    this.close();
+    throw new ConnectionError(`Could not connect to Balsa at ${address}: ${reason}`);
   }
 
   /** Whether requests can still be sent. */
@@ -107,7 +88,7 @@ export class RespClient {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const waiting = Promise.withResolvers<Reply>();
     this.#waiting.push(waiting);
-    this.#socket.write(encodeRequest(args));
+    this.#connection.write(toBuffer(encodeRequest(args)));
     return waiting.promise;
   }
 
@@ -119,20 +100,17 @@ export class RespClient {
       this.#waiting.push(waiting);
       return waiting.promise;
     });
-    this.#socket.write(joinBuffers(requests.map(encodeRequest)));
+    this.#connection.write(joinBuffers(requests.map((argv) => toBuffer(encodeRequest(argv)))));
     return Promise.all(replies);
   }
 
   /** Sends raw bytes. Resolves when the socket accepts more, or is closed. */
   async send(bytes: Uint8Array): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#socket.write(bytes)) return;
-    const drained = new Promise<void>((resolve) => this.#socket.once("drain", resolve));
-    await Promise.race([drained, this.closed]);
+    if (!this.#connection.write(bytes)) await this.#connection.drained(Infinity);
   }
 
   close(): void {
-    this.#socket.destroy();
     this.#fail("Connection closed");
   }
 
@@ -141,7 +119,6 @@ export class RespClient {
     try {
       replies = this.#decoder.decode(chunk.toString("latin1"));
     } catch (error) {
-      this.#socket.destroy();
       this.malformed = error instanceof Error ? error.message : String(error);
       const isHttp = !this.#hasReplied && chunk.toString("latin1", 0, 5) === "HTTP/";
       this.#fail(isHttp ? `${this.malformed}. ${HTTP_REMEDY}` : this.malformed);
@@ -155,19 +132,13 @@ export class RespClient {
     }
   }
 
-  #fail(message: string): void {
+  #fail(message: string, cause?: Error): void {
     if (this.#failure !== undefined) return;
-    this.#failure = new ConnectionError(message);
+    this.#failure = new ConnectionError(message, { cause });
+    this.#connection.close();
     for (const waiting of this.#waiting.splice(0)) waiting.reject(this.#failure);
     this.#closed.resolve();
   }
-}
-
-/** Encodes a request as an array of bulk strings. */
-export function encodeRequest(args: readonly Bytes[]): Buffer {
-  let wire = `*${args.length}\r\n`;
-  for (const arg of args) wire += `$${arg.length}\r\n${arg}\r\n`;
-  return Buffer.from(wire, "latin1");
 }
 
 function connectReason(error: Error, isTls: boolean): string {

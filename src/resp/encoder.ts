@@ -241,3 +241,10 @@ function encodeScalar(reply: Reply, protocol: Protocol): Bytes {
   if (isOld) return encodeScalar(reply.text, 2);
   return "=" + (reply.text.length + 4) + "\r\n" + reply.format + ":" + reply.text + "\r\n";
 }
+
+/** Encodes a request as an array of bulk strings. */
+export function encodeRequest(argv: readonly Bytes[]): Bytes {
+  let text = `*${argv.length}\r\n`;
+  for (const word of argv) text += `$${word.length}\r\n${word}\r\n`;
+  return text;
+}

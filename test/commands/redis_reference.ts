@@ -4,6 +4,7 @@ import { createConnection, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Bytes, fromUint8Array, toBuffer } from "../../src/base/bytes.ts";
+import { encodeRequest } from "../../src/resp/encoder.ts";
 import { referenceProgram } from "../reference.ts";
 
 /**
@@ -152,11 +153,6 @@ export class ReferenceConnection {
     this.#done?.();
     this.#done = this.#failed = undefined;
   }
-}
-
-function encodeRequest(argv: readonly Bytes[]): Bytes {
-  const items = argv.map((item) => `$${item.length}\r\n${item}\r\n`);
-  return `*${argv.length}\r\n${items.join("")}`;
 }
 
 /** The end of the reply that starts at `start`; -1 when it is incomplete. */

@@ -1,9 +1,9 @@
 import type { Buffer } from "node:buffer";
-import { connect, type Socket } from "node:net";
 import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { ReplyDecoder } from "../../resp/reply_decoder.ts";
 import type { Reply } from "../../resp/reply.ts";
+import { RespConnection } from "../resp_connection.ts";
 
 /** Requests are written in pieces of this size. The timeout is for each piece. */
 const PIECE_BYTES = 64 * 1024;
@@ -25,31 +25,18 @@ export class MigrationConnection {
   db: Bytes | undefined;
   /** Called when the connection is closed, by either side. */
   onClose: () => void = () => {};
-  readonly #socket: Socket;
+  readonly #connection: RespConnection;
   readonly #decoder = new ReplyDecoder();
   #replies: Reply[] = [];
   #expected = 0;
   /** Bytes received since the last complete reply. */
   #partBytes = 0;
-  #isConnected = false;
-  #isClosed = false;
-  #changed: () => void = () => {};
 
   private constructor(host: string, port: number) {
-    this.#socket = connect({ host, port });
-    this.#socket.setNoDelay(true);
-    this.#socket.on("connect", () => {
-      this.#isConnected = true;
-      this.#changed();
+    this.#connection = new RespConnection({ host, port }, {
+      received: (chunk) => this.#receive(chunk),
+      closed: () => this.onClose(),
     });
-    this.#socket.on("data", (chunk) => {
-      if (typeof chunk !== "string") this.#receive(chunk);
-    });
-    this.#socket.on("drain", () => this.#changed());
-    this.#socket.on("error", () => this.close());
-    this.#socket.on("end", () => this.close());
-    this.#socket.on("close", () => this.close());
-    this.#socket.on("timeout", () => this.close());
   }
 
   /** Connects. Returns undefined if that fails or takes longer than the timeout. */
@@ -59,14 +46,15 @@ export class MigrationConnection {
     timeoutMs: number,
   ): Promise<MigrationConnection | undefined> {
     const connection = new MigrationConnection(host, port);
-    await connection.#until(() => connection.#isConnected, timeoutMs);
-    if (connection.#isConnected && !connection.#isClosed) return connection;
+    const isOpen = () => connection.#connection.state === "open";
+    await connection.#connection.until(isOpen, timeoutMs);
+    if (isOpen()) return connection;
     connection.close();
     return undefined;
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#connection.state === "closed";
   }
 
   /**
@@ -77,16 +65,14 @@ export class MigrationConnection {
     this.#replies = [];
     this.#expected = requests.length;
     for (const piece of piecesOf(requests)) {
-      if (this.#isClosed) return this.#failed("writing", false);
-      if (this.#socket.write(toBuffer(piece))) continue;
-      if (!await this.#until(() => !this.#socket.writableNeedDrain, timeoutMs)) {
-        return this.#failed("writing", true);
-      }
+      if (this.isClosed) return this.#failed("writing", false);
+      if (this.#connection.write(toBuffer(piece))) continue;
+      if (!await this.#connection.drained(timeoutMs)) return this.#failed("writing", true);
     }
     while (this.#replies.length < requests.length) {
-      if (this.#isClosed) return this.#failed("reading", false);
+      if (this.isClosed) return this.#failed("reading", false);
       const count = this.#replies.length;
-      if (!await this.#until(() => this.#replies.length > count, timeoutMs)) {
+      if (!await this.#connection.until(() => this.#replies.length > count, timeoutMs)) {
         return this.#failed("reading", true);
       }
     }
@@ -97,22 +83,18 @@ export class MigrationConnection {
   rest(maxMs: number): void {
     this.#expected = 0;
     this.#replies = [];
-    this.#socket.setTimeout(maxMs);
-    this.#socket.unref();
+    this.#connection.socket.setTimeout(maxMs);
+    this.#connection.socket.unref();
   }
 
   /** The idle connection is used again. */
   wake(): void {
-    this.#socket.setTimeout(0);
-    this.#socket.ref();
+    this.#connection.socket.setTimeout(0);
+    this.#connection.socket.ref();
   }
 
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#socket.destroy();
-    this.#changed();
-    this.onClose();
+    this.#connection.close();
   }
 
   #failed(failed: "writing" | "reading", isTimeout: boolean): Exchange {
@@ -121,7 +103,6 @@ export class MigrationConnection {
   }
 
   #receive(chunk: Buffer): void {
-    if (this.#isClosed) return;
     const before = this.#replies.length;
     this.#partBytes += chunk.length;
     try {
@@ -131,24 +112,7 @@ export class MigrationConnection {
     }
     if (this.#replies.length > before) this.#partBytes = 0;
     const isTooMuch = this.#replies.length > this.#expected || this.#partBytes > REPLY_BYTES_MAX;
-    if (isTooMuch) return this.close();
-    this.#changed();
-  }
-
-  /** Waits until `isSo` holds or the connection is closed. Returns false at the timeout. */
-  #until(isSo: () => boolean, timeoutMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const end = (value: boolean) => {
-        clearTimeout(timer);
-        this.#changed = () => {};
-        resolve(value);
-      };
-      const timer = setTimeout(() => end(false), timeoutMs);
-      this.#changed = () => {
-        if (this.#isClosed || isSo()) end(true);
-      };
-      this.#changed();
-    });
+    if (isTooMuch) this.close();
   }
 }
 

@@ -6,6 +6,7 @@ import type { Commands, Rewrite } from "../../commands/rewrite.ts";
 import type { Waiting } from "../../commands/waiting_part.ts";
 import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
+import { encodeRequest } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
@@ -164,7 +165,9 @@ export class Effects implements EffectsView, TouchListener {
     const selectsBefore = commands.length <= 2 || this.#version < SINCE.redis88Replication;
     if (selectsBefore && commands[0].startsWith(SELECT)) this.#text += commands.shift();
     const isOne = commands.length === 1;
-    this.#text += isOne ? commands[0] : encoded(["MULTI"]) + commands.join("") + encoded(["EXEC"]);
+    this.#text += isOne
+      ? commands[0]
+      : encodeRequest(["MULTI"]) + commands.join("") + encodeRequest(["EXEC"]);
   }
 
   selectAnew(): void {
@@ -172,7 +175,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   add(command: readonly Bytes[]): void {
-    this.#commands.push(encoded(command));
+    this.#commands.push(encodeRequest(command));
   }
 
   /** The entry is applied. */
@@ -197,10 +200,10 @@ export class Effects implements EffectsView, TouchListener {
       this.#failure ??= new Error(`a write has more than ${ENTRY_BYTES_MAX / 2 ** 20} MiB`);
       return;
     }
-    const select = db === this.#db ? "" : encoded(["SELECT", String(db)]);
+    const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
     this.#db = db;
     if (select !== "") this.#commands.push(select);
-    this.#commands.push(encoded(command));
+    this.#commands.push(encodeRequest(command));
   }
 
   /** `isAlone`: what it adds is in no transaction yet. */
@@ -250,9 +253,3 @@ function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Com
 }
 
 const SELECT = "*2\r\n$6\r\nSELECT\r\n";
-
-function encoded(argv: readonly Bytes[]): Bytes {
-  let text = `*${argv.length}\r\n`;
-  for (const word of argv) text += `$${word.length}\r\n${word}\r\n`;
-  return text;
-}

@@ -5,6 +5,7 @@ import { quoted } from "../../commands/help.ts";
 import { isTooMuchMemory, tooLargeToCopy } from "../../commands/memory_limit.ts";
 import { RdbFileError, ValueTooLarge } from "../../commands/rdb/file_reader.ts";
 import { ProtocolError, RequestDecoder } from "../../resp/decoder.ts";
+import { encodeRequest } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SourceState } from "../../storage/metadata/source.ts";
 import { CannotFollow, readFile, SyncedData, type SyncStep } from "./full_sync.ts";
@@ -76,9 +77,7 @@ export class SourceSession {
     this.#offset = options.state.offset;
     this.heardMs = options.nowMs();
     const { state: { host, port }, tls } = options;
-    this.#socket = new SourceSocket(host, port, tls);
-    this.#socket.onReceived = options.received;
-    this.#socket.timeoutMs = options.timeoutMs;
+    this.#socket = new SourceSocket({ host, port, tls }, options);
   }
 
   get run(): number {
@@ -241,8 +240,7 @@ export class SourceSession {
   }
 
   #send(argv: readonly Bytes[]): void {
-    const parts = argv.map((argument) => `$${argument.length}\r\n${argument}\r\n`);
-    this.#socket.write(`*${argv.length}\r\n${parts.join("")}`);
+    this.#socket.write(encodeRequest(argv));
   }
 }
 

@@ -1,7 +1,6 @@
 import { Buffer } from "node:buffer";
-import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import { type Bytes, fromUint8Array, joinBuffers, toBuffer } from "../../base/bytes.ts";
+import { type RespAddress, RespConnection } from "../resp_connection.ts";
 
 /** The source refuses, or cannot be reached. It is tried again. */
 export class SourceError extends Error {
@@ -10,55 +9,44 @@ export class SourceError extends Error {
 
 /** With this much unread, no more is taken from the network. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
-/** The longest delay that setTimeout accepts. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 const LINE_BYTES_MAX = 16 * 1024;
 const LF = 10;
 
-/** A connection to the followed server, read piece by piece. */
-export class SourceSocket {
+export interface SourceSocketOptions {
   /** Called with the size of each received chunk. */
-  onReceived: (bytes: number) => void = () => {};
+  readonly received: (bytes: number) => void;
   /** How long the source may send nothing. */
-  timeoutMs: () => number = () => TIMER_MS_MAX;
-  readonly #socket: Socket;
+  readonly timeoutMs: () => number;
+}
+
+/** What the followed server sends, read piece by piece. */
+export class SourceSocket {
+  readonly #connection: RespConnection;
+  readonly #timeoutMs: () => number;
   #unread: Buffer[] = [];
   #unreadBytes = 0;
-  #isConnected = false;
-  #isClosed = false;
-  #failure = "the source has closed the connection";
-  #changed: () => void = () => {};
+  #failure: Error | undefined;
 
-  /** With `tls` the source's certificate is verified. */
-  constructor(host: string, port: number, tls?: ConnectionOptions) {
-    this.#socket = tls === undefined
-      ? connect({ host, port })
-      : connectTls({ host, port, ...tls, ...isIP(host) ? {} : { servername: host } });
-    this.#socket.setNoDelay(true);
-    this.#socket.on(tls === undefined ? "connect" : "secureConnect", () => {
-      this.#isConnected = true;
-      this.#changed();
+  constructor(address: RespAddress, { received, timeoutMs }: SourceSocketOptions) {
+    this.#timeoutMs = timeoutMs;
+    this.#connection = new RespConnection(address, {
+      received: (chunk) => {
+        received(chunk.length);
+        this.#unread.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
+        this.#unreadBytes += chunk.length;
+        if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.pause();
+      },
+      closed: (error) => this.#failure = error,
     });
-    this.#socket.on("data", (chunk) => {
-      if (typeof chunk === "string") return;
-      this.onReceived(chunk.length);
-      this.#unread.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
-      this.#unreadBytes += chunk.length;
-      if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#socket.pause();
-      this.#changed();
-    });
-    this.#socket.on("error", (error) => this.close(error.message));
-    this.#socket.on("end", () => this.close());
-    this.#socket.on("close", () => this.close());
   }
 
   /** Resolves once it is connected. Throws SourceError. */
   async connected(): Promise<void> {
-    await this.#until(() => this.#isConnected);
+    await this.#until(() => this.#connection.state === "open");
   }
 
   write(bytes: Bytes): void {
-    if (!this.#isClosed) this.#socket.write(toBuffer(bytes));
+    this.#connection.write(toBuffer(bytes));
   }
 
   /**
@@ -68,7 +56,7 @@ export class SourceSocket {
     await this.#until(() => this.#unread.length > 0);
     const bytes = this.#unread.length === 1 ? this.#unread[0] : joinBuffers(this.#unread);
     this.#unread = [];
-    if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#socket.resume();
+    if (this.#unreadBytes >= UNREAD_BYTES_MAX) this.#connection.socket.resume();
     this.#unreadBytes = 0;
     return bytes;
   }
@@ -96,29 +84,15 @@ export class SourceSocket {
     }
   }
 
-  close(failure?: string): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    if (failure !== undefined) this.#failure = failure;
-    this.#socket.destroy();
-    this.#changed();
+  close(): void {
+    this.#connection.close();
   }
 
-  async #until(isSo: () => boolean): Promise<void> {
-    if (!isSo() && !this.#isClosed) {
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(
-          () => this.close("the source is silent for longer than repl-timeout"),
-          Math.min(this.timeoutMs(), TIMER_MS_MAX),
-        );
-        this.#changed = () => {
-          if (!this.#isClosed && !isSo()) return;
-          clearTimeout(timer);
-          this.#changed = () => {};
-          resolve();
-        };
-      });
+  async #until(condition: () => boolean): Promise<void> {
+    if (!await this.#connection.until(condition, this.#timeoutMs())) {
+      this.#connection.close(new Error("the source is silent for longer than repl-timeout"));
     }
-    if (!isSo()) throw new SourceError(this.#failure);
+    if (condition()) return;
+    throw new SourceError(this.#failure?.message ?? "the source has closed the connection");
   }
 }
