@@ -12,6 +12,7 @@ import { isDiskFull } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
 import { readAppliedState } from "../storage/flush/tables.ts";
+import type { FlushLimits } from "../storage/flush/schedule.ts";
 import type { WorkLimits } from "../storage/keys/options.ts";
 import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
@@ -96,6 +97,7 @@ export interface NodeStorageOptions {
   readonly path: string;
   readonly cacheBytes: number;
   readonly workLimits?: WorkLimits;
+  readonly flushLimits?: Partial<FlushLimits>;
   /** Memory for recent entries of the log; has a default. */
   readonly logCacheBytes?: number;
   /** The size at which the log is compacted. By default it depends on the file system. */
@@ -165,6 +167,7 @@ function open(
       cacheBytes: options.cacheBytes,
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
       ...options.workLimits,
+      ...options.flushLimits,
       checkpointer: outside.checkpointer(state, driver),
       now: () => clock.monotonicMs(),
       hashSeed: randomUint32(outside.entropy),

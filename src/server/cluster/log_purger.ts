@@ -136,6 +136,8 @@ export class LogPurger {
     const { log, ops } = this.#storage;
     const { index } = ops.durable;
     if (index !== this.#flushed.index) this.#flushed = { index, endBytes: log.endBytes };
+    // The running flush covers these entries. Another would write the same pages again.
+    if (ops.unwritten.isFlushing) return;
     const bytesMax = (ops.isUnfinished ? this.#hardMax : this.#softMax) / 2;
     if (log.endBytes - this.#flushed.endBytes > bytesMax) ops.schedule.isUrgent = true;
   }

@@ -1,5 +1,6 @@
 import type { Prng } from "../../base/prng.ts";
 import type { RaftOptions } from "../../raft/types.ts";
+import type { FlushLimits } from "../../storage/flush/schedule.ts";
 import type { WorkLimits } from "../../storage/keys/options.ts";
 import type { LogWriterMode } from "../../storage/log/types.ts";
 
@@ -8,6 +9,7 @@ export interface NodeRules {
   readonly raft: Partial<RaftOptions>;
   readonly cacheBytes: number;
   readonly workLimits: WorkLimits;
+  readonly flushLimits: Partial<FlushLimits>;
   readonly changesBytes: number;
   readonly logCacheBytes: number;
   readonly logBytesMax: number;
@@ -55,5 +57,13 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
     : 0;
   // A window that one entry fills would need a round trip between regions for each.
   const appendBytesMax = Math.max(rules.raft.appendBytesMax, regionMs === 0 ? 0 : FAR_APPEND_BYTES);
-  return { ...rules, raft: { ...rules.raft, appendBytesMax }, snapshotIdleMs, regionMs };
+  // Most seeds flush far more often than a server does, so that faults meet flushes.
+  const flushLimits = requestTimeoutMs % 4 === 0 ? {} : { flushIdleMs: 50, flushAgeMs: 4000 };
+  return {
+    ...rules,
+    flushLimits,
+    raft: { ...rules.raft, appendBytesMax },
+    snapshotIdleMs,
+    regionMs,
+  };
 }

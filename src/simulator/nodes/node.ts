@@ -199,6 +199,7 @@ export class SimNode {
       ...this.machine.storageOptions(process),
       cacheBytes: rules.cacheBytes,
       workLimits: rules.workLimits,
+      flushLimits: rules.flushLimits,
       changesBytes: rules.changesBytes,
       logCacheBytes: rules.logCacheBytes,
       logBytesMax: rules.logBytesMax,

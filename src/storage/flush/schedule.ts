@@ -1,5 +1,13 @@
-/** While a large command arrives in pieces, changes may be this many times as old. */
-const UNFINISHED_AGES = 4;
+/** A flush starts when applying the unflushed entries again would take about this long. */
+const REPLAY_MS_MAX = 4000;
+/** The time that a replay needs to read an entry from the log. */
+const ENTRY_READ_MS = 0.02;
+
+/** The pause and the age that start a flush on a nearly full disk, where deletions must free space soon. */
+const THRIFTY_IDLE_MS = 50;
+const THRIFTY_AGE_MS = 4000;
+/** The limit for the age of changes while a large command arrives in pieces. */
+const UNFINISHED_AGE_MS = 16_000;
 
 /**
  * The share of the cache at which a flush starts. A larger one means fewer flushes, but leaves less
@@ -12,6 +20,11 @@ const DIRTY_SHARE = 0.55;
  */
 const WRITTEN_SHARE = 0.25;
 const WRITTEN_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * That limit holds only if new data are this share of a flush. New fields of a hash change all its
+ * pages: flushes at fixed intervals would write a quadratic number of them.
+ */
+const NEW_SHARE_MIN = 0.5;
 
 /** Rows of the change feed are written when they take this much memory, or WRITTEN_SHARE. */
 const FEED_BYTES_MAX = 6 * 1024 * 1024;
@@ -26,16 +39,28 @@ export interface PendingChanges {
   readonly feedBytes: number;
   /** A command has arrived in part. Its pieces need no rows if the rest comes first. */
   readonly isUnfinished: boolean;
+  /** Whether the disk has little free space. */
+  readonly isThrifty: boolean;
 }
 
-export interface FlushScheduleOptions {
-  readonly cacheBytes: number;
+/** The limits that start a flush. */
+export interface FlushLimits {
   /** A flush starts when no entry was applied for this long … */
   readonly flushIdleMs: number;
   /** … or when the first unflushed change is this old … */
   readonly flushAgeMs: number;
   /** … or at this many changed keys and pages, or 55% of the cache. */
   readonly flushKeys: number;
+}
+
+export const FLUSH_LIMITS: FlushLimits = {
+  flushIdleMs: 2000,
+  flushAgeMs: 30_000,
+  flushKeys: 200_000,
+};
+
+export interface FlushScheduleOptions extends FlushLimits {
+  readonly cacheBytes: number;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
 }
@@ -49,20 +74,28 @@ export class FlushSchedule {
   #seenIndex: number;
   #lastChangeMs = 0;
   #firstChangeMs: number | undefined;
+  /** The estimated time to replay the entries since the last flush began. */
+  #replayMs = 0;
 
   constructor(options: FlushScheduleOptions, appliedIndex: number) {
     this.#options = options;
     this.#seenIndex = appliedIndex;
   }
 
+  /** Notes that applying this many entries took `ms`. */
+  applied(entries: number, ms: number): void {
+    this.#replayMs += ms + entries * ENTRY_READ_MS;
+  }
+
   /** Milliseconds until the next flush must start. Call this only if there are changes. */
   waitMs(pending: PendingChanges, appliedIndex: number): number {
     const { cacheBytes, flushIdleMs, flushAgeMs, flushKeys, now } = this.#options;
-    const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished } = pending;
+    const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished, isThrifty } = pending;
     if (this.isUrgent) return 0;
     if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
     const writtenBytes = Math.min(addedBytes, dirtyBytes);
-    if (writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX)) return 0;
+    const isMuch = writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX);
+    if (isMuch && (isThrifty || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
     if (feedBytes > Math.min(cacheBytes * WRITTEN_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
     this.#firstChangeMs ??= nowMs;
@@ -70,9 +103,12 @@ export class FlushSchedule {
       this.#seenIndex = appliedIndex;
       this.#lastChangeMs = nowMs;
     }
-    const dueMs = isUnfinished
-      ? this.#firstChangeMs + UNFINISHED_AGES * flushAgeMs
-      : Math.min(this.#lastChangeMs + flushIdleMs, this.#firstChangeMs + flushAgeMs);
+    if (isUnfinished) return Math.max(0, this.#firstChangeMs + UNFINISHED_AGE_MS - nowMs);
+    if (this.#replayMs >= REPLAY_MS_MAX) return 0;
+    const dueMs = Math.min(
+      this.#lastChangeMs + (isThrifty ? THRIFTY_IDLE_MS : flushIdleMs),
+      this.#firstChangeMs + (isThrifty ? THRIFTY_AGE_MS : flushAgeMs),
+    );
     return Math.max(0, dueMs - nowMs);
   }
 
@@ -80,5 +116,6 @@ export class FlushSchedule {
   started(): void {
     this.isUrgent = false;
     this.#firstChangeMs = undefined;
+    this.#replayMs = 0;
   }
 }

@@ -148,7 +148,14 @@ export class OpenState implements KeyspaceContext {
     const { cache: { dirtyBytes, dirtyCount }, ledger: { addedBytes }, isUnfinished } = this;
     let feedBytes = 0;
     for (const table of this.#options.sideTables) feedBytes += table.dirtyBytes ?? 0;
-    return { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished };
+    return {
+      dirtyBytes,
+      dirtyCount,
+      addedBytes,
+      feedBytes,
+      isUnfinished,
+      isThrifty: this.tables.isThrifty,
+    };
   }
 
   /** Hands all changes up to the last applied entry to the flusher. */

@@ -3,14 +3,12 @@ import type { ChangeRecorder } from "../metadata/change_recorder.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import type { Checkpointer } from "../flush/checkpointer.ts";
+import type { FlushLimits } from "../flush/schedule.ts";
 
 export const WORK_LIMITS: Required<WorkLimits> = {
   stepsPerCheck: 1024,
   commandUnitsMax: COMMAND_UNITS_MAX,
 };
-
-/** The limits that start a flush; see SqlRedisOperationsOptions. */
-export const FLUSH_LIMITS = { flushIdleMs: 50, flushAgeMs: 4000, flushKeys: 200_000 };
 
 export interface WorkLimits {
   /** The steps of a long command between two calls of WorkMeter.listener. */
@@ -19,17 +17,11 @@ export interface WorkLimits {
   readonly commandUnitsMax?: number;
 }
 
-export interface SqlRedisOperationsOptions extends WorkLimits {
+export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimits> {
   /** The memory for keys and pages in bytes. Unflushed changes may exceed it for a while. */
   readonly cacheBytes: number;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
-  /** A flush starts when no entry was applied for this long … */
-  readonly flushIdleMs?: number;
-  /** … or when the first unflushed change is this old … */
-  readonly flushAgeMs?: number;
-  /** … or at this many changed keys and pages, or 55% of the cache. */
-  readonly flushKeys?: number;
   /** The seed for the index of the cache: 32 bits that clients do not know. */
   readonly hashSeed?: number;
   /** Limits the -wal file. The default is an InlineCheckpointer. */

@@ -13,7 +13,7 @@ import {
 } from "../flush/checkpointer.ts";
 import type { StateFlusher } from "../flush/flusher.ts";
 import { FlushRetry } from "../flush/retry.ts";
-import type { FlushSchedule } from "../flush/schedule.ts";
+import { FLUSH_LIMITS, type FlushSchedule } from "../flush/schedule.ts";
 import type { UnwrittenData } from "../flush/unwritten_data.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { WorkMeter } from "../meters/work_meter.ts";
@@ -35,7 +35,7 @@ import { KeyUsage } from "./key_usage.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { expiredOf, namesIn, nextExpiryMsOf } from "./keyspaces.ts";
 import { OpenState } from "./open_state.ts";
-import { FLUSH_LIMITS, type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
+import { type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
 import { randomKeyOf } from "./random_key.ts";
 import { FoundKey, valueOf } from "./values.ts";
 
@@ -196,8 +196,13 @@ export class SqlRedisOperations implements RedisOperations {
     this.#state.keyspaces[db].prefetch(keys);
   }
 
+  /** Also times the entries that `run` applies: a replay would take as long. */
   readTogether(run: () => void): void {
+    const { index } = this.applied;
+    const startMs = this.#options.now();
     this.flusher.readTogether(run);
+    const entries = this.applied.index - index;
+    if (entries > 0) this.schedule.applied(entries, this.#options.now() - startMs);
   }
 
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {

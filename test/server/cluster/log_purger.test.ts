@@ -27,6 +27,7 @@ let nowMs: number;
 let diskState: DiskState;
 let reclaims: number;
 /** The last index in state.db; undefined: all entries are. */
+const unwritten = { isFlushing: false };
 let flushedIndex: number | undefined;
 const schedule = { isUrgent: false };
 
@@ -56,6 +57,7 @@ function fakeStorage(): NodeStorage {
     reclaim: () => ++reclaims % 3 !== 0,
   };
   const ops = {
+    unwritten,
     get durable() {
       return { index: flushedIndex ?? lastIndex, term: 1, configuration: "" };
     },
@@ -79,6 +81,7 @@ beforeEach(() => {
   diskState = "ample";
   reclaims = 0;
   flushedIndex = undefined;
+  unwritten.isFlushing = false;
   schedule.isUrgent = false;
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   purger = new LogPurger(fakeStorage(), logger);
@@ -182,4 +185,12 @@ test("a flush is asked for when much of the log waits for it", async () => {
   expect(schedule.isUrgent).toBe(false);
   await append(1);
   expect(schedule.isUrgent).toBe(true);
+});
+
+test("no second flush is asked for while the first one runs", async () => {
+  await append(SOFT);
+  flushedIndex = lastIndex;
+  unwritten.isFlushing = true;
+  await append(SOFT);
+  expect(schedule.isUrgent).toBe(false);
 });

@@ -60,6 +60,8 @@ function make(
   const sql = wrap(driver.open(newPath(), { synchronous: "normal" }));
   const ops = new SqlRedisOperations(sql, {
     cacheBytes,
+    flushIdleMs: 50,
+    flushAgeMs: 4000,
     now: () => clock.nowMs += clock.stepMs,
     sideTables,
   });
@@ -135,6 +137,20 @@ test("flushWaitMs: idle, age, bytes and nothing to do", () => {
   expect([ops.durable.index, ops.flushWaitMs()]).toEqual([ops.applied.index, Infinity]);
   ops.set(0, "k", "v".repeat(30_000), NO_EXPIRY);
   applied();
+  expect(ops.flushWaitMs()).toBe(0);
+  void ops.close();
+});
+
+test("flushWaitMs: the time of applying entries counts for a replay, that of reads does not", () => {
+  const { clock, ops, applied } = make(100_000);
+  ops.readTogether(() => clock.nowMs += 5000);
+  ops.readTogether(applied);
+  expect(ops.flushWaitMs()).toBe(50);
+  ops.flushAll();
+  ops.readTogether(() => {
+    clock.nowMs += 4000;
+    applied();
+  });
   expect(ops.flushWaitMs()).toBe(0);
   void ops.close();
 });
