@@ -27,6 +27,7 @@ import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
 import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
 import { benchLargeKeys } from "./large_keys.ts";
 import { benchMixes } from "./mixes.ts";
+import { benchOverview } from "./overview/overview.ts";
 import { type Memory, renderTable, type Row, rowName, type Sample, summarize } from "./report.ts";
 import { benchSmallMachine } from "./small_machine.ts";
 import type { Side } from "./report.ts";
@@ -46,6 +47,8 @@ const FAILOVERS = 20;
 const REDIS_ARGS = ["--appendonly", "yes", "--appendfsync", "always"];
 
 const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET beside redis-server
+
+--overview [--quick]: the main tables of docs/performance.md, in about seven minutes
 
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
@@ -216,6 +219,7 @@ async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
+      overview: { type: "boolean", default: false },
       ceiling: { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       pipeline: { type: "string" },
@@ -255,6 +259,11 @@ async function main(): Promise<void> {
     },
   });
   if (values.help) return console.log(HELP);
+  if (values.overview) {
+    const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
+    for await (const block of benchOverview(effort)) console.log(`${block}\n`);
+    return;
+  }
   if (values.http) {
     console.log(`\n${await benchHttp(values.quick ? 0.2 : 1, REDIS_ARGS)}`);
     return;

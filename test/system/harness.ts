@@ -226,13 +226,14 @@ function portOf(output: string): number {
 export async function startRedis(
   args: readonly string[] = [],
   program = referenceProgram(),
+  env: Readonly<Record<string, string>> = {},
 ): Promise<Server> {
   const data = scratchDirectory();
   const attempts = 5;
   for (let attempt = 1;; attempt++) {
     const port = await freePort();
     const words = [program, "--port", String(port), "--bind", "127.0.0.1", "--dir", data];
-    const running = launch([...words, "--save", "", ...args], data, {});
+    const running = launch([...words, "--save", "", ...args], data, env);
     try {
       await running.waitFor(/Ready to accept connections/);
       return { ...running.server, port, httpPort: 0 };
