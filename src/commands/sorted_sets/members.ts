@@ -34,6 +34,7 @@ const NOT_A_NUMBER = err("resulting score is not a number (NaN)");
 const COMPACT_ENTRIES_MAX = 128;
 const COMPACT_BYTES_MAX = 64;
 
+const DIGIT_9 = 0x39;
 const ADD_OPTIONS = ["nx", "xx", "gt", "lt", "ch", "incr"] as const;
 type AddOption = typeof ADD_OPTIONS[number];
 export type AddOptions = Readonly<Record<AddOption, boolean>>;
@@ -82,12 +83,14 @@ function zaddNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 }
 
 function parseAdd({ ops }: DataContext, argv: readonly Bytes[]): AddRequest | ErrorReply {
-  const options = { ...NO_OPTIONS };
+  let options = NO_OPTIONS;
   let first = 2;
   for (; first < argv.length; first++) {
+    // Most scores begin with a digit, a sign or a point, which sort before all letters.
+    if (argv[first].charCodeAt(0) <= DIGIT_9) break;
     const name = optionName(argv[first]) as AddOption;
     if (!ADD_OPTIONS.includes(name)) break;
-    options[name] = true;
+    options = { ...options, [name]: true };
   }
   const count = argv.length - first;
   if (count === 0 || count % 2 !== 0) return SYNTAX_ERROR;

@@ -9,17 +9,34 @@ import type { Uint64 } from "../../base/uint64.ts";
 const SCRATCH = Buffer.alloc(256);
 const VIEW = new DataView(SCRATCH.buffer, SCRATCH.byteOffset, SCRATCH.length);
 
+/** A value of numbers and the bytes after them. A page packs it in place, without a string. */
+export interface NumberRow {
+  readonly numbers: readonly Uint64[];
+  readonly rest: Bytes;
+}
+
 export function packNumbers(numbers: readonly Uint64[]): Bytes {
-  let at = 0;
-  for (const number of numbers) {
-    if (typeof number === "number") VIEW.setFloat64(at, number);
+  return sliceBytes(SCRATCH, 0, writeNumbers(VIEW, 0, numbers));
+}
+
+/** The size of these numbers when they are packed. */
+export function packedBytes(numbers: readonly Uint64[]): number {
+  let bytes = 0;
+  for (let i = 0; i < numbers.length; i++) bytes += typeof numbers[i] === "number" ? 8 : 16;
+  return bytes;
+}
+
+/** Packs numbers at an offset. Returns their end. */
+export function writeNumbers(view: DataView, at: number, numbers: readonly Uint64[]): number {
+  for (let i = 0; i < numbers.length; i++, at += 8) {
+    const number = numbers[i];
+    if (typeof number === "number") view.setFloat64(at, number);
     else {
-      SCRATCH.fill(0xff, at, at + 8);
-      VIEW.setBigUint64(at += 8, number);
+      view.setBigInt64(at, -1n);
+      view.setBigUint64(at += 8, number);
     }
-    at += 8;
   }
-  return sliceBytes(SCRATCH, 0, at);
+  return at;
 }
 
 /** The first `count` numbers of a value, and the bytes after them. */

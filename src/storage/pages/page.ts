@@ -1,6 +1,7 @@
 import { type Buffer, type Bytes, writeBytes } from "../../base/bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import type { CacheRecord } from "../cache/record.ts";
+import { type NumberRow, packedBytes, writeNumbers } from "./numbers.ts";
 
 /*
  * A page is a sorted array of entries, with the same bytes in memory and in state.db:
@@ -23,10 +24,14 @@ export const SLOT_BYTES = 13;
 export const LONG_NAME = 255;
 
 /** The value of an entry. A number is stored as f64. */
-export type EntryValue = Bytes | number;
+export type EntryValue = Bytes | number | NumberRow;
 
 /** Longer names are compared by the runtime. */
 const LOOPED_NAME_MAX = 64;
+
+const CACHE_LINE_BYTES = 64;
+/** Takes the result of a prefetch, so that no compiler removes its loads. */
+const PREFETCHED = new Uint8Array(1);
 
 /** The bytes that an entry adds to a page. */
 export function entrySize(name: Bytes, tag: number, value: EntryValue): number {
@@ -35,7 +40,8 @@ export function entrySize(name: Bytes, tag: number, value: EntryValue): number {
 }
 
 function lengthOfValue(value: EntryValue): number {
-  return typeof value === "number" ? 8 : value.length;
+  if (typeof value === "string") return value.length;
+  return typeof value === "number" ? 8 : packedBytes(value.numbers) + value.rest.length;
 }
 
 function tagClass(tag: number): number {
@@ -179,6 +185,18 @@ export class PackedPage {
     return ~low;
   }
 
+  /**
+   * Loads the slots into the processor's cache all at once; a search would wait for one line after
+   * another.
+   */
+  prefetch(): void {
+    const bytes = this.#bytes;
+    const end = this.#slots + this.count * SLOT_BYTES;
+    let sum = 0;
+    for (let at = this.#slots; at < end; at += CACHE_LINE_BYTES) sum |= bytes[at];
+    PREFETCHED[0] = sum;
+  }
+
   #compareName(index: number, name: Bytes): number {
     const start = this.#startOf(index);
     const from = this.#nameAt(start);
@@ -242,8 +260,10 @@ export class PackedPage {
     if (sizeClass === 1) this.#view.setUint16(at, tag);
     else if (sizeClass === 2) this.#view.setUint32(at, tag);
     else if (sizeClass === 3) this.#view.setFloat64(at, tag);
-    if (typeof value === "number") this.#view.setFloat64(at + tagBytes(sizeClass), value);
-    else writeBytes(this.#bytes, value, at + tagBytes(sizeClass));
+    at += tagBytes(sizeClass);
+    if (typeof value === "string") writeBytes(this.#bytes, value, at);
+    else if (typeof value === "number") this.#view.setFloat64(at, value);
+    else writeBytes(this.#bytes, value.rest, writeNumbers(this.#view, at, value.numbers));
   }
 
   /** Removes the entries [from, to). */

@@ -56,6 +56,7 @@ export class TreeCursor {
       const found = page.search(section, key, name, 1);
       page = this.#descend(depth++, found < 0 ? ~found - 1 : found);
     }
+    page.prefetch();
     const found = page.search(section, key, name, 0);
     this.#section = section;
     this.#key = key;

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { toUint64, type Uint64 } from "../../base/uint64.ts";
 import { assertStored } from "../errors.ts";
-import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import { type NumberRow, packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { StreamId } from "./id.ts";
 import type { StreamNode } from "./nodes.ts";
 import type { PendingEntry } from "./types.ts";
@@ -41,9 +41,16 @@ export const ENTRIES = 11;
 export const WIDE_KEY = 2 ** 53;
 /** The length of a number is stored as a letter: "A" for one digit. */
 const LETTER_OF_0 = 64;
+/** The digits of the usual sequence numbers, which would be joined again for each seek. */
+const SMALL_DIGITS = new Array<Bytes | undefined>(1024).fill(undefined);
 
 /** A number in decimal after its length, so that it sorts as its bytes do. */
 function digitsOf(number: Uint64): Bytes {
+  if (typeof number !== "number" || number >= SMALL_DIGITS.length) return makeDigits(number);
+  return SMALL_DIGITS[number] ??= makeDigits(number);
+}
+
+function makeDigits(number: Uint64): Bytes {
   const digits = String(number);
   return String.fromCharCode(LETTER_OF_0 + digits.length) + digits;
 }
@@ -115,11 +122,11 @@ export function unpackWords(text: Bytes): readonly Bytes[] {
 /** The fields that were packed last: all entries of a node repeat them. */
 const packedFields = { fields: [] as readonly Bytes[], text: "[]" };
 
-export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): Bytes {
+export function packNode({ live, deleted, bytes, lastId, fields }: StreamNode): NumberRow {
   if (fields !== packedFields.fields) {
     Object.assign(packedFields, { fields, text: packWords(fields) });
   }
-  return packNumbers([live, deleted, bytes, lastId.ms, lastId.seq]) + packedFields.text;
+  return { numbers: [live, deleted, bytes, lastId.ms, lastId.seq], rest: packedFields.text };
 }
 
 export function unpackNode({ ms, seq }: StreamId, value: Bytes): StreamNode {

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Int64 } from "../../base/int64.ts";
 import { addUint64, type Uint64 } from "../../base/uint64.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
-import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import { unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Walk } from "../pages/walk.ts";
 import { PagedGroup } from "./group.ts";
@@ -86,8 +86,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   #putCounters({ lastId, maxDeletedId: deleted, entriesAdded }: StreamCounters): void {
-    const value = packNumbers([lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded]);
-    this.put(COUNTERS, 0, "", 0, value);
+    const numbers = [lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded];
+    this.put(COUNTERS, 0, "", 0, { numbers, rest: "" });
     this.#decoded.counters = { lastId: idOf(lastId), maxDeletedId: idOf(deleted), entriesAdded };
   }
 
@@ -138,12 +138,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
     const { maxDeletedId, entriesAdded } = this.#counters;
     this.#putCounters({ lastId: entry, maxDeletedId, entriesAdded: addUint64(entriesAdded, 1) });
     const node = withEntry(this.#lastNode, entry, limits);
-    const { firstLive } = this.#decoded;
-    this.#putNode(node);
+    this.put(NODES, idKey(node), idRest(node), 0, packNode(node));
     const decoded = this.#decoded;
-    if (node.bytes <= DECODED_NODE_BYTES_MAX) decoded.lastNode = node;
+    decoded.lastNode = node.bytes <= DECODED_NODE_BYTES_MAX ? node : undefined;
     // The first node is unchanged unless it has all entries.
-    if (node.live <= this.size) decoded.firstLive = firstLive;
+    if (node.live > this.size) decoded.firstLive = undefined;
     this.changed(1, this.#putEntry(entry));
   }
 
