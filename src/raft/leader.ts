@@ -70,7 +70,10 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
   if (nowMs - leading.heartbeatSentMs < options.heartbeatMs) return;
   leading.heartbeatSentMs = nowMs;
   leading.beginRound(nowMs);
-  for (const peer of leading.peers) sendHeartbeat(state, leading, peer);
+  for (const peer of leading.peers) {
+    peer.mayNudge = true;
+    sendHeartbeat(state, leading, peer);
+  }
   roundsAnswered(state, leading);
 }
 
@@ -248,6 +251,8 @@ export function stepHeartbeatResponse(
     }
     return;
   }
+  if (peer.state === "replicate" && !peer.mayNudge) return;
+  peer.mayNudge = false;
   // A probed peer may already have the whole log, but only an append can confirm that.
   if (peer.state === "probe" || peer.match < state.log.lastIndex) peer.nudged = true;
 }

@@ -21,6 +21,8 @@ export class Progress {
   paused = false;
   /** Messages may have been lost, so the leader sends an append even if it has no entries. */
   nudged = false;
+  /** Set by a periodic heartbeat. Otherwise each read round beside writes would cost an append. */
+  mayNudge = true;
   /** In `snapshot`: the first round after the transfer was reported done. 0 before that. */
   snapshotRound = 0;
   /** The largest commit index sent to this node. */

@@ -1,5 +1,5 @@
 import type { RaftState } from "./state.ts";
-import type { Entry, HardState, Message, PersistToken, Ready, RoleChange } from "./types.ts";
+import type { HardState, Message, PersistToken, Ready, RoleChange } from "./types.ts";
 
 /** Limits the committed entries of one Ready, as a multiple of `appendBytesMax`. */
 const COMMITTED_APPENDS_PER_READY = 4;
@@ -43,7 +43,7 @@ export class ReadyMaker {
     let messagesAfterPersist: readonly Message[] = NONE;
     let persistToken: PersistToken | undefined;
     if (mustPersist || (state.messagesAfterPersist.length > 0 && log.persistsInProgress)) {
-      messagesAfterPersist = this.#takeMessages("messagesAfterPersist");
+      messagesAfterPersist = take(state.messagesAfterPersist, MESSAGES_PER_READY);
       persistToken = log.beginPersist(state.term, state.votedFor);
     } else {
       // No write is in progress, so the state that these messages reveal is already durable.
@@ -58,13 +58,13 @@ export class ReadyMaker {
       commit: log.commit,
       entries,
       persistToken,
-      messages: this.#takeMessages("messages"),
+      messages: take(state.messages, MESSAGES_PER_READY),
       messagesAfterPersist,
       committed,
-      readStates: this.#takeList("readStates"),
-      readsFailed: this.#takeList("readsFailed"),
-      snapshotsNeeded: this.#takeList("snapshotsNeeded"),
-      dropped: this.#takeDropped(),
+      readStates: take(state.readStates),
+      readsFailed: take(state.readsFailed),
+      snapshotsNeeded: take(state.snapshotsNeeded),
+      dropped: take(state.log.dropped),
       installSnapshot: undefined,
       roleChange: this.#takeRoleChange(),
     };
@@ -87,9 +87,9 @@ export class ReadyMaker {
       messagesAfterPersist: NONE,
       committed: NONE,
       readStates: NONE,
-      readsFailed: this.#takeList("readsFailed"),
+      readsFailed: take(state.readsFailed),
       snapshotsNeeded: NONE,
-      dropped: this.#takeDropped(),
+      dropped: take(state.log.dropped),
       installSnapshot: install.meta,
       roleChange: this.#takeRoleChange(),
     };
@@ -118,29 +118,9 @@ export class ReadyMaker {
     this.#roleChange = { role, term, leader };
     return this.#roleChange;
   }
+}
 
-  #takeMessages(list: "messages" | "messagesAfterPersist"): readonly Message[] {
-    const all = this.#state[list];
-    if (all.length === 0) return NONE;
-    if (all.length > MESSAGES_PER_READY) return all.splice(0, MESSAGES_PER_READY);
-    this.#state[list] = [];
-    return all;
-  }
-
-  #takeList<Key extends "readStates" | "readsFailed" | "snapshotsNeeded">(
-    key: Key,
-  ): RaftState[Key] {
-    const all = this.#state[key];
-    if (all.length === 0) return NONE as unknown as RaftState[Key];
-    this.#state[key] = [] as unknown as RaftState[Key];
-    return all;
-  }
-
-  #takeDropped(): readonly Entry[] {
-    const { log } = this.#state;
-    const { dropped } = log;
-    if (dropped.length === 0) return NONE;
-    log.dropped = [];
-    return dropped;
-  }
+/** Removes and returns the first items of a list. */
+function take<T>(list: T[], countMax: number = list.length): readonly T[] {
+  return list.length === 0 ? NONE : list.splice(0, countMax);
 }

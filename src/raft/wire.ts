@@ -6,6 +6,8 @@ export class DecodeError extends Error {
 }
 
 const COPY_BYTES_MAX = 4096;
+/** The memory for short output, while no writer uses it. */
+let spare: Uint8Array | undefined;
 const UTF8 = new TextEncoder();
 const UTF8_STRICT = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -14,9 +16,13 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  /** `bytesExpected` is the first capacity. An exact value avoids all copies. */
+  /** Long output is not copied if it stays within `bytesExpected`. */
   constructor(bytesExpected: number) {
-    this.#bytes = new Uint8Array(Math.max(16, bytesExpected));
+    if (bytesExpected > COPY_BYTES_MAX) this.#bytes = new Uint8Array(bytesExpected);
+    else {
+      this.#bytes = spare ?? new Uint8Array(COPY_BYTES_MAX);
+      spare = undefined;
+    }
   }
 
   #reserve(count: number): void {
@@ -60,9 +66,9 @@ export class ByteWriter {
 
   /** Returns the written bytes. The writer must not be used afterwards. */
   finish(): Uint8Array {
-    // Up to this size a copy costs less than a view (measured on Bun).
-    if (this.#length <= COPY_BYTES_MAX) return this.#bytes.slice(0, this.#length);
-    return this.#bytes.subarray(0, this.#length);
+    if (this.#bytes.length > COPY_BYTES_MAX) return this.#bytes.subarray(0, this.#length);
+    spare = this.#bytes;
+    return spare.slice(0, this.#length);
   }
 }
 
@@ -125,7 +131,8 @@ export class ByteReader {
     this.#at += length;
     const isMost = length * 2 > this.#bytes.length;
     if (this.#isKept && isMost) return this.#bytes.subarray(start, this.#at);
-    return this.#bytes.slice(start, this.#at);
+    // The `slice` of a Buffer would be a view.
+    return new Uint8Array(this.#bytes.subarray(start, this.#at));
   }
 
   text(): string {

@@ -87,7 +87,7 @@ export function frameInParts(type: number, payload: Uint8Array): readonly Uint8A
 
 function writeHeader(frame: Buffer, type: number, payload: Uint8Array): void {
   frame.writeUInt32BE(payload.length + 1, 0);
-  frame.writeUInt8(type, 4);
+  frame[4] = type;
 }
 
 /** Cuts a byte stream into frames. Holds at most one incomplete frame, as far as received. */
@@ -119,7 +119,7 @@ export class FrameReader {
     if (rest < need || rest < HEADER_BYTES) return this.#hold(chunk, chunk.length);
     const start = this.#at;
     this.#at += need;
-    return toFrame(chunk.subarray(start, this.#at));
+    return toFrame(chunk, start, this.#at, false);
   }
 
   #frameBytes(buffer: Buffer, at: number): number {
@@ -159,13 +159,13 @@ export class FrameReader {
     const need = this.#frameBytes(this.#held!, 0);
     this.#hold(chunk, Math.min(chunk.length, this.#at + need - this.#heldBytes));
     if (this.#heldBytes < need) return undefined;
-    const frame = toFrame(this.#held!.subarray(0, need));
+    const frame = toFrame(this.#held!, 0, need, true);
     this.#held = undefined;
     this.#heldBytes = 0;
-    return { ...frame, isOwn: true };
+    return frame;
   }
 }
 
-function toFrame(bytes: Buffer): Frame {
-  return { type: bytes.readUInt8(4), payload: bytes.subarray(HEADER_BYTES) };
+function toFrame(bytes: Buffer, start: number, end: number, isOwn: boolean): Frame {
+  return { type: bytes[start + 4], payload: bytes.subarray(start + HEADER_BYTES, end), isOwn };
 }

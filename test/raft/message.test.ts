@@ -126,3 +126,23 @@ describe("encodeMessage, decodeMessage", () => {
     expect(refused).toBeGreaterThan(5_000);
   });
 });
+
+test("messages share no memory with each other, or with the Buffer that they came in", () => {
+  const head = {
+    type: "append",
+    from: 1,
+    to: 2,
+    term: 1,
+    prevIndex: 0,
+    prevTerm: 0,
+    commit: 0,
+    round: 0,
+  } as const;
+  const entries = [{ index: 1, term: 1, kind: "normal", data: new Uint8Array([7, 8]) }] as const;
+  const encoded = encodeMessage({ ...head, entries });
+  encodeMessage({ ...head, entries: [] });
+  const chunk = Buffer.from(encoded);
+  const decoded = decodeMessage(chunk);
+  chunk.fill(0);
+  expect(decoded).toEqual({ ...head, entries });
+});

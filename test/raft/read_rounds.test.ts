@@ -65,3 +65,17 @@ test("a periodic heartbeat finds a faster voter", () => {
   answer(node, 2, 3);
   expect(read(node, 2)).toEqual([2]);
 });
+
+test("only the answer to a periodic heartbeat checks for lost appends", () => {
+  const node = leaderNear3();
+  const appendsAfterAnswer = (): number => {
+    const { term, round } = node.status;
+    node.step({ type: "heartbeat_response", from: 3, term, round });
+    return ofType(node.drain().messages, "append").length;
+  };
+  node.raft.propose(new Uint8Array(1));
+  read(node, 2);
+  expect(appendsAfterAnswer()).toBe(0);
+  node.wait(100);
+  expect(appendsAfterAnswer()).toBe(1);
+});

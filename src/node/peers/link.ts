@@ -40,9 +40,7 @@ export class ClusterLink implements PeerLink {
   attach(peers: Peers, router: PeerRouter, group: Group): void {
     this.#peers = peers;
     router.onFrame(FRAME.raft, (from, payload, isOwn) => {
-      // Slices of a plain Uint8Array are copies: entries must not keep the socket's chunk in memory.
-      const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);
-      const message = decodeMessage(bytes, isOwn);
+      const message = decodeMessage(payload, isOwn);
       if (message.from !== from) return;
       this.#heard(message);
       group.receive(message);

@@ -218,6 +218,8 @@ export class Reads {
     const own = this.#nextId++;
     if (raft.readIndex(own) !== undefined) return link.answerReadPoint(from, id, -1);
     this.#foreign.set(own, { from, id });
+    // The round may leave that follower out, which needs the commit index to serve its reads.
+    raft.holdsCommitNotice = false;
     schedule();
   }
 

@@ -216,9 +216,8 @@ export class RaftLog implements LogStore {
     this.#commits.check();
     this.settle();
     const { term, votedFor, commit } = this.#hardState;
-    const state = hardState === undefined
-      ? this.#hardState
-      : { ...hardState, commit: Math.max(hardState.commit, commit) };
+    let state = hardState ?? this.#hardState;
+    if (state.commit < commit) state = { ...state, commit };
     assert(state.term >= term, "the term of a node never goes back");
     const stateChanged = state.term !== term || state.votedFor !== votedFor;
     let isDurable = true;
@@ -404,16 +403,16 @@ export class RaftLog implements LogStore {
       : background.writer.memory;
     const { rows, endBytes } = active.rows.encode(entries, this.#endBytes, commit, memory);
     const checkpoints = this.#rotation.countAppend(endBytes - this.#endBytes);
-    const finish = () => {
-      this.#appended(entries, endBytes);
-      this.#hardState = state;
-    };
     if (background !== undefined && written !== undefined) {
+      const finish = () => {
+        this.#appended(entries, endBytes);
+        this.#hardState = state;
+      };
       background.begin(active, { rows, checkpoints }, { finish, written });
       return false;
     }
     this.#commits.run(() => active.append(rows), "append");
-    finish();
+    this.#appended(entries, endBytes);
     if (checkpoints) this.#commits.guard(() => active.checkpoint());
     return true;
   }
