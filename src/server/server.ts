@@ -133,6 +133,7 @@ export class Server {
         return true;
       }
       session.readBegins();
+      pending.look = reads.noops.look;
       reads.add(pending);
       this.#options.schedule();
       return true;

@@ -128,6 +128,7 @@ export function pendingOf(
     deadlineMs,
     wasSent: false,
     isAbandoned: false,
+    look: undefined,
   };
 }
 

@@ -196,6 +196,15 @@ export interface Pending {
   wasSent: boolean;
   /** The command has timed out, so its outcome is ignored. */
   isAbandoned: boolean;
+  /** Only for a write that is tried as a read. */
+  look: Look | undefined;
+}
+
+/** The reply that a write would have got at an applied index, and when its key expires. */
+export interface Look {
+  readonly reply: Reply;
+  readonly index: number;
+  readonly expireAtMs: number;
 }
 
 /** Makes the pending command of a request, and uses up CLIENT REPLY SKIP. */
@@ -219,6 +228,7 @@ export function makePending(
     deadlineMs,
     wasSent: false,
     isAbandoned: false,
+    look: undefined,
   };
 }
 

@@ -5,13 +5,16 @@ import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
-import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Session } from "../clients/session.ts";
+import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
+import type { Look, Session } from "../clients/session.ts";
 import { commandBytes } from "../entries/batch.ts";
 
 /** Longer requests are not tried, as they would be processed twice. */
 const TRIED_WORDS_MAX = 64;
 const TRIED_BYTES_MAX = 64 * 1024;
+/** These search a tree, and depend on the time only through the expiry of their one key. */
+const LOOKED_ONCE: ReadonlySet<string> = new Set(["sadd", "srem", "zadd", "zrem"]);
 
 /**
  * The result of a write that was tried as a read and would change something: it goes to the log
@@ -27,6 +30,8 @@ export const CHANGES = err("this write changes something");
  * The answer comes from the data at a read point, as for any linearizable read.
  */
 export class Noops {
+  /** What the last call of `tried` found, if that may serve at the read point. */
+  look: Look | undefined;
   readonly #ops: RedisOperations;
   readonly #source: Pick<SourceTable, "isFollowing">;
   readonly #context: DataContext;
@@ -40,6 +45,7 @@ export class Noops {
 
   /** The read that tries a write; the command itself if it is a read, or should go to the log. */
   tried(session: Session, command: DataCommand, argv: readonly Bytes[]): DataCommand {
+    this.look = undefined;
     // After an entry with a write of the same client, only the log says what this one finds.
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
     if (session.consistency !== "linearizable" || !this.#looksIdle(session, command, argv)) {
@@ -50,6 +56,12 @@ export class Noops {
     return read;
   }
 
+  /** Whether a second look, at the time of `context`, would find the same. */
+  isCurrent({ index, expireAtMs }: Look, { wall, nowMs }: DataContext): boolean {
+    return index === this.#ops.applied.index && dueMs(wall, expireAtMs) > nowMs &&
+      !this.#source.isFollowing;
+  }
+
   /** Whether a write would leave this node's current data unchanged. */
   #looksIdle({ db }: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
     const { applied } = this.#ops;
@@ -58,8 +70,13 @@ export class Noops {
     context.beginEntry(applied);
     context.beginCommand(db);
     try {
-      return this.#answer(command, context, argv) !== CHANGES &&
-        commandBytes(argv) <= TRIED_BYTES_MAX;
+      const reply = this.#answer(command, context, argv);
+      if (reply === CHANGES || commandBytes(argv) > TRIED_BYTES_MAX) return false;
+      if (LOOKED_ONCE.has(command.name)) {
+        const expireAtMs = context.findSilently(argv[1])?.expireAtMs ?? NO_EXPIRY;
+        this.look = { reply, index: applied.index, expireAtMs };
+      }
+      return true;
     } catch {
       // The state machine will get the same error, and handles it: see undo.ts.
       return false;

@@ -346,6 +346,8 @@ export class Reads {
 
   #answer(pending: Pending, command: DataCommand): Reply | undefined {
     const context = this.#context;
+    const { look } = pending;
+    if (look !== undefined && this.noops.isCurrent(look, context)) return look.reply;
     const { unread, readWaiting, undo } = this.#options;
     context.replyBytesLeft = unread.freeBytes;
     this.#calls.caller = pending.session;

@@ -85,3 +85,23 @@ test("while the cluster follows another server, the log refuses writes", () => {
   source.isFollowing = true;
   expect(read()).toBe(CHANGES);
 });
+
+test("the first look at a set serves until an entry is applied or the key expires", () => {
+  ops.edit(0, "set", "set").add("member");
+  ops.setExpiry(0, "set", NOW_MS + 5);
+  tried("SADD", "set", "member");
+  const look = noops.look!;
+  const isCurrent = (nowMs: number): boolean => {
+    const context = new DataContext(ops, fakePrng());
+    context.beginEntry(ops.applied, nowMs);
+    return noops.isCurrent(look, context);
+  };
+  expect([look.reply, isCurrent(NOW_MS + 4), isCurrent(NOW_MS + 5)]).toEqual([0, true, false]);
+  source.isFollowing = true;
+  expect(isCurrent(NOW_MS)).toBe(false);
+  source.isFollowing = false;
+  ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
+  expect(isCurrent(NOW_MS)).toBe(false);
+  tried("GET", "lock");
+  expect(noops.look).toBeUndefined();
+});
