@@ -109,3 +109,12 @@ test("FT.DROP deletes the keys unless it has KEEPDOCS", async () => {
     expect([await run(command), await run("EXISTS a")]).toEqual(["OK", left]);
   }
 });
+
+test("TRAINING_THRESHOLD needs COMPRESSION", async () => {
+  const create = (count: number) =>
+    `FT.CREATE idx SCHEMA v VECTOR SVS-VAMANA ${count} TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2`;
+  expect(JSON.stringify(await run(`${create(8)} TRAINING_THRESHOLD 2048`))).toContain(
+    "COMPRESSION",
+  );
+  expect(await run(`${create(10)} TRAINING_THRESHOLD 2048 COMPRESSION LVQ8`)).toBe("OK");
+});

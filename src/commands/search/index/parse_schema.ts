@@ -144,7 +144,9 @@ function parseVector(
   const tuning = isVamana ? [...VECTOR_TUNING, ...VAMANA_TUNING] : VECTOR_TUNING;
   const args = new Arguments(outer.list("VECTOR"));
   let [type, dimensions, metric]: [ComponentName?, number?, VectorField["metric"]?] = [];
+  const given = new Set<string>();
   while (!args.isEnd) {
+    given.add(args.peek());
     if (args.accept("TYPE")) type = oneOf("TYPE", args, types);
     else if (args.accept("DIM")) dimensions = args.integer("DIM", 1, DIMENSIONS_MAX);
     else if (args.accept("DISTANCE_METRIC")) {
@@ -158,6 +160,9 @@ function parseVector(
     throw new SearchError(
       "Missing mandatory parameter: VECTOR needs TYPE, DIM and DISTANCE_METRIC",
     );
+  }
+  if (given.has("TRAINING_THRESHOLD") && !given.has("COMPRESSION")) {
+    throw new SearchError("TRAINING_THRESHOLD needs COMPRESSION");
   }
   return { algorithm, dimensions, metric, ...type !== "FLOAT32" && { components: type } };
 }
