@@ -7,6 +7,7 @@ import { RespClient } from "./client/resp_client.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { clientHost } from "./peer_address.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
+import { recordedVolume } from "./serve/image_volume.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
 import { isLoading } from "./serve/loading.ts";
 import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
@@ -35,7 +36,8 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) {
     throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
   }
-  const { data, listeners } = findNode(args);
+  const volume = args.length === 0 ? recordedVolume() : undefined;
+  const { data, listeners } = findNode(volume === undefined ? args : [`--data=${volume}`]);
   if ([dataDirectoryIn(data), importDirectoryIn(data)].some(isLoading)) {
     console.log("alive, but not ready: loading data");
     return 0;

@@ -263,8 +263,9 @@ function refuseOpenDoor(settings: Settings<typeof SERVE_FLAGS>): void {
   if (!settings.password) {
     throw new UsageError(
       `--host ${settings.host} is reachable from other machines and there is no password: ` +
-        "set --password (or BALSA_PASSWORD). To allow anyone in, set BALSA_INSECURE=true " +
-        "(or pass --insecure). With Redis's names: --requirepass, or ALLOW_EMPTY_PASSWORD=yes",
+        "set --requirepass (or REDIS_PASSWORD). To allow anyone in, set ALLOW_EMPTY_PASSWORD=yes. " +
+        "With Balsa's names, which in the image also turn on HTTP: set --password (or " +
+        "BALSA_PASSWORD), or set BALSA_INSECURE=true (or pass --insecure)",
     );
   }
   if (settings.token === "" && settings["http-port"] !== 0) {

@@ -7,6 +7,7 @@ import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
 import { listenerLines, READY_TEXT, REDIS_READY_TEXT } from "./banner.ts";
 import { allAddresses } from "./all_addresses.ts";
+import { recordVolume } from "./image_volume.ts";
 import { whileLoading } from "./loading.ts";
 import { serveConfig } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
@@ -220,6 +221,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   process.on("uncaughtException", crash);
   process.on("unhandledRejection", crash);
 
+  recordVolume(volume.path);
   const signalled = stopRequested();
   try {
     if (toImport !== undefined) {

@@ -54,7 +54,7 @@ export async function configuredUsers(settings: UserSettings): Promise<Configure
   if (isOpen && needsPassword) {
     throw new UsageError(
       "the node is reachable from other machines and the default user has the rule nopass: give " +
-        "it a password, or turn it off. To allow anyone in, set BALSA_INSECURE=true",
+        "it a password, or turn it off. To allow anyone in, set ALLOW_EMPTY_PASSWORD=yes",
     );
   }
   if (password || isOpen) {

@@ -14,6 +14,7 @@ RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin balsa \
   && groupadd --system --gid 999 redis \
   && useradd --system --uid 999 --gid redis --shell /usr/sbin/nologin redis \
   && install -d -o balsa -g balsa -m 1777 /data \
+  && install -m 666 /dev/null /run/balsa-volume \
   && for name in redis-server redis-cli valkey-server valkey-cli; do \
     ln -s balsa /usr/local/bin/$name; done
 ENV BALSA_DATA=/data BALSA_HOST=*

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Takes the commands of the redis and valkey images, and those of balsa. Started as root, it runs
 # the node as the owner of the data, so that a volume of another image works without a chown.
-set -eu
+set -euf
 
 # The users for a new volume: balsa, or redis if the command's files are readable only by that one.
 new_users="10001:10001 999:999"
@@ -12,8 +12,9 @@ case "${1:-}" in
   *) if balsa --help | grep -q "^  balsa $1 "; then set -- balsa "$@"; fi ;;
 esac
 
-case "${1##*/}" in
-  balsa | redis-server | valkey-server) ;;
+case "${1##*/} ${2:-}" in
+  "balsa image-command" | "redis-server "* | "valkey-server "*) set -- "$@" ${VALKEY_EXTRA_FLAGS:-} ;;
+  "balsa "*) ;;
   *) exec "$@" ;;
 esac
 [ "$(id -u)" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ] || exec "$@"
