@@ -89,6 +89,14 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "take a snapshot and compact the log",
     run: async (args) => (await import("./admin/admin.ts")).admin("snapshot", args),
   },
+  verify: {
+    summary: "find damaged data, in a cluster or in a stopped node",
+    run: async (args) => (await import("./verify.ts")).verify(args),
+  },
+  salvage: {
+    summary: "copy the intact data of a damaged directory into a new one",
+    run: async (args) => (await import("./salvage.ts")).salvage(args),
+  },
   certs: {
     summary: "create a TLS certificate authority and node certificates",
     run: async (args) => (await import("./certs/certs.ts")).certs(args),

@@ -141,4 +141,8 @@ export const SINCE = {
   refusalBeforeChanges: 7,
   /** A command is not charged for elements that it only removes or counts, or does not return. */
   chargedForWhatItHolds: 7,
+  /** state.db has checksums. Releases that know only earlier versions cannot open it. */
+  rowChecksums: 7,
+  /** The running digest covers doubles, maps, sets, wide integers and the texts of errors. */
+  wholeDigests: 7,
 } as const;

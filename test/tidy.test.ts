@@ -305,6 +305,7 @@ describe("files", () => {
 
 /** Where functions take any number of arguments, and callers pass a fixed number or one page. */
 const FEW_ARGUMENTS = [
+  "src/storage/checksums/",
   "cli/admin/cluster_client.ts",
   "cli/certs/der.ts",
   "cli/client/resp_client.ts",

@@ -5,6 +5,7 @@ import type {
   MemberView,
   Problem,
 } from "../../src/commands/server/cluster_view.ts";
+import type { Verification, VerifiedMember } from "../../src/commands/server/verification.ts";
 import { ErrorReply, MapReply, type Reply } from "../../src/resp/reply.ts";
 import type { ADMIN_FLAGS } from "./flags.ts";
 import type { Settings } from "../flags.ts";
@@ -85,7 +86,24 @@ export function statusOf(reply: Reply): ClusterStatus {
     version: Math.max(1, number(map, "version")),
     members: Array.isArray(members) ? members.map(memberOf) : [],
     ...(map.get("backup") === undefined ? {} : { backup: backupOf(map.get("backup")!) }),
+    ...(map.has("verification") && { verification: verificationOf(map.get("verification")!) }),
+    ...(map.has("verifying") && { verifying: verificationOf(map.get("verifying")!) }),
     ...(Array.isArray(problems) ? { problems: problems.map(problemOf) } : {}),
+  };
+}
+
+function verificationOf(reply: Reply): Verification {
+  const map = fieldsOf(reply);
+  return {
+    index: number(map, "index"),
+    timeMs: number(map, "time_ms"),
+    result: text(map, "result") as Verification["result"],
+    members: (map.get("members") as Reply[]).map(fieldsOf).map((member) => ({
+      id: number(member, "id"),
+      result: text(member, "result") as VerifiedMember["result"],
+      percent: number(member, "percent"),
+      detail: text(member, "detail"),
+    })),
   };
 }
 

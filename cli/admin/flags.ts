@@ -1,6 +1,7 @@
 import { CLI_FLAGS } from "../client/flags.ts";
 import type { FlagTable } from "../flag.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
+import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
 /** The flags of the commands that manage a cluster. */
@@ -38,4 +39,15 @@ export const STATUS_FLAGS = {
     help: "exit with code 1 if the cluster has a problem",
     notInEnvironment: true,
   },
+} as const satisfies FlagTable;
+
+/** The flags of `balsa verify`. */
+export const VERIFY_FLAGS = {
+  ...ADMIN_FLAGS,
+  data: {
+    kind: kinds.name("DIR"),
+    help: "verify the files of a stopped node instead of a cluster",
+    notInEnvironment: true,
+  },
+  "sqlite-driver": SQLITE_DRIVER_FLAG,
 } as const satisfies FlagTable;

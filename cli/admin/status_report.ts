@@ -107,6 +107,13 @@ export function reportText(report: StatusReport, askedAt: string): string {
     formatTable([HEADINGS, ...rows]),
   ];
   if (report.backup !== undefined) lines.push("", backupLine(report.backup));
+  if (report.verification !== undefined) {
+    const { result, index, timeMs } = report.verification;
+    lines.push(
+      "",
+      `last verification: ${result}, at index ${index} (${new Date(timeMs).toISOString()})`,
+    );
+  }
   if (role !== "leader" && !report.members.some(({ match }) => match !== undefined)) {
     lines.push("", "Only the leader reports log, match and lag: connect to it with -h and -p.");
   }

@@ -83,9 +83,9 @@ async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): 
   const progress = new Progress();
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
   let keys = 0;
-  const look = ({ storage: { ops } }: NewDirectory) => {
+  const look = ({ storage: { ops, scans } }: NewDirectory) => {
     for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
-    return Promise.resolve();
+    return scans.check();
   };
   try {
     const path = join(directory, "data");
@@ -103,8 +103,8 @@ function checkHelp(): string {
     "Usage: balsa backup-check FROM [FLAGS]",
     "",
     "Verifies a backup by restoring it into a temporary directory in TMPDIR.",
-    "Replaying the log must give the cluster's data. Without --at, the hashes of all other objects",
-    "are checked too, for each cluster in FROM.",
+    "Replaying the log must give the cluster's data, and each row must have its checksum. Without",
+    "--at, the hashes of all other objects are checked too, for each cluster in FROM.",
     "",
     flagHelp(CHECK_FLAGS),
   ].join("\n");

@@ -2,13 +2,11 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import process from "node:process";
 import { selfCommand } from "../../src/runtime/self_command.ts";
-import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
+import type { ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
-import { listenerLines, READY_TEXT, REDIS_READY_TEXT } from "./banner.ts";
 import { allAddresses } from "./all_addresses.ts";
 import { recordVolume } from "./image_volume.ts";
-import { whileLoading } from "./loading.ts";
 import { serveConfig } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
@@ -17,19 +15,17 @@ import { settingsWithoutEffect } from "./without_effect.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
-import { recordListeners } from "./listeners_file.ts";
 import { recordMembership } from "./removal.ts";
 import { bareHost, isLoopback } from "../peer_address.ts";
 import { redisArguments } from "./redis_arguments.ts";
 import { dumpPlace, reportUnloaded } from "./redis_files.ts";
-import { examineVolume, hasNodeData, type Volume } from "./volume.ts";
+import { examineVolume, type Volume } from "./volume.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
 import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
 import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
 
 const HELP_WIDTH = 92;
-const READY_POLL_MS = 100;
 
 /**
  * `balsa serve`: runs a node until it is stopped. Returns the exit code. `isRedisServer`: the
@@ -206,15 +202,16 @@ interface Start {
 async function run(config: ServeConfig, start: Start): Promise<number> {
   const { command, volume, passwordVariable, warnings } = start;
   const { toImport } = volume;
-  const [{ createLogger }, { configToJoin, startServer }, { limitGarbage }] = await Promise.all([
+  const [{ createLogger }, { Supervisor }] = await Promise.all([
     import("../../src/server/log.ts"),
-    import("../../src/node/start.ts"),
-    import("../../src/runtime/garbage.ts"),
+    import("./supervisor.ts"),
   ]);
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
   if (passwordVariable) logger.info(`the password is that of ${passwordVariable}`);
+  const supervisor = new Supervisor(config, logger);
   const crash = (error: unknown) => {
+    if (supervisor.takes(error)) return;
     logger.error("stopped by an uncaught error", { error: describeError(error) });
     process.exit(1);
   };
@@ -231,41 +228,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
       });
       await (await import("./first_import.ts")).importAtFirstStart(config, toImport, volume.files);
     } else reportUnloaded(volume, logger);
-    const begin = () => startServer(config, logger);
-    // Data of an earlier release are converted before the node listens.
-    let server = await (hasNodeData(config.dataDirectory)
-      ? whileLoading(config.dataDirectory, begin)
-      : begin());
-    const removeRecord = recordListeners(config, server);
-    limitGarbage(config.cacheBytes, () =>
-      server.slabBytes);
-    process.on("SIGHUP", () => {
-      logger.info("received SIGHUP");
-      server.reloadCertificates();
-    });
-    const stopping = signalled.then((reason) => {
-      logger.info("stopping", { reason });
-      return server.stop();
-    });
-    const stopped = Promise.race([server.stopped, stopping]);
-    for (const line of listenerLines(config, server)) console.log(line);
-    const serves = await Promise.race([server.ready.then(() => true), stopped.then(() => false)]);
-    if (serves) void reportReady(server);
-    await stopped;
-    while (server.joins.length > 0) {
-      if (server.isUnused) {
-        logger.info("resetting the unused node to join a cluster", {
-          join: server.joins.join(","),
-        });
-      } else {
-        logger.warn(
-          "this node has data and will not join another cluster: to join, use an empty --data",
-        );
-      }
-      server = await startServer(configToJoin(config, server), logger);
-      await Promise.race([server.stopped, signalled.then(() => server.stop())]);
-    }
-    removeRecord();
+    await supervisor.run(signalled);
     logger.info("stopped");
     return 0;
   } catch (error) {
@@ -282,19 +245,6 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
     logger.error(describeStartError(error), errorFields(error));
     return 1;
   }
-}
-
-/**
- * Prints that the node is ready, once GET /ready reports that too. A node that is configured to
- * join others, but is alone in a cluster of its own, is not ready until it has reached another
- * node.
- */
-async function reportReady(server: RunningServer): Promise<void> {
-  if (server.whyNotJoined !== undefined) console.log(`balsa is ${server.whyNotJoined}`);
-  while (!await server.answers()) {
-    await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
-  }
-  console.log(`${REDIS_READY_TEXT}\n${READY_TEXT}`);
 }
 
 function describeError(error: unknown): string {

@@ -7,7 +7,7 @@ import {
   useCluster,
 } from "../cluster_status.ts";
 import { askUser } from "../dialogs.tsx";
-import { count, counted, size } from "../format.ts";
+import { count, counted, dateAndTime, size } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { afterAddition, afterRemoval, quorumOf } from "../majority.ts";
 import { Fact, PendingPage } from "../parts.tsx";
@@ -80,6 +80,13 @@ export function Cluster() {
             <Fact name="Term">{known(count(status.term))}</Fact>
             <Fact name="Commit index">{known(count(status.commit))}</Fact>
             <Fact name="Applied index">{known(count(status.applied))}</Fact>
+            <Fact name="Last verification">
+              {known(
+                status.verification === undefined
+                  ? "none yet"
+                  : `${status.verification.result}, ${dateAndTime(status.verification.timeMs)}`,
+              )}
+            </Fact>
             <Fact name="Snapshot index">
               {known(status.snapshotIndex === 0 ? "none yet" : count(status.snapshotIndex))}
             </Fact>

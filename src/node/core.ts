@@ -11,12 +11,12 @@ import type { ServeConfig } from "../server/config.ts";
 import { DiskGuard, diskReserveBytes } from "../server/disk/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
-import { DivergenceError } from "../server/cluster/digest_check.ts";
 import { LogClock } from "../server/cluster/log_clock.ts";
 import { Loop } from "../server/loop.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import { SignsOfLife } from "../server/cluster/signs_of_life.ts";
 import type { LoopOptions } from "../server/options.ts";
+import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
 import { describe } from "./backups/copies.ts";
 import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
@@ -26,6 +26,7 @@ import type { CertificateFacts, ConsolePorts } from "./health/report.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
+import { Verifier } from "./verify/verifier.ts";
 
 const BACKUPS = "backups";
 
@@ -70,6 +71,7 @@ export class NodeCore {
   readonly backup: BackupWriter | undefined;
   #loop: Loop | undefined;
   #health: HealthMonitor | undefined;
+  #verifier: Verifier | undefined;
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
   readonly #guard: DiskGuard;
@@ -81,6 +83,10 @@ export class NodeCore {
     this.#options = options;
     const { logger, storage, outside, fatal, restartToJoin = () => {} } = options;
     const { disk, directory } = storage;
+    void storage.faults.syncFailed.then(fatal);
+    void storage.faults.damageFound.then((error) =>
+      this.cluster.hasOthers ? fatal(error) : this.#verifier?.noteDamage(error)
+    );
     this.#preferred = options.config.preferLeader ? new PreferredLeader(logger) : undefined;
     this.#guard = new DiskGuard({
       storage,
@@ -92,7 +98,8 @@ export class NodeCore {
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     const purger = new LogPurger(storage, logger, logBytesMax);
     this.services = new OptionalServices(logger);
-    const withHealth = (status: ClusterStatus) => this.#health?.complete(status) ?? status;
+    const withHealth = (status: ClusterStatus) =>
+      this.#health?.complete({ ...status, ...this.verifications }) ?? status;
     const backupHold = () => this.#backupHold();
     this.cluster = new ClusterNode({
       config: options.config,
@@ -104,6 +111,7 @@ export class NodeCore {
       snapshotIdleMs: options.snapshotIdleMs,
       stateVersion: options.stateVersion,
       withHealth,
+      verify: () => this.#verifier!.start(),
       backupHold,
       restartToJoin,
     });
@@ -130,13 +138,20 @@ export class NodeCore {
     const loop = this.#makeLoop(options, () => view);
     const view: NodeView = options.view(loop);
     this.#loop = loop;
+    this.#verifier = new Verifier({
+      ...this.#options,
+      group: loop.group,
+      peers: this.cluster.router,
+      config: options.config,
+      clock: this.#options.outside.clock,
+    });
     this.#health = this.#makeHealth(loop);
     this.cluster.attach(loop.group);
   }
 
-  /** This and the next three are undefined until the node runs. */
+  /** This and the next three are undefined until the node runs. A stopped node has no server. */
   get server(): Loop["server"] | undefined {
-    return this.#loop?.server;
+    return this.#isStopped ? undefined : this.#loop?.server;
   }
 
   get group(): Loop["group"] | undefined {
@@ -149,6 +164,11 @@ export class NodeCore {
 
   get clusterView(): ClusterView | undefined {
     return this.group && this.cluster.view(this.group);
+  }
+
+  /** The last verification, and the one in progress. */
+  get verifications(): Verifier["status"] | undefined {
+    return this.#verifier?.status;
   }
 
   /** Where the backups go; undefined without them. */
@@ -165,8 +185,6 @@ export class NodeCore {
   tick(): void {
     if (this.#loop === undefined) return;
     const { group } = this.#loop;
-    const { failure } = this.#options.storage.stateSync;
-    if (failure !== undefined) return this.#options.fatal(failure);
     const nowMs = this.#options.outside.clock.monotonicMs();
     this.#guard.tick(nowMs);
     this.#loop.tick();
@@ -180,6 +198,7 @@ export class NodeCore {
 
   stop(): void {
     this.#isStopped = true;
+    this.#verifier?.stop();
     this.backup?.stop();
     this.cluster.stop();
     this.#housekeeper.stop();
@@ -227,6 +246,8 @@ export class NodeCore {
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
       outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
+      finding: () => this.#verifier?.finding,
+      repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
       certificate,
       consolePorts,
       whyNotJoined: () => this.cluster.whyNotJoined,
@@ -282,11 +303,7 @@ export class NodeCore {
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,
-      fatal: (error) => {
-        // The other nodes then report why this one has stopped.
-        if (error instanceof DivergenceError) this.#health?.sendNow();
-        fatal(error);
-      },
+      fatal,
       unwritten: () => ops.unwritten,
       localDisk: this.#guard,
     });

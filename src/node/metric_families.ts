@@ -225,6 +225,16 @@ const OF_RAFT: readonly MetricFamily[] = [
     "How often the last attempts to write the backup have failed.",
     ({ cluster: { backup } }) => backup?.failures === undefined ? [] : [{ value: backup.failures }],
   ),
+  gauge(
+    "verify_time_seconds",
+    "Time of day at which the last verification began.",
+    ({ cluster: { verification: last } }) => last ? [{ value: last.timeMs / 1000 }] : [],
+  ),
+  gauge(
+    "verify_ok",
+    "1 if it found all members intact and equal.",
+    ({ cluster: { verification: last } }) => last ? [{ value: Number(last.result === "ok") }] : [],
+  ),
   counter("snapshots_made_total", "Snapshots made.", ({ snapshots }) => snapshots.made),
   counter("snapshots_sent_total", "Snapshots sent to peers.", ({ snapshots }) => snapshots.sent),
   counter(

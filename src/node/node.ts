@@ -30,6 +30,7 @@ import { ServerNodeView } from "../server/node_view.ts";
 import { hasStarted } from "../server/cluster/readiness.ts";
 import type { Server } from "../server/server.ts";
 import { Settings } from "../server/settings.ts";
+import { damageOf } from "../storage/errors.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { ANNOUNCE_PARAMETER, announcementOf } from "./announcement.ts";
 import { openBackups } from "./backups/open_store.ts";
@@ -43,10 +44,7 @@ import type { TlsMaterial } from "../sockets/types.ts";
 import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
 import { DeclaredUsers } from "./declared_users.ts";
-import type { Net } from "../transport/net.ts";
-import { namesOf } from "../transport/names.ts";
-import { secureNet } from "../transport/secure_net.ts";
-import { SYSTEM } from "./outside.ts";
+import { SYSTEM, systemFor } from "./outside.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -100,6 +98,9 @@ export class Node implements RunningServer {
   readonly #history = new History();
   readonly #peerCommands: PeerCommands;
   #stopping: Promise<void> | undefined;
+  /** Set while the listeners are being opened. */
+  #opening: Promise<void> | undefined;
+  #hasFailed = false;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
   #settleStopped!: { resolve: () => void; reject: (error: unknown) => void };
@@ -147,14 +148,14 @@ export class Node implements RunningServer {
     this.stopped = new Promise((resolve, reject) => this.#settleStopped = { resolve, reject });
     this.ready.then(() => this.#settings.reportOverridden(), () => {});
     this.stopped.catch(() => {});
-    const fatal = (error: unknown) => this.#fatal(error);
+    const fatal = (error: unknown) => this.fail(error);
     const restartToJoin = (addresses: readonly string[]) => {
       this.joins = addresses;
       this.#core.group?.beginStop();
       void this.stop();
     };
-    const names = config.dnsServers ? namesOf(config.dnsServers) : SYSTEM.names;
-    const outside = { ...SYSTEM, net: this.#net(), names };
+    const { unknownPeersMax } = this.#descriptors;
+    const outside = systemFor(config, () => this.#certificates!.material, unknownPeersMax);
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
     const certificate = () => this.#certificates?.facts;
     const consolePorts = () =>
@@ -173,14 +174,6 @@ export class Node implements RunningServer {
     peers.on("figures", (from, [, ...row]) => {
       services.run(HISTORY, () => this.#history.received(from, row.map(Number)));
     });
-  }
-
-  /** The network between nodes. */
-  #net(): Net {
-    const { tls } = this.#config;
-    const { unknownPeersMax } = this.#descriptors;
-    if (tls === undefined || tls.peers === "off") return { ...SYSTEM.net, unknownPeersMax };
-    return secureNet(tls.peers, () => this.#certificates!.material, unknownPeersMax);
   }
 
   get #respListeners(): readonly RespListener[] {
@@ -236,12 +229,14 @@ export class Node implements RunningServer {
         await this.#core.cluster.findIdentity();
       } else {
         await this.#listen();
-        this.#core.cluster.findIdentity().then(() => this.#run()).catch((e) => this.#fatal(e));
+        this.#core.cluster.findIdentity().then(() => this.#run()).catch((e) => this.fail(e));
         return;
       }
     }
     this.#run();
-    await this.#listen();
+    if (this.#hasFailed) return await this.stopped;
+    await (this.#opening = this.#listen());
+    this.#opening = undefined;
   }
 
   get slabBytes(): number {
@@ -417,11 +412,40 @@ export class Node implements RunningServer {
     if (row !== undefined) this.#core.cluster.router.broadcast(["figures", ...row.map(String)]);
   }
 
-  #fatal(error: unknown): void {
+  fail(error: unknown): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
     clearInterval(this.#timer);
-    this.#core.cluster.stop();
-    this.#settleReady.reject(error);
-    this.#settleStopped.reject(error);
+    const reject = (): void => {
+      this.#settleReady.reject(error);
+      this.#settleStopped.reject(error);
+    };
+    if (damageOf(error) !== undefined && this.#stopping === undefined) {
+      this.#stopping = this.#abandon().then(reject, reject);
+    } else {
+      this.#core.cluster.stop();
+      reject();
+    }
+  }
+
+  /** Stops without another reply or write, as the data in memory may be incomplete. */
+  async #abandon(): Promise<void> {
+    const disconnect = (): Promise<void> | undefined => {
+      for (const listener of this.#respListeners) {
+        listener.stopAccepting();
+        listener.closeAll(true);
+      }
+      return this.#http?.cut();
+    };
+    // The first entries are applied before the listeners are open.
+    const disconnected = this.#opening?.then(disconnect, disconnect) ?? disconnect();
+    this.#core.stop();
+    this.#certificates?.stop();
+    this.#core.connections?.migrations.stop();
+    this.#core.group?.source.stop();
+    await disconnected;
+    await sleep(clock, 5);
+    await this.#storage.abandon();
   }
 
   /** Returns what local commands see of this node. */
@@ -463,7 +487,7 @@ export class Node implements RunningServer {
       logger: this.#logger,
       isStopping: () => this.#stopping !== undefined,
     });
-    users.start().catch((error) => this.#fatal(error));
+    users.start().catch((error) => this.fail(error));
     return users;
   }
 

@@ -3,8 +3,10 @@ import { type Entropy, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { giveBackMemory } from "../runtime/give_back.ts";
 import { nextTurn } from "../runtime/next_turn.ts";
 import { type Uptime, uptime } from "../base/uptime.ts";
-import { type Names, SYSTEM_NAMES } from "../transport/names.ts";
+import type { ServeConfig } from "../server/config.ts";
+import { type Names, namesOf, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
+import { secureNet } from "../transport/secure_net.ts";
 
 /**
  * What a node uses of the outside world, except its disk (server/node_storage.ts). The simulator in
@@ -31,3 +33,15 @@ export const SYSTEM: Outside = {
   schedule: nextTurn,
   rest: giveBackMemory,
 };
+
+/** The real outside world, with the DNS servers and the TLS between nodes that are configured. */
+export function systemFor(
+  { tls, dnsServers }: ServeConfig,
+  certificate: Parameters<typeof secureNet>[1],
+  unknownPeersMax?: number,
+): Outside {
+  const net = tls === undefined || tls.peers === "off"
+    ? { ...SYSTEM.net, unknownPeersMax }
+    : secureNet(tls.peers, certificate, unknownPeersMax);
+  return { ...SYSTEM, net, names: dnsServers ? namesOf(dnsServers) : SYSTEM.names };
+}

@@ -5,6 +5,7 @@ import { assert } from "../base/assert.ts";
 import { decodeConfiguration, encodeConfiguration, memberIds } from "../raft/membership.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import { type NodeStorage, openNodeStorage } from "../server/node_storage.ts";
+import { MEMBERSHIP } from "../storage/repair_records.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import { StorageFormatError } from "../storage/errors.ts";
@@ -74,7 +75,7 @@ export class Recovery {
    * cannot know which they are.
    */
   forceNewCluster(): string {
-    const { log, directory } = this.#storage;
+    const { log, disk, directory } = this.#storage;
     assert(log.identity !== undefined, "it was checked when it was opened");
     const { nodeId } = log.identity;
     const clusterId = randomBytes(16).toString("hex");
@@ -82,6 +83,7 @@ export class Recovery {
     // too.
     log.setIdentity({ ...log.identity, clusterId });
     rmSync(join(directory.path, FOUNDING_FILE), { force: true });
+    MEMBERSHIP.remove(disk, directory.path);
     directory.sync();
     const index = log.lastIndex + 1;
     const term = log.hardState.term + 1;

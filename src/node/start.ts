@@ -1,13 +1,22 @@
+import { sleep } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { loadCatalog } from "../commands/acl/catalog.ts";
 import { commands } from "../commands/table.ts";
 import { isUnused } from "../server/cluster/unused.ts";
 import type { RunningServer, ServeConfig } from "../server/config.ts";
-import { type NodeStorage, openNodeStorage } from "../server/node_storage.ts";
+import { type NodeStorage, openNodeStorage, SYSTEM_STORAGE } from "../server/node_storage.ts";
 import { clearDataDirectory } from "../storage/data_directory.ts";
+import { type Damage, damageOf } from "../storage/errors.ts";
+import { StorageFaults } from "../storage/faults.ts";
 import { networkFileSystemOf } from "../storage/file_system.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
+import type { SqliteDriver } from "../storage/sqlite/types.ts";
+import { CertificateFiles } from "./certificate_files.ts";
 import { Node } from "./node.ts";
+import { SYSTEM, systemFor } from "./outside.ts";
+import { configToRejoin, repair, type RepairOptions } from "./repair/repair.ts";
+
+export { type Damage, damageOf };
 
 /**
  * Memory for recent log entries, as a share of the cache for values and in addition to it.
@@ -15,12 +24,56 @@ import { Node } from "./node.ts";
  */
 const LOG_CACHE_SHARE = 1 / 64;
 
+/** The pause before a further repair, when a start finds damage right after one. */
+const REPAIR_PAUSE_MS = 1000;
+
+export interface StartOptions {
+  /** The damage that has stopped the last run. */
+  readonly damage?: Damage;
+  /** Ends the wait for a repair, which then rejects with its reason. */
+  readonly signal?: AbortSignal;
+}
+
 /**
- * Starts a node: opens its data directory, recovers, and listens. If it cannot, rejects with one
- * clear line and leaves nothing open.
+ * Starts a node: opens its data directory, recovers, and listens. A member repairs damaged files
+ * first. If it cannot start, rejects with one clear line and leaves nothing open.
  */
-export async function startServer(config: ServeConfig, logger: Logger): Promise<RunningServer> {
+export async function startServer(
+  config: ServeConfig,
+  logger: Logger,
+  { damage, signal }: StartOptions = {},
+): Promise<RunningServer> {
   const driver = await loadSqlite(config.sqliteDriver === "auto" ? undefined : config.sqliteDriver);
+  for (;;) {
+    try {
+      if (damage !== undefined) await repairFiles(damage, { config, driver, logger, signal });
+      return await start(config, logger, driver);
+    } catch (error) {
+      if (damageOf(error) === undefined) throw error;
+      if (damage !== undefined) await sleep(SYSTEM.clock, REPAIR_PAUSE_MS);
+      signal?.throwIfAborted();
+      damage = damageOf(error);
+    }
+  }
+}
+
+async function repairFiles(damage: Damage, options: Omit<RepairOptions, "outside">): Promise<void> {
+  const { config, logger } = options;
+  const certificates = config.tls && new CertificateFiles(config.tls, logger, () => {});
+  const network = systemFor(config, () => certificates!.material);
+  const { disk } = new StorageFaults(SYSTEM_STORAGE.disk);
+  try {
+    await repair(damage, { ...options, outside: { ...SYSTEM_STORAGE, ...network, disk } });
+  } finally {
+    certificates?.stop();
+  }
+}
+
+async function start(
+  config: ServeConfig,
+  logger: Logger,
+  driver: SqliteDriver,
+): Promise<RunningServer> {
   const { dataDirectory: path, cacheBytes, changesBytes, logWriter } = config;
   const logCacheBytes = cacheBytes * LOG_CACHE_SHARE;
   const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes, logger };
@@ -43,10 +96,11 @@ export async function startServer(config: ServeConfig, logger: Logger): Promise<
   }
   // ACL rules are checked while log entries are applied, when there is no time to load the catalog.
   await loadCatalog(commands);
-  const node = new Node(config, logger, driver, storage);
+  const node = new Node(configToRejoin(config, storage), logger, driver, storage);
   try {
     await node.start();
   } catch (error) {
+    if (damageOf(error) !== undefined) node.fail(error);
     await node.stop();
     throw error;
   }
@@ -66,14 +120,17 @@ function isToJoin({ join, bootstrapExpect }: ServeConfig, storage: NodeStorage):
  * directory, unless the node was written to until the end: it then continues as it was.
  */
 export function configToJoin(config: ServeConfig, stopped: RunningServer): ServeConfig {
-  const { respAddress, httpAddress, peerAddress, joins } = stopped;
-  const same = {
-    ...config,
-    port: config.port === "off" ? "off" : respAddress.port,
-    httpPort: httpAddress?.port ?? "off",
-    peerPort: peerAddress.port,
-  } as const;
-  if (!stopped.isUnused) return same;
+  if (!stopped.isUnused) return config;
   clearDataDirectory(config.dataDirectory);
-  return { ...same, join: joins, bootstrapExpect: 0 };
+  return { ...config, join: stopped.joins, bootstrapExpect: 0 };
+}
+
+/** The configuration for a restart within the process, on the ports that the node has chosen. */
+export function withSamePorts(config: ServeConfig, stopped: RunningServer): ServeConfig {
+  return {
+    ...config,
+    port: config.port === "off" ? "off" : stopped.respAddress.port,
+    httpPort: stopped.httpAddress?.port ?? "off",
+    peerPort: stopped.peerAddress.port,
+  };
 }

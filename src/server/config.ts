@@ -190,6 +190,8 @@ export interface RunningServer {
   reloadCertificates(): void;
   /** Finishes the commands in progress and closes the databases. */
   stop(): Promise<void>;
+  /** Stops the node for an error. After damage, it closes all files before `stopped` rejects. */
+  fail(error: unknown): void;
   /** Resolves when the node has stopped, by SHUTDOWN or stop(); rejects if it failed. */
   readonly stopped: Promise<void>;
   /** Peer addresses of the cluster that the node stops to join as a new one; usually none. */

@@ -19,7 +19,7 @@ import type { Identity } from "../storage/log/types.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import type { Touches } from "./clients/touches.ts";
-import { DigestHistory, DivergenceError } from "./cluster/digest_check.ts";
+import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/leadership.ts";
 import { RaftDriver, type RaftEvents } from "./cluster/raft_driver.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
@@ -97,6 +97,7 @@ export class RaftGroup {
   #leadership: Leadership;
   #role: Role = "follower";
   #stopping = false;
+  #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
 
   /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: RaftGroupOptions) {
@@ -114,6 +115,7 @@ export class RaftGroup {
     this.#scheduler = scheduler;
     this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
     this.#digests = new DigestHistory(raft, link);
+    this.#digests.applied(ops.applied);
     this.#leadership = { isLeader: false, term: raft.status().term, leader: 0 };
     const schedule = () => scheduler.schedule();
     const memoryBytes = () => this.memoryBudget.bytes;
@@ -326,6 +328,7 @@ export class RaftGroup {
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
+      if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
     }
     this.#options.clients.entriesApplied(bytes);
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
@@ -410,6 +413,7 @@ export class RaftGroup {
     const { nodeId, incarnation, knows } = peer;
     this.versions.connected(nodeId, knows);
     this.disk.connected(peer);
+    this.#digests.connected();
     this.useReports.connected(peer);
     this.#drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();
@@ -418,10 +422,20 @@ export class RaftGroup {
     this.reads.leaderChanged();
   }
 
-  /** The leader's digest at an applied index. If this node has another one, its data are wrong. */
+  /** The digest of another node at an applied index. */
   receiveDigest(from: NodeId, index: number, digest: number): void {
-    if (from !== this.#leadership.leader || !this.#digests.differs(index, digest)) return;
-    this.#options.fatal(new DivergenceError(index));
+    this.#scheduler.guard(() => this.#digests.receive(from, index, digest));
+  }
+
+  /** Calls `run` right after the entry `index`, before the next one. It replaces an earlier call. */
+  afterEntry(index: number, run: () => void): void {
+    this.#afterEntry = { index, run };
+  }
+
+  /** On the leader: makes the log grow by an entry, even if no client writes. */
+  proposeEntry(): void {
+    this.#scheduler.guard(() => this.writes.proposeTick());
+    this.#scheduler.schedule();
   }
 
   /** Whether this node had another digest at that index; false if it no longer knows. */

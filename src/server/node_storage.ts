@@ -7,8 +7,9 @@ import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import type { Disk } from "../storage/disk_interface.ts";
-import { FileSync } from "../storage/file_sync.ts";
-import { isDiskFull } from "../storage/files.ts";
+import { DamagedStateError, LogCorruptError, UnrepairedError } from "../storage/errors.ts";
+import { StorageFaults } from "../storage/faults.ts";
+import { isDiskFull, syncFileInBackground } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
 import { readAppliedState } from "../storage/flush/tables.ts";
@@ -18,9 +19,18 @@ import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";
+import { DAMAGE_HISTORY, MEMBERSHIP } from "../storage/repair_records.ts";
+import {
+  asStateDamage,
+  verifyLogReaches,
+  verifyStateStructure,
+  verifyStateWal,
+} from "../storage/verify/at_start.ts";
+import { type ScanResult, scanState } from "../storage/verify/scan.ts";
+import { StateScans } from "../storage/verify/scans.ts";
+import { scanInWorker, type ScanTask } from "../storage/verify/task.ts";
 import { WorkerLogWriter } from "../storage/workers/log_writer.ts";
 import { DiskReserve } from "../storage/reserve.ts";
-import { checkStateInBackground, type CheckTask } from "../storage/snapshots/check.ts";
 import { SnapshotMaker } from "../storage/snapshots/maker.ts";
 import {
   SqliteStateFile,
@@ -52,8 +62,8 @@ export interface NodeStorage {
   readonly reserve: DiskReserve;
   /** Resolves once everything committed in state.db survives a power loss, not only a crash. */
   syncState(): Promise<void>;
-  /** Has the error of `syncState`, which must stop the node whatever its caller does. */
-  readonly stateSync: Pick<FileSync, "failure">;
+  readonly faults: StorageFaults;
+  readonly scans: StateScans;
   /**
    * Puts the current snapshot in place of state.db; `ops` then shows its data. The log must already
    * be at the snapshot's position. An error is final: the next start installs the snapshot.
@@ -65,6 +75,8 @@ export interface NodeStorage {
   stateBytes(): number;
   /** Writes pending changes and closes everything. Resolves once no file is open any more. */
   close(): Promise<void>;
+  /** Like `close`, after damage: it writes nothing. */
+  abandon(): Promise<void>;
 }
 
 /** What storage uses of the outside world. The simulator in src/simulator supplies its own. */
@@ -73,10 +85,10 @@ export interface StorageOutside {
   readonly entropy: Entropy;
   readonly disk: Disk;
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
-  checkpointer(state: SqlDatabase, driver: SqliteDriver): Checkpointer;
+  checkpointer(state: SqlDatabase, driver: SqliteDriver, disk: Disk): Checkpointer;
   logWriter(driver: SqliteDriver): LogWriter;
   stateFile(options: StateFileOptions): StateFile;
-  checkState(task: CheckTask): Promise<void>;
+  scanState(task: ScanTask): Promise<ScanResult>;
   writeRdb(task: RdbTask): Promise<RdbFile>;
 }
 
@@ -86,10 +98,10 @@ export const SYSTEM_STORAGE: StorageOutside = {
   entropy: SYSTEM_ENTROPY,
   disk: SYSTEM_DISK,
   openDirectory: openDataDirectory,
-  checkpointer: (state, driver) => new WorkerCheckpointer(state, driver.name),
+  checkpointer: (state, driver, disk) => new WorkerCheckpointer(state, driver.name, { disk }),
   logWriter: (driver) => new WorkerLogWriter(driver.name),
   stateFile: (options) => new SqliteStateFile(options),
-  checkState: checkStateInBackground,
+  scanState: scanInWorker,
   writeRdb: writeRdbInWorker,
 };
 
@@ -111,7 +123,10 @@ export interface NodeStorageOptions {
   readonly logger?: Logger;
 }
 
-/** Opens or creates the data directory. In a new one the log has no identity yet. */
+/**
+ * Opens or creates the data directory. In a new one the log has no identity yet. For damaged files
+ * it throws an error that `damageOf` knows.
+ */
 export function openNodeStorage(driver: SqliteDriver, options: NodeStorageOptions): NodeStorage {
   const { disk } = options.outside ?? SYSTEM_STORAGE;
   const reserve = new DiskReserve(disk, options.path);
@@ -130,12 +145,17 @@ function open(
   options: NodeStorageOptions,
   reserve: DiskReserve,
 ): NodeStorage {
-  const outside = options.outside ?? SYSTEM_STORAGE;
+  const given = options.outside ?? SYSTEM_STORAGE;
+  const faults = new StorageFaults(given.disk);
+  const outside = { ...given, disk: faults.disk };
   const { clock, disk } = outside;
   const directory = outside.openDirectory(driver, options.path);
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
+    const { pending, repairs = [] } = DAMAGE_HISTORY.read(disk, directory.path) ?? {};
+    if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
+    const hadIdentity = Boolean(MEMBERSHIP.read(disk, directory.path)?.nodeId);
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     log = openRaftLog(driver, directory.logPath, {
       disk,
@@ -146,21 +166,28 @@ function open(
       reserve,
     });
     const { identity } = log;
-    if (identity !== undefined) {
-      const runs = [drawRun(outside.entropy), ...identity.runs].slice(0, RUNS_KEPT);
-      log.setIdentity({ ...identity, incarnation: identity.incarnation + 1, runs });
+    if (hadIdentity && identity === undefined) {
+      throw new LogCorruptError(directory.logPath, "the identity of the node", "it is missing");
     }
     // An earlier run may have died while it renamed a snapshot to state.db. If that snapshot is
     // opened here, a power loss must not undo the renaming later.
     directory.sync();
     const snapshots = new SnapshotStore(directory.snapshotsPath, disk, log.snapshot);
+    verifyStateWal(disk, directory.statePath);
     state = openState(driver, directory.statePath);
     if (!reaches(state, log, snapshots)) {
       state.close();
       snapshots.install(directory.statePath);
       state = openState(driver, directory.statePath);
     }
+    verifyStateStructure(state);
+    verifyLogReaches(log, directory.logPath, readAppliedState(state));
     convertState(state, { logger: options.logger, clock });
+    if (pending !== undefined) {
+      // A read error may have passed.
+      scanState(state, { withDigest: false });
+      DAMAGE_HISTORY.write(disk, directory.path, { repairs });
+    }
     const metadata = makeMetadata(options.changesBytes);
     const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = metadata;
     const ops = new SqlRedisOperations(state, {
@@ -168,7 +195,7 @@ function open(
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
       ...options.workLimits,
       ...options.flushLimits,
-      checkpointer: outside.checkpointer(state, driver),
+      checkpointer: outside.checkpointer(state, driver, disk),
       now: () => clock.monotonicMs(),
       hashSeed: randomUint32(outside.entropy),
       sideTables: [idempotency, changes, waiters, scripts, libraries, pieces, users, settings],
@@ -181,13 +208,17 @@ function open(
         error: String(error),
       });
     metadata.search.attach(ops);
-    const parts = { log, snapshots, ops, metadata, reserve };
+    if (identity !== undefined) {
+      const runs = [drawRun(outside.entropy), ...identity.runs].slice(0, RUNS_KEPT);
+      log.setIdentity({ ...identity, incarnation: identity.incarnation + 1, runs });
+    }
+    const parts = { log, snapshots, ops, metadata, reserve, faults };
     return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
   } catch (error) {
     state?.close();
-    log?.close();
+    log?.abandon();
     directory.close();
-    throw error;
+    throw asStateDamage(error, directory.statePath);
   }
 }
 
@@ -205,12 +236,14 @@ function reaches(state: SqlDatabase, log: RaftLog, snapshots: SnapshotStore): bo
     const applied = readAppliedState(state);
     if (applied.index >= index) return true;
     if (snapshots.holds(log.snapshot)) return false;
-    throw new Error(
-      `${state.path} ends at entry ${applied.index}, the log begins after ${index}, and there ` +
-        "is no snapshot between them: wipe the data directory and let the node join again",
+    throw new DamagedStateError(
+      state.path,
+      `it ends at entry ${applied.index}, the log begins after ${index}, and there is no ` +
+        "snapshot between them",
     );
   } catch (error) {
-    if (error instanceof SqliteError && snapshots.holds(log.snapshot)) return false;
+    const isUnreadable = error instanceof SqliteError || error instanceof DamagedStateError;
+    if (isUnreadable && snapshots.holds(log.snapshot)) return false;
     throw error;
   }
 }
@@ -219,24 +252,25 @@ function assemble(
   driver: SqliteDriver,
   outside: StorageOutside & Pick<NodeStorageOptions, "logger">,
   directory: DataDirectory,
-  open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve">,
+  open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve" | "faults">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
   const { disk, clock, logger } = outside;
-  const { log, ops, snapshots } = open;
+  const { log, ops, snapshots, faults } = open;
+  const task = { statePath, driver: driver.name };
+  const scans = new StateScans({ ops, clock, task, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,
     clock,
     disk,
     directory: snapshotsPath,
-    task: { statePath, driver: driver.name },
-    run: outside.writeRdb,
+    task,
+    run: (task) => faults.watch(outside.writeRdb(task)),
   });
   // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL over.
-  const stateSync = new FileSync(disk, `${statePath}-wal`);
-  const syncState = () => stateSync.sync();
+  const syncState = () => syncFileInBackground(disk, `${statePath}-wal`);
   const file = outside.stateFile({ driver, path: statePath, disk, clock });
-  const check = () => outside.checkState({ statePath, driver: driver.name });
+  const check = () => faults.watch(scans.check());
   const maker = new SnapshotMaker({ file, clock, sync: syncState, check });
   return {
     ...open,
@@ -245,9 +279,9 @@ function assemble(
     directory,
     disk,
     syncState,
-    stateSync,
+    scans,
     async installSnapshot() {
-      await rdb.stop();
+      await Promise.all([rdb.stop(), scans.stop()]);
       await ops.replace(() => {
         assert(!maker.isActive, "no snapshot reads the state that is replaced");
         file.close();
@@ -259,17 +293,26 @@ function assemble(
           sql.close();
           throw error;
         }
-        return { sql, checkpointer: outside.checkpointer(sql, driver) };
+        return { sql, checkpointer: outside.checkpointer(sql, driver, disk) };
       });
     },
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {
       maker.stop();
-      await rdb.stop();
+      await Promise.all([rdb.stop(), scans.stop()]);
       await ops.close();
       file.close();
       await log.stopWriter();
       log.close();
+      directory.close();
+    },
+    async abandon() {
+      maker.stop();
+      await Promise.all([rdb.stop(), scans.stop()]);
+      // The threads may report the same damage again.
+      await Promise.allSettled([ops.close(false), log.stopWriter()]);
+      file.close();
+      log.abandon();
       directory.close();
     },
   };

@@ -10,7 +10,7 @@ export interface PeerLink {
   requestReadPoint(leader: NodeId, id: number): boolean;
   /** Answers a request for a read point; `index` -1: this node no longer leads. */
   answerReadPoint(to: NodeId, id: number, index: number): void;
-  /** Sends the digest of this leader's state at an applied index, for comparison. */
+  /** Sends the digest of this node's state at an applied index, for comparison. */
   announceDigest(to: NodeId, index: number, digest: number): void;
   /** Reports the space on this node's disk: see DiskSpace. */
   reportSpace(to: NodeId, report: number): void;

@@ -6,6 +6,7 @@ import { fillDisks } from "./full_disks.ts";
 import { SimClient } from "./clients/client.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { Workload } from "./clients/workload.ts";
+import { outvoteLostWrite } from "./verification.ts";
 import type { World } from "./world.ts";
 
 export interface AcceptanceOptions {
@@ -59,6 +60,7 @@ export class Acceptance {
     if (!await this.#allVote()) return;
     // No node is lost, so each may be removed.
     world.mayRemove = () => true;
+    if (random.next() < 0.3 && !await this.#loseWrite()) return;
     if (!await this.#handOver()) return;
     if (!await this.#handOverAmidWrites()) return;
     if (random.next() < 0.5 && !await this.#waitOn()) return;
@@ -70,6 +72,14 @@ export class Acceptance {
     if (random.next() < 0.5 && !await this.#remove()) return;
     if (random.next() < 0.3 && !await this.#elect()) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+  }
+
+  async #loseWrite(): Promise<boolean> {
+    const { within, isConverged } = this.#options;
+    await within(LIMIT_MS, isConverged);
+    const node = this.#any();
+    if (node === undefined || node.isDamaged || this.#voters.length < 3) return true;
+    return await outvoteLostWrite(this.#options, node) && await this.#allVote();
   }
 
   /** It comes last, as the nodes remember slow disks and processors for a while. */

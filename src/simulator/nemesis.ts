@@ -1,6 +1,8 @@
 import type { Prng } from "../base/prng.ts";
 import type { ClusterRequest } from "../commands/server/cluster_view.ts";
 import { SINCE } from "../state_versions.ts";
+import { MEMBERSHIP } from "../storage/repair_records.ts";
+import { damageLog, damageRecord, damageState } from "./nodes/damage.ts";
 import { Scenarios } from "./scenarios.ts";
 import { RealMachine } from "./nodes/machine.ts";
 import { SETTLES, type SimNode } from "./nodes/node.ts";
@@ -128,6 +130,7 @@ export class Nemesis {
         slowMsMax: 0,
         stallMs: 0,
         failIn: Infinity,
+        readFailsIn: Infinity,
         crashIn: Infinity,
       });
       node.process?.unblock();
@@ -207,7 +210,8 @@ export class Nemesis {
     "new leader": () => this.#scenarios.newLeader(),
     "tracked": () => this.#scenarios.tracked(),
     "lagging": () => this.#scenarios.lagging(this.#leader() ?? this.#any()),
-    "bit flip": () => this.#flip(this.#any()),
+    "damage": () => this.#damage(this.#victim()),
+    "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
       const movers = this.#random.next() < 0.5 ? this.#world.nodes : [this.#any()];
       return move(this.#world, movers, (node) => this.#crash(node, false));
@@ -498,14 +502,30 @@ export class Nemesis {
     else this.#startNew(node);
   }
 
-  /** Flips a bit on the disk of a node that is down: its log must detect that, or be unaffected. */
-  #flip(node: SimNode): boolean {
-    const isDamageable = !(node.machine instanceof RealMachine) && !node.isDamaged;
-    if (
-      !isDamageable || !this.#expendable.isExpendable(node) || !isAddressKnown(this.#world, node)
-    ) return false;
-    node.crash(true, "its disk is damaged");
-    node.isDamaged = node.machine.flipBit();
-    return node.isDamaged;
+  /** Damages the disk of one node, which must notice that and repair itself, or be unaffected. */
+  #damage(node: SimNode): boolean {
+    const { machine, storage } = node;
+    const [world, random] = [this.#world, this.#random];
+    if (machine instanceof RealMachine || node.isDamaged || storage === undefined) return false;
+    if (!this.#expendable.isExpendable(node) || !isAddressKnown(world, node)) return false;
+    // After a full disk, a node may not have recorded the present members yet.
+    const { others = [] } = MEMBERSHIP.read(machine.disk, storage.directory.path) ?? {};
+    const members = Object.values(world.oracle.configuration!.addresses);
+    if (members.some((each) => each !== node.address && !others.includes(each))) return false;
+    const chance = random.next();
+    let what: string | undefined = "read error";
+    if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
+    else if (chance < 0.4) what = damageState(machine, random);
+    else {
+      node.crash(true, "its disk is damaged");
+      what = (chance < 0.65 ? damageState : chance < 0.95 ? damageLog : damageRecord)(
+        machine,
+        random,
+      );
+    }
+    if (what === undefined) return false;
+    world.note(`${node.name}: ${what}`);
+    world.count(what);
+    return node.isDamaged = true;
   }
 }

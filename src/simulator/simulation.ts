@@ -1,7 +1,7 @@
 import { Prng } from "../base/prng.ts";
 import { nextForgettingMs } from "../server/metadata.ts";
 import { STATE_VERSION_NEWEST } from "../state_versions.ts";
-import { Acceptance } from "./acceptance.ts";
+import { Acceptance, type AcceptanceOptions } from "./acceptance.ts";
 import { SimBackups } from "./backups.ts";
 import { type Drain, drainLater, loadDrain } from "./drain.ts";
 import { FREE_DBS } from "./oracle/free_databases.ts";
@@ -19,6 +19,7 @@ import { PEER_PORT, SimNode } from "./nodes/node.ts";
 import { Trace } from "./trace.ts";
 import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
+import { verifyUntilSound } from "./verification.ts";
 import { World } from "./world.ts";
 
 export type { SimulationOptions, SimulationResult };
@@ -261,8 +262,10 @@ class Simulation {
     if (!await this.#runUntil(() => this.#isConverged(), convergedByMs)) {
       return this.#stuck("all nodes converge", this.#standing());
     }
+    const options = this.#acceptanceOptions();
+    if (!await verifyUntilSound(options)) return;
     await this.#serveAll();
-    if (this.#oracle.violation === undefined) await this.#accept();
+    if (this.#oracle.violation === undefined) await new Acceptance(options).run();
     if (this.#oracle.violation === undefined && await this.#expire()) await this.#rest();
   }
 
@@ -329,9 +332,8 @@ class Simulation {
     this.#world.checkState(node, "read again at the end");
   }
 
-  /** The cluster must carry out the operator's commands. */
-  #accept(): Promise<void> {
-    const acceptance = new Acceptance({
+  #acceptanceOptions(): AcceptanceOptions {
+    return {
       world: this.#world,
       workload: this.#workload,
       random: new Prng(this.#random.nextUint32()),
@@ -340,8 +342,7 @@ class Simulation {
       within: (ms, isReached) => this.#runUntil(isReached, this.#scheduler.nowMs + ms),
       isConverged: () => this.#isConverged(),
       stuck: (invariant, detail) => this.#stuck(invariant, detail),
-    });
-    return acceptance.run();
+    };
   }
 
   /** Each member must accept a write, and answer it. */

@@ -193,12 +193,13 @@ export class World {
   /** Compares the data of a node with what the log says they are. */
   checkState(node: SimNode, when: string): void {
     const { storage } = node;
-    if (storage === undefined || !this.isStateChecked()) return;
+    if (storage === undefined || node.hasLostWrite || !this.isStateChecked()) return;
     const { ops } = storage;
     this.oracle.metadata.found(node.id, storage);
     this.oracle.free.found(node.id, storage);
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
-    const wrong = ops.flusher.isActive || state === undefined ? undefined : disorder(state);
+    const isSound = state !== undefined && !ops.flusher.isActive && !node.isDamaged;
+    const wrong = isSound ? disorder(state) : undefined;
     if (wrong !== undefined) {
       this.oracle.violate("state.db is in order", `${node.name}, ${when}: ${wrong}`);
     }
@@ -221,6 +222,9 @@ const EVENTS: ReadonlySet<string> = new Set([
   "snapshot made",
   "too little free disk space: open snapshots are given up",
   "log purged",
+  "verification ended",
+  "repair: state.db is replaced",
+  "repair: joining as a new member",
   TIME_UNKNOWN,
   "time of day follows the wall clock",
   "all members know a newer version of the data",

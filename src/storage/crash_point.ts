@@ -25,6 +25,8 @@ export const CRASH_POINTS = [
   "receive_named",
   "receive_described",
   "receive_done",
+  "repair_decided",
+  "repair_set_aside",
   "install_in_transaction",
   "install_log_reset",
   "install_wal_removed",

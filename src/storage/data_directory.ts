@@ -10,14 +10,16 @@ import {
   realpathSync,
   rmSync,
   statSync,
+  truncateSync,
   writeSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { SYSTEM_DISK } from "./disk.ts";
 import { errnoOf } from "./files.ts";
+import { MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
-import { checkFormatVersion, StorageFormatError } from "./errors.ts";
+import { checkFormatVersion, damageOf, StorageFormatError } from "./errors.ts";
 
 /** Increases when older releases cannot read the directory any more. */
 export const DIRECTORY_FORMAT_VERSION = 1;
@@ -49,6 +51,7 @@ export interface DataDirectory {
 
 /** The files that a node writes, in a safe order for deletion. */
 const OF_THE_NODE = [
+  /^(members|verify)\.json$/,
   /^state\.db/,
   /^snapshots$/,
   /^restored-keys/,
@@ -86,14 +89,18 @@ const held = new Set<string>();
  * when the directory has files of another program, has a newer format or is in use by another
  * process. The directory is unchanged then.
  */
-export function openDataDirectory(driver: SqliteDriver, path: string): DataDirectory {
+export function openDataDirectory(
+  driver: SqliteDriver,
+  path: string,
+  { needsLog = true } = {},
+): DataDirectory {
   const absolute = resolve(path);
   try {
     create(absolute);
     const real = realpathSync(absolute);
     if (held.has(real)) throw inUse(path);
     accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
-    prepare(real, path);
+    prepare(real, path, needsLog);
     const lock = takeLock(driver, real, path);
     held.add(real);
     removeLeftovers(real);
@@ -131,11 +138,15 @@ function create(path: string): void {
 }
 
 /** Checks the format file, or creates it in an empty directory. */
-function prepare(real: string, path: string): void {
+function prepare(real: string, path: string, needsLog: boolean): void {
   const names = readdirSync(real);
   if (names.includes(MARKER)) {
     const match = /^balsa data directory, format (\d{1,9})\n/.exec(readMarker(join(real, MARKER)));
-    if (match === null) throw foreign(`its file "${MARKER}" is not Balsa's`);
+    if (match === null) {
+      // The checksum of this file proves that the directory is Balsa's.
+      if (MEMBERSHIP.read(SYSTEM_DISK, real) !== undefined) return writeMarker(real);
+      throw foreign(`its file "${MARKER}" is not Balsa's`);
+    }
     checkFormatVersion(path, Number(match[1]), DIRECTORY_FORMAT_VERSION);
     if (names.includes(RESTORING)) {
       throw foreign(
@@ -143,8 +154,9 @@ function prepare(real: string, path: string): void {
       );
     }
     // log.db is created first and deleted last. Without it the node would have lost its identity,
-    // its votes and the latest writes.
-    if (names.includes(STATE) && !names.includes(LOG)) {
+    // its votes and the latest writes. A member of a cluster recovers from the others.
+    const isLogMissing = needsLog && names.includes(STATE) && !names.includes(LOG);
+    if (isLogMissing && !MEMBERSHIP.read(SYSTEM_DISK, real)?.others.length) {
       throw foreign(`it holds "${STATE}" and not the "${LOG}" that belongs to it`);
     }
     return;
@@ -160,6 +172,10 @@ function prepare(real: string, path: string): void {
   if (other !== undefined) {
     throw foreign(`it holds "${other}" and no file "${MARKER}" of Balsa`);
   }
+  writeMarker(real);
+}
+
+function writeMarker(real: string): void {
   const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
   const fd = openSync(temporary, "w", 0o600);
   try {
@@ -187,7 +203,10 @@ function takeLock(driver: SqliteDriver, real: string, path: string): SqlDatabase
     lock = driver.open(join(real, LOCK), { synchronous: "normal", exclusive: true });
   } catch (error) {
     if (error instanceof SqliteError && error.code === "SQLITE_BUSY") throw inUse(path);
-    throw error;
+    if (damageOf(error) === undefined || !SYSTEM_DISK.size(join(real, LOCK))) throw error;
+    // The file holds no data. No process has locked it, or it could not have been read.
+    truncateSync(join(real, LOCK));
+    return takeLock(driver, real, path);
   }
   try {
     // With locking_mode EXCLUSIVE the connection keeps the lock of its first access.
@@ -259,6 +278,5 @@ const WHY_BY_CODE: Readonly<Record<string, string>> = {
   ELOOP: "the path is a loop of links",
   SQLITE_READONLY: "its file lock.db cannot be written",
   SQLITE_CANTOPEN: "its file lock.db cannot be opened",
-  SQLITE_NOTADB: "its file lock.db is not Balsa's",
   SQLITE_FULL: "the disk is full",
 };

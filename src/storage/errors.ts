@@ -1,17 +1,16 @@
+/** SQLite's code for damage. Errors keep their code when a worker reports them. */
+const CORRUPT = "SQLITE_CORRUPT";
+
 /**
  * Thrown when the log is damaged: a row is torn, corrupt, missing or from another log. The one-line
- * message names the file and the indexes and gives the remedy. The node must stop.
+ * message names the file and the indexes. The node must stop serving.
  */
 export class LogCorruptError extends Error {
   override name = "LogCorruptError";
 
   /** `where` names the affected part ("entries 5..9"), `what` the fault. */
   constructor(path: string, where: string, what: string, options?: ErrorOptions) {
-    super(
-      `${path}: ${where}: ${what}. This node must not serve: stop it, remove its data directory ` +
-        "and let it join the cluster again (a node without peers: restore a backup)",
-      options,
-    );
+    super(`${path}: ${where}: ${what}`, options);
   }
 }
 
@@ -29,16 +28,57 @@ export function checkFormatVersion(path: string, found: number, known: number): 
   );
 }
 
-/** Thrown when state.db lacks data that it should have, because of a faulty disk or program. */
+/** Thrown when state.db has wrong data or lacks some, because of a faulty disk or program. */
 export class DamagedStateError extends Error {
   override name = "DamagedStateError";
+  readonly code: string = CORRUPT;
+
+  constructor(path: string, what: string, options?: ErrorOptions) {
+    super(`${path} is damaged: ${what}`, options);
+  }
+}
+
+/** Thrown when the data of a node differ from those of a majority of the voters. */
+export class DivergenceError extends DamagedStateError {
+  override name = "DivergenceError";
+
+  constructor(index: number) {
+    super("state.db", `its data differ from those of a majority at index ${index}`);
+  }
 }
 
 /** Throws DamagedStateError when state.db contradicts what memory knows of it. */
 export function assertStored(condition: unknown, message: string): asserts condition {
-  if (condition) return;
-  throw new DamagedStateError(
-    `state.db is damaged: "${message}" does not hold. Stop this node, remove its data directory ` +
-      "and let it join the cluster again (a node without peers: restore a backup)",
-  );
+  if (!condition) throw new DamagedStateError("state.db", `"${message}" does not hold`);
+}
+
+/** Damage to the files of one node. */
+export interface Damage {
+  /** "divergence": state.db has valid checksums, so only a comparison shows the damage. */
+  readonly kind: "log" | "state" | "divergence";
+  /** One line that names the file. */
+  readonly message: string;
+}
+
+/** Thrown at a start for damage that an earlier run has found, and has not repaired. */
+export class UnrepairedError extends Error {
+  override name = "UnrepairedError";
+  readonly damage: Damage;
+
+  constructor(damage: Damage) {
+    super(damage.message);
+    this.damage = damage;
+  }
+}
+
+/** The damage that an error or one of its causes reports. Undefined for any other error. */
+export function damageOf(error: unknown): Damage | undefined {
+  if (!(error instanceof Error)) return undefined;
+  if (error instanceof UnrepairedError) return error.damage;
+  const { message, cause, code } = error as Error & { code?: unknown };
+  if (error instanceof LogCorruptError) return { kind: "log", message };
+  if (error instanceof DivergenceError) return { kind: "divergence", message };
+  // The log turns these codes into LogCorruptError.
+  if (code === CORRUPT || code === "SQLITE_NOTADB") return { kind: "state", message };
+  return damageOf(cause);
 }

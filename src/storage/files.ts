@@ -18,11 +18,27 @@ export function isDiskFull(error: unknown): boolean {
   return ["SQLITE_FULL", "ENOSPC", "EDQUOT"].includes(errnoOf(error) ?? "");
 }
 
+/** Whether an error means that the process cannot open another file. */
+export function lacksDescriptors(error: unknown): boolean {
+  return ["EMFILE", "ENFILE"].includes(errnoOf(error) ?? "");
+}
+
 /** Makes a file's data durable. */
 export function syncFile(disk: Disk, path: string): void {
   const fd = disk.open(path, "r+");
   try {
     disk.sync(fd);
+  } finally {
+    disk.close(fd);
+  }
+}
+
+/** Like `syncFile`, without blocking the event loop. A missing file needs no fsync. */
+export async function syncFileInBackground(disk: Disk, path: string): Promise<void> {
+  if (disk.size(path) === undefined) return;
+  const fd = disk.open(path, "r+");
+  try {
+    await disk.syncInBackground(fd);
   } finally {
     disk.close(fd);
   }

@@ -25,7 +25,7 @@ export const FRAME = {
   snapshotChunk: 14,
   /** Shows that a quiet connection is alive. */
   ping: 15,
-  /** `index f64, digest f64`: the digest of the leader's state at that index. */
+  /** `index f64, digest f64`: the digest of the sender's state at that index. */
   digest: 16,
   /** JSON: the sender's records of other nodes, which show whether one has lost data. */
   records: 17,

@@ -1,3 +1,5 @@
+import { CheckedTable } from "../../src/storage/checksums/checked_table.ts";
+import { StateTables } from "../../src/storage/flush/tables.ts";
 import { startBalsa } from "../system/harness.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { SLOT_STRIDE } from "../../src/storage/flush/schema.ts";
@@ -19,18 +21,30 @@ export async function makeData(data: string): Promise<void> {
 export async function seedState(data: string, from: number, to: number, value: string) {
   const driver = await loadSqlite();
   const sql = driver.open(join(data, "state.db"), { synchronous: "normal" });
-  const slot = Number(sql.prepare("SELECT slot FROM database WHERE db = 0").get()?.slot);
-  const insert = sql.prepare(
-    "INSERT INTO keys(id, slot, key, type, version, value) VALUES (?, ?, ?, 'string', ?, ?)",
-  );
+  const tables = new StateTables(sql);
+  const [database] = tables.databases();
+  const { slot } = database;
+  const keys = new CheckedTable(sql, "keys");
   for (let n = from + 1; n <= to;) {
     sql.exec("BEGIN IMMEDIATE");
     for (const end = Math.min(to, n + KEYS_PER_COMMIT - 1); n <= end; n++) {
-      insert.run(slot * SLOT_STRIDE + n, slot, `key:${n}`, n, value);
+      keys.put(
+        slot * SLOT_STRIDE + n,
+        slot,
+        `key:${n}`,
+        "string",
+        n,
+        null,
+        value,
+        null,
+        null,
+        null,
+      );
     }
     sql.exec("COMMIT");
   }
-  sql.exec(`UPDATE database SET keys = ${to}, last_id = ${to} WHERE db = 0`);
-  sql.exec(`UPDATE applied SET version = version + ${to}`);
+  tables.setDatabase(0, { ...database, keys: to, lastId: to });
+  const { applied, version } = tables.applied();
+  tables.setApplied(applied, version + to);
   sql.close();
 }

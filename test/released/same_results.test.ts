@@ -2,6 +2,7 @@ import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { convertState } from "../../src/storage/conversion/convert.ts";
 import { SLOT_STRIDE } from "../../src/storage/flush/schema.ts";
+import { scanState } from "../../src/storage/verify/scan.ts";
 import { type Argv, Generator, GROUPS } from "../compat/generator.ts";
 import { MAKERS } from "../compat/makers.ts";
 import { crashImage } from "../storage/crash_image.ts";
@@ -67,6 +68,7 @@ class Comparison {
     convertState(sql, { stepBytes: this.#conversions % 2 === 0 ? undefined : 50_000 });
     sql.close();
     expect(linesOf(path, SIZES)).toEqual(linesOf(join(this.#folder, "current.db"), SIZES));
+    expect(digestOf(path)).toBe(digestOf(join(this.#folder, "current.db")));
     this.#converted = new State(CURRENT, path, this.#version);
     for (const key of [...this.#old.ops.keys(0)]) {
       for (const read of readsOf(key, this.#old.ops.find(0, key)!.type)) this.apply(read);
@@ -81,6 +83,13 @@ class Comparison {
     }
     for (const state of [this.#old, this.#current, this.#converted]) await state?.ops.close();
   }
+}
+
+function digestOf(path: string): number {
+  const sql = openFile(path);
+  const { digest } = scanState(sql, { withDigest: true });
+  sql.close();
+  return digest;
 }
 
 async function compare(version: number): Promise<Comparison> {

@@ -9,6 +9,7 @@ import {
   orThrow,
   TestCluster,
 } from "../system/cluster/cluster.ts";
+import { balsa } from "../system/damage/support.ts";
 import {
   balsaCommand,
   bunPath,
@@ -240,6 +241,9 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
     if (!isLast) load = new Load(cluster.nodes);
   }
   expect(Math.min(committed, aborted)).toBeGreaterThan(0);
+  // Each node has converted its data at another index.
+  const verified = await balsa("verify", "-p", cluster.nodes[0].port);
+  expect(verified.output).toContain("all members are intact and equal");
   await cluster.stop();
 }, TIMEOUT_MS);
 

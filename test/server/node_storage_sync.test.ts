@@ -20,7 +20,7 @@ for (const code of ["EIO", "ENOSPC"]) {
     expect(results.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
     await expect(storage.syncState()).rejects.toThrow(/Cannot sync .*state\.db-wal/);
     expect(calls).toBe(1);
-    expect(isDiskFull(storage.stateSync.failure)).toBe(false);
+    expect(isDiskFull(await storage.faults.syncFailed)).toBe(false);
     await storage.close();
     directory.remove();
   });

@@ -157,12 +157,14 @@ describe("what is not a data directory is refused and left as it is", () => {
     expect(refusal()).toContain("has format version 2, and this program reads up to 1");
     expect(readdirSync(path)).toEqual(["format"]);
   });
+});
 
-  test("a lock.db that is not a database", () => {
-    openDataDirectory(driver, path).close();
-    writeFileSync(join(path, "lock.db"), "garbage".repeat(1000));
-    expect(refusal()).toContain("lock.db is not Balsa's");
-  });
+test("a damaged lock.db is replaced, as it holds no data", () => {
+  openDataDirectory(driver, path).close();
+  writeFileSync(join(path, "lock.db"), "garbage".repeat(1000));
+  const directory = openDataDirectory(driver, path);
+  expect(refusal()).toContain("is in use");
+  directory.close();
 });
 
 const isRoot = process.getuid?.() === 0;

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Selector } from "../../storage/metadata/users.ts";
 import type { CommandKind } from "./user.ts";
 import type { Command } from "../command.ts";
@@ -56,7 +57,8 @@ export function kindOf(
   if (rest.length > 0) return undefined;
   const isContainer = command.path === "container";
   if (second === undefined) return isContainer ? "container" : "command";
-  return isContainer && command.subcommands.has(second) ? "subcommand" : undefined;
+  const isKnown = name !== "raft.cluster|verify" || version >= SINCE.rowChecksums;
+  return isContainer && isKnown && command.subcommands.has(second) ? "subcommand" : undefined;
 }
 
 /** The commands that ACL rules allow, and the first arguments that they allow of other commands. */

@@ -80,6 +80,7 @@ export const ownCommands: Descriptions = {
   "raft.cluster|status": own({
     summary: "Get what this node knows of the cluster",
   }),
+  "raft.cluster|verify": own({ summary: "Begin to compare the data of all members" }),
   "raft.cluster|help": own(HELP),
   "raft.node": own({
     ...CONTAINER,

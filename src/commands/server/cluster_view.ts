@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RdbTarget, WrittenCounts } from "../rdb/value.ts";
+import type { Verification } from "./verification.ts";
 
 /** How a node presents itself to clients. "" and 0 stand for settings that are not set. */
 export interface Announcement {
@@ -106,12 +107,17 @@ export interface ClusterStatus {
   readonly members: readonly MemberView[];
   /** Absent without --backup-to. */
   readonly backup?: BackupStatus;
+  /** The last verification that has ended, and the one in progress. */
+  readonly verification?: Verification;
+  readonly verifying?: Verification;
   /** Empty if the cluster is healthy. Absent only in the answers of earlier releases. */
   readonly problems?: readonly Problem[];
 }
 
 /** A request to the leader: a change of the members, or another task. */
 export type ClusterRequest =
+  /** Starts a verification. The `id` of the answer is its index. */
+  | { readonly kind: "verify" }
   /** A repeated request with the same nonce to the same leader gets the same ID. */
   | {
     readonly kind: "join";

@@ -25,6 +25,7 @@ import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { DEFAULT_TARGET, RDB_TARGETS } from "../rdb/value.ts";
+import { verificationReply } from "./verification.ts";
 
 const INVALID_NODE_ID = err("invalid node id");
 
@@ -55,6 +56,12 @@ function clusterStatus({ node }: LocalContext): Reply {
   return statusReply(node.cluster.status());
 }
 
+/** RAFT.CLUSTER VERIFY: begins a verification, and returns its index. STATUS shows the result. */
+async function clusterVerify({ node }: LocalContext): Promise<Reply> {
+  const answer = await node.cluster.request({ kind: "verify" });
+  return answer.ok ? answer.id : failureReply(answer);
+}
+
 function statusReply(status: ClusterStatus): Reply {
   return new MapReply([
     ["cluster_id", status.clusterId],
@@ -70,6 +77,9 @@ function statusReply(status: ClusterStatus): Reply {
     ["version", status.version],
     ["members", status.members.map(memberReply)],
     ...(status.backup === undefined ? [] : [["backup", backupReply(status.backup)] as const]),
+    ...(["verification", "verifying"] as const).flatMap((name) =>
+      status[name] === undefined ? [] : [[name, verificationReply(status[name])] as const]
+    ),
     ...(status.problems === undefined
       ? []
       : [["problems", status.problems.map(problemReply)] as const]),
@@ -227,6 +237,8 @@ const CLUSTER_HELP = [
   "    Join their cluster with this node, which is alone and was never written to.",
   "STATUS",
   "    Return what this node knows of the cluster.",
+  "VERIFY",
+  "    Begin to compare the data of all members. STATUS shows the progress and the result.",
 ];
 
 const NODE_HELP = [
@@ -246,6 +258,7 @@ export const raftCommands: readonly Command[] = [
     ["init", -2, clusterInit],
     ["join", -3, clusterJoin],
     ["status", 2, clusterStatus],
+    ["verify", 2, clusterVerify],
     ["help", 2, () => helpReply("RAFT.CLUSTER", CLUSTER_HELP)],
   ]),
   localContainer("raft.node", [

@@ -141,6 +141,13 @@ export class HttpGateway {
     return Promise.all([...restored, ...this.#servers.map((server) => server.stop(sent))])
       .then(() => {});
   }
+
+  /** Like `stop`, but closes all connections without waiting for their responses. */
+  async cut(): Promise<void> {
+    const closed = this.#servers.map((server) => server.stop(Promise.resolve()));
+    void this.#app.stop();
+    await Promise.all([...closed, ...this.#readers.map((reader) => reader?.stop())]);
+  }
 }
 
 function backupsOf({ config, core }: HttpGatewayOptions): BackupOverview | undefined {

@@ -7,6 +7,7 @@ import { hostPort } from "../../runtime/listen_error.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
+import type { DamageHistory } from "../../storage/repair_records.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
   type CertificateFacts,
@@ -14,6 +15,7 @@ import {
   type HealthReport,
   type NodeFacts,
   parseReport,
+  REPAIRS_MS,
   REPORT_AGE_MS_MAX,
   REPORT_REPEAT_MS,
 } from "./report.ts";
@@ -54,6 +56,9 @@ export interface HealthMonitorOptions {
   /** `snapshotBytes`: the free space that it takes to receive a snapshot of the present data. */
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
   readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
+  /** Damage that this node has, and could not repair. */
+  readonly finding: () => string | undefined;
+  readonly repairs: DamageHistory["repairs"];
   readonly outdatedPeers: () => NodeId[];
   readonly certificate: () => CertificateFacts | undefined;
   readonly consolePorts?: () => ConsolePorts | undefined;
@@ -64,7 +69,7 @@ export interface HealthMonitorOptions {
 export class HealthMonitor {
   readonly #options: HealthMonitorOptions;
   readonly #reports = new Map<NodeId, HealthReport & { readonly receivedMs: number }>();
-  /** Outlives the connection, as a node with wrong data stops. */
+  /** Outlives the connection, as a node with wrong data leaves for its repair. */
   readonly #divergedAt = new Map<NodeId, number>();
   #space: Pick<NodeFacts, "lowSpace" | "snapshotSpace" | "blockedSnapshot"> = {};
   /** The commit index at the start of the current lag period, and of the one before. */
@@ -105,12 +110,6 @@ export class HealthMonitor {
     if (nowMs - this.#checkedMs < CHECK_MS) return;
     this.#checkedMs = nowMs;
     this.#options.services.run(SERVICE, () => this.#check(nowMs));
-  }
-
-  /** Sends a report at once, before the node stops with an error. */
-  sendNow(): void {
-    this.#checkedMs = this.#sent.atMs = -Infinity;
-    this.tick(this.#options.group.monotonicMs());
   }
 
   #check(nowMs: number): void {
@@ -184,6 +183,9 @@ export class HealthMonitor {
       applied: ops.applied.index,
       digest: ops.applied.digest,
       ...this.#space,
+      damage: this.#options.finding(),
+      repairs:
+        this.#options.repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
       outdatedPeers: this.#options.outdatedPeers(),
       exceededLimits: dataLimits.all.filter((limit) => dataLimits.refusesWrites(limit))
         .map(({ databases: [db, ...more], maxBytes }) =>

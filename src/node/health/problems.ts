@@ -9,6 +9,7 @@ export const SEVERITIES = {
   not_a_member: "critical",
   not_joined: "critical",
   digest_mismatch: "critical",
+  data_damaged: "critical",
   maxmemory_reached: "critical",
   database_limit_reached: "critical",
   too_few_replicas: "critical",
@@ -26,6 +27,7 @@ export const SEVERITIES = {
   two_voters: "warning",
   upgrade_incomplete: "warning",
   upgrade_required: "warning",
+  repeated_damage: "warning",
   disk_full: "warning",
   disk_space_low: "warning",
   snapshot_blocked: "warning",
@@ -71,7 +73,18 @@ export interface HealthFacts {
 
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
 export function problemsOf(facts: HealthFacts): readonly Problem[] {
-  const checks = [quorum, members, versions, limits, disks, backups, source, nodes, unknowns];
+  const checks = [
+    quorum,
+    members,
+    damage,
+    versions,
+    limits,
+    disks,
+    backups,
+    source,
+    nodes,
+    unknowns,
+  ];
   const all = checks.flatMap((check) => [...check(facts)]);
   const having = (wanted: string) => all.filter(({ severity }) => severity === wanted);
   return [...having("critical"), ...having("warning")];
@@ -133,7 +146,7 @@ function* members(facts: HealthFacts): Problems {
       yield problem(
         "digest_mismatch",
         `nodes ${facts.status.nodeId} and ${id} differ in their data at index ${divergedAt}`,
-        "Remove the node that differs from the majority, and join it again with an empty --data.",
+        "Start all voters: a node that differs from their majority repairs itself. Delete no data.",
         id,
       );
     }
@@ -150,6 +163,28 @@ function* members(facts: HealthFacts): Problems {
         `${nameOf(member)} lags behind the leader`,
         "Wait while it catches up. If it does not, check its disk, its network and its log.",
         id,
+      );
+    }
+  }
+}
+
+function* damage(facts: HealthFacts): Problems {
+  for (const [member, { damage, repairs = 0 }] of reports(facts)) {
+    if (damage !== undefined) {
+      yield problem(
+        "data_damaged",
+        `${nameOf(member)}: ${damage}`,
+        "Start all members and run balsa verify. Without a good copy, use balsa restore or " +
+          "balsa salvage.",
+        member.id,
+      );
+    }
+    if (repairs > 1) {
+      yield problem(
+        "repeated_damage",
+        `${nameOf(member)} has repaired damaged data ${repairs} times within 30 days`,
+        "Replace the disk.",
+        member.id,
       );
     }
   }

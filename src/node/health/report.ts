@@ -5,6 +5,9 @@ export const REPORT_REPEAT_MS = 1000;
 /** An older report is not used, and a member that is silent for longer counts as down. */
 export const REPORT_AGE_MS_MAX = 3000;
 
+/** A repair counts towards repeated damage for this long. */
+export const REPAIRS_MS = 30 * 86_400_000;
+
 const number = v.pipe(v.number(), v.finite());
 const optionalNumber = v.optional(number);
 const optionalSpace = v.optional(v.object({ freeBytes: number, neededBytes: number }));
@@ -13,6 +16,10 @@ const optionalSpace = v.optional(v.object({ freeBytes: number, neededBytes: numb
 const NodeFactsSchema = v.object({
   applied: number,
   digest: number,
+  /** Damage that the node could not repair. */
+  damage: v.optional(v.string()),
+  /** The number of its recent repairs. */
+  repairs: optionalNumber,
   /** Absent unless free space is low. */
   lowSpace: optionalSpace,
   /** Absent unless a snapshot would not fit beside the node's own data. */

@@ -5,9 +5,10 @@ import type {
   ClusterStatus,
   ClusterView,
 } from "../../commands/server/cluster_view.ts";
-import { sleep } from "../../base/clock.ts";
+import { sleep, type Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
+import { isReplica } from "../../raft/membership.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import { Cluster, JOINED_ID_BASE, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
 import { isUnused } from "../../server/cluster/unused.ts";
@@ -16,8 +17,10 @@ import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { MEMBERSHIP, type Membership } from "../../storage/repair_records.ts";
 import { reachableAt } from "../../transport/address.ts";
 import { ClientPorts } from "./client_ports.ts";
+import { Donor } from "./donor.ts";
 import { ClusterLink } from "./link.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { PeerIdentity, Purpose } from "../../transport/handshake.ts";
@@ -40,6 +43,7 @@ const NOT_JOINED_NOTICE_MS = 30_000;
 const NOT_JOINED_HINT =
   "it holds data that would be lost. To join them, start it with an empty --data; " +
   "to keep its data, leave --join out, and let new nodes join this one";
+const RECORD_RETRY_MS = 1000;
 const VOTER_HINT = "this node votes already. To make it a replica, remove it from the cluster, " +
   "and start it with an empty --data";
 /** An append has about a megabyte; a pub/sub message may be as long as a request. */
@@ -58,6 +62,8 @@ export interface ClusterNodeOptions {
   readonly stateVersion?: number;
   /** Adds the backup and the problems to a status. */
   readonly withHealth: (status: ClusterStatus) => ClusterStatus;
+  /** Begins a verification on this leader, and returns its index. */
+  readonly verify: () => number;
   /** The backup needs the log after this index. */
   readonly backupHold?: () => number;
   /** Stops the node, so that it joins the cluster of these members as a new node. */
@@ -77,6 +83,9 @@ export class ClusterNode {
   readonly snapshots: Snapshots;
   readonly #copies: Copies;
   readonly #withHealth: ClusterNodeOptions["withHealth"];
+  readonly #verify: ClusterNodeOptions["verify"];
+  #recordRetry: Timer | undefined;
+  #donor: Donor | undefined;
   readonly #memory: PeerMemory;
   readonly #search: MemberSearch;
   readonly #targets: JoinTargets;
@@ -107,6 +116,7 @@ export class ClusterNode {
     this.#outside = outside;
     this.#fatal = options.fatal;
     this.#restartToJoin = options.restartToJoin;
+    this.#verify = options.verify;
     this.#withHealth = options.withHealth;
     this.#stateVersion = options.stateVersion ?? STATE_VERSION_NEWEST;
     this.#memory = new PeerMemory(storage.log);
@@ -170,6 +180,11 @@ export class ClusterNode {
     return this.snapshots.counts;
   }
 
+  /** Whether the cluster has another member. */
+  get hasOthers(): boolean {
+    return this.#others.size > 0;
+  }
+
   get port(): number {
     return this.#peers.port;
   }
@@ -208,6 +223,13 @@ export class ClusterNode {
     this.#cluster ??= this.#makeCluster(group);
     this.link.attach(this.#peers, this.router, group);
     this.#feed.attach(this.router, group);
+    this.#donor = new Donor({
+      raft: group.raft,
+      peers: this.#peers,
+      snapshot: () => this.snapshots.fresh(),
+      clock: this.#outside.clock,
+      logger: this.#logger,
+    });
     this.#followMembers();
   }
 
@@ -269,6 +291,8 @@ export class ClusterNode {
   stop(): void {
     this.#founding?.stop();
     this.#copies.stop();
+    this.#donor?.stop();
+    this.#recordRetry?.cancel();
     this.snapshots.stop();
     this.#peers.stop();
   }
@@ -342,6 +366,7 @@ export class ClusterNode {
         this.#askLeader(this.#peers.addressOf(leader) ?? target, request),
       snapshot: () => this.snapshots.take(),
       copies: this.#copies,
+      verify: this.#verify,
       withHealth: this.#withHealth,
       isUnused: () => isUnused(this.#storage),
       isPreferred: this.#config.preferLeader === true,
@@ -433,8 +458,12 @@ export class ClusterNode {
     const request = parsed.output;
     if (request.kind === "standing") return this.#makeFounding().standing();
     if (request.kind === "whereabouts") return this.#whereabouts();
-    if (this.#group === undefined || this.#cluster === undefined) {
+    if (this.#group === undefined || this.#cluster === undefined || this.#donor === undefined) {
       return { ok: false, error: IN_NO_CLUSTER };
+    }
+    if (request.kind === "majority") return await this.#donor.confirmMajority(request.id);
+    if (request.kind === "state") {
+      return this.#donor.sendState(request.id, request.address, request.after);
     }
     const answer = await this.#cluster.request(request);
     if (!answer.ok) {
@@ -452,6 +481,9 @@ export class ClusterNode {
     if (!parsed.success) throw new Error("no answer");
     const answer = parsed.output;
     if (answer.ok) return { ok: true, id: answer.id };
+    if (request.kind === "verify" && answer.error.includes('"verify"')) {
+      return { ok: false, error: "the leader runs an earlier release: upgrade it first" };
+    }
     // Earlier releases refuse the unknown key, and make the change without a check anyway.
     const isForceUnknown = "force" in request && answer.error.includes('"force"');
     return isForceUnknown
@@ -499,6 +531,14 @@ export class ClusterNode {
     this.#peers.setMembers(members, isAwaited);
     this.#others = new Set(members.keys());
     this.#remember(() => this.#memory.keep(this.#others));
+    if (self in addresses) {
+      this.#recordMembership({
+        clusterId: group.identity.clusterId,
+        nodeId: self,
+        isReplica: isReplica(configuration, self),
+        others: [...new Set(members.values())].filter((address) => address !== ""),
+      });
+    }
     const isRemoved = addresses[self] === undefined && !isAwaited(self);
     this.#config.onMembership?.(!isRemoved);
     if (isRemoved) {
@@ -513,6 +553,17 @@ export class ClusterNode {
       this.#repeated.log("warn", "two voters: losing either one stops writes; add a third", {});
     }
     if (addresses[self] !== undefined && addresses[self] !== this.address) this.#moveTo(self);
+  }
+
+  /** Keeps what a repair needs outside of the log. On a full disk it tries again. */
+  #recordMembership(membership: Membership): void {
+    const { disk, directory } = this.#storage;
+    this.#recordRetry?.cancel();
+    this.#remember(() => {
+      if (MEMBERSHIP.write(disk, directory.path, membership)) return;
+      const retry = (): void => this.#recordMembership(membership);
+      this.#recordRetry = this.#outside.clock.after(RECORD_RETRY_MS, retry);
+    });
   }
 
   #moveTo(self: number): void {

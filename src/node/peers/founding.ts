@@ -343,7 +343,11 @@ export class Founding {
       try {
         return v.parse(RecordSchema, JSON.parse(text));
       } catch (error) {
-        throw new Error(`Cannot read ${path}: it is damaged`, { cause: error });
+        // A member needs the file only to help founders that start late.
+        if (storage.log.identity === undefined) {
+          throw new Error(`Cannot read ${path}: it is damaged`, { cause: error });
+        }
+        this.#options.logger.warn("a damaged file is replaced", { path });
       }
     }
     this.#record = { bootId: randomHex(entropy, 16), roster: null };

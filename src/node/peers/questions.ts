@@ -21,6 +21,10 @@ export const RequestSchema = v.variant("kind", [
   v.strictObject({ kind: v.literal("transfer"), id }),
   v.strictObject({ kind: v.literal("prefer"), id }),
   v.strictObject({ kind: v.literal("holders"), id }),
+  v.strictObject({ kind: v.literal("verify") }),
+  // These come from a damaged member.
+  v.strictObject({ kind: v.literal("state"), id, address, after: id }),
+  v.strictObject({ kind: v.literal("majority"), id }),
 ]);
 
 /** The leader's answer to a request. */

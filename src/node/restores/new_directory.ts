@@ -1,8 +1,6 @@
-import { Buffer } from "node:buffer";
 import { toBuffer } from "../../base/bytes.ts";
 import { DATABASE_COUNT, STORED_DATABASE_COUNT } from "../../constants.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
-import type { SnapshotMeta } from "../../raft/types.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { syncFile } from "../../storage/files.ts";
@@ -12,6 +10,7 @@ import { loadSqlite } from "../../storage/sqlite/load.ts";
 import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { foundCluster, makeDirectory } from "../new_cluster.ts";
 import { BackupError } from "../backups/copy_file.ts";
+import { metaOf } from "../snapshot_transfer/snapshots.ts";
 
 const CACHE_BYTES = 64 * 1024 * 1024;
 const SYNC_BYTES = 64 * 1024 * 1024;
@@ -136,9 +135,4 @@ export async function endLog(storage: NodeStorage): Promise<void> {
     ? log.snapshot.configuration
     : decodeConfiguration(toBuffer(configuration));
   log.reset({ index, term, configuration: members });
-}
-
-function metaOf({ index, term, configuration }: SnapshotInfo): SnapshotMeta {
-  const members = decodeConfiguration(new Uint8Array(Buffer.from(configuration, "hex")));
-  return { index, term, configuration: members };
 }

@@ -78,17 +78,22 @@ export class Replay {
     for (const entry of segment.entries) {
       if (entry.index <= ops.applied.index) continue;
       if (isAfter(entry, until)) return false;
-      this.#observer?.begins(entry, this.#storage);
-      this.#recent.push(entry);
-      this.#recentBytes += entry.data.length;
-      this.#machine.apply(entry);
-      if (this.#recentBytes >= this.#flushBytes) this.flush();
+      this.applyEntry(entry);
     }
     const { digest } = segment;
     if (digest === undefined || digest === ops.applied.digest) return true;
     throw new BackupError(
       `the log up to entry ${segment.last} gives other data here than it gave in the cluster`,
     );
+  }
+
+  /** Applies the next entry. */
+  applyEntry(entry: Entry): void {
+    this.#observer?.begins(entry, this.#storage);
+    this.#recent.push(entry);
+    this.#recentBytes += entry.data.length;
+    this.#machine.apply(entry);
+    if (this.#recentBytes >= this.#flushBytes) this.flush();
   }
 
   /** Flushes all changes to state.db. */

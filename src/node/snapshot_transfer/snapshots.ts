@@ -451,8 +451,10 @@ export class Snapshots implements SnapshotService {
 
   /** Whether a peer that knows this version would install a snapshot, and then fail to open it. */
   #isTooOld(knows = Infinity): boolean {
-    return knows < SINCE.pagedStorage &&
-      this.#group!.versions.newest >= SINCE.pagedStorage;
+    const { newest } = this.#group!.versions;
+    return [SINCE.pagedStorage, SINCE.rowChecksums].some((since) =>
+      knows < since && newest >= since
+    );
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */
@@ -466,7 +468,8 @@ export class Snapshots implements SnapshotService {
   }
 }
 
-function metaOf({ index, term, configuration }: SnapshotInfo): SnapshotMeta {
+/** The position and the members of a snapshot, as the log stores them. */
+export function metaOf({ index, term, configuration }: SnapshotInfo): SnapshotMeta {
   const members = decodeConfiguration(new Uint8Array(Buffer.from(configuration, "hex")));
   return { index, term, configuration: members };
 }

@@ -1,11 +1,19 @@
 import {
+  BigNumberReply,
+  BooleanReply,
   ByProtocolReply,
+  DoubleReply,
   ErrorReply,
   KeyedReply,
+  MapReply,
+  PairsReply,
   type Reply,
+  SetReply,
   Status,
   TransactionReply,
+  VerbatimReply,
 } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 
 const LONG_TEXT = 64;
 
@@ -14,23 +22,38 @@ const LONG_TEXT = 64;
  * give different replies, and so get different digests. Of a long text, only length, start and end
  * count.
  */
-export function digestReply(digest: number, reply: Reply): number {
-  if (typeof reply === "number") return mix(digest, reply | 0);
+export function digestReply(digest: number, reply: Reply, version: number): number {
+  if (typeof reply === "number") {
+    const isWide = (reply | 0) !== reply && version >= SINCE.wholeDigests;
+    return isWide ? digestText(digest, String(reply)) : mix(digest, reply | 0);
+  }
   if (reply === null) return mix(digest, 0x6e696c);
   if (typeof reply === "string") return digestText(digest, reply);
   if (Array.isArray(reply)) {
     let mixed = mix(digest, reply.length);
-    for (let at = 0; at < reply.length; at++) mixed = digestReply(mixed, reply[at]);
+    for (let at = 0; at < reply.length; at++) mixed = digestReply(mixed, reply[at], version);
     return mixed;
   }
   if (reply instanceof Status || reply instanceof ErrorReply) {
-    return mix(digest, reply.text.length);
+    const { text } = reply;
+    return version >= SINCE.wholeDigests ? digestText(digest, text) : mix(digest, text.length);
   }
-  if (reply instanceof TransactionReply) return digestReply(digest, reply.dataReplies);
-  if (reply instanceof KeyedReply) return digestReply(digest, reply.entries);
-  if (reply instanceof ByProtocolReply) return digestReply(digest, reply.resp2);
+  if (reply instanceof TransactionReply) return digestReply(digest, reply.dataReplies, version);
+  if (reply instanceof KeyedReply) return digestReply(digest, reply.entries, version);
+  if (reply instanceof ByProtocolReply) return digestReply(digest, reply.resp2, version);
   if (typeof reply === "bigint") return digestText(digest, String(reply));
-  return mix(digest, 0x6f626a);
+  const mixed = mix(digest, 0x6f626a);
+  return version >= SINCE.wholeDigests ? digestReply(mixed, contentOf(reply), version) : mixed;
+}
+
+/** What the remaining types of RESP3 hold. */
+function contentOf(reply: Reply): Reply {
+  if (reply instanceof DoubleReply || reply instanceof VerbatimReply) return reply.text;
+  if (reply instanceof MapReply) return reply.entries;
+  if (reply instanceof SetReply) return reply.items;
+  if (reply instanceof PairsReply) return reply.pairs;
+  if (reply instanceof BooleanReply) return Number(reply.value);
+  return reply instanceof BigNumberReply ? reply.digits : null;
 }
 
 function digestText(digest: number, text: string): number {

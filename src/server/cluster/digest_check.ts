@@ -1,4 +1,7 @@
-import type { RaftCore } from "../../raft/types.ts";
+import { minOf } from "../../base/arrays.ts";
+import { memberIds } from "../../raft/membership.ts";
+import type { Configuration, NodeId, RaftCore } from "../../raft/types.ts";
+import { DivergenceError } from "../../storage/errors.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
 import type { PeerLink } from "../peer_link.ts";
 
@@ -6,16 +9,35 @@ import type { PeerLink } from "../peer_link.ts";
 const ANNOUNCE_INTERVAL_MS = 1000;
 /** The number of latest applied entries whose digests are remembered. */
 const REMEMBERED = 8192;
+/** The number of indexes for which the digests of other nodes are kept. */
+const COMPARISONS_MAX = 8;
 
-/** Remembers the digest at recent applied indexes, to compare it with the leader's. */
+/** The digest that a majority of the voters has; in a joint configuration, of both halves. */
+export function majorityDigest(
+  digests: ReadonlyMap<NodeId, number>,
+  { voters, votersOutgoing }: Configuration,
+): number | undefined {
+  const wins = (digest: number, ids: readonly NodeId[]): boolean =>
+    ids.filter((id) => digests.get(id) === digest).length * 2 > ids.length;
+  return [...digests.values()].find((digest) =>
+    wins(digest, voters) && (votersOutgoing.length === 0 || wins(digest, votersOutgoing))
+  );
+}
+
+/**
+ * Compares the running digests of the nodes. The leader announces its own. A node that learns of
+ * another digest than its own sends that to all, so each node finds out what the majority has.
+ */
 export class DigestHistory {
   readonly #indexes = new Float64Array(REMEMBERED);
   readonly #digests = new Float64Array(REMEMBERED);
+  /** By index: the digests that nodes have sent, including this node once it has. */
+  readonly #comparisons = new Map<number, Map<NodeId, number>>();
   readonly #raft: RaftCore;
-  readonly #link: PeerLink;
+  readonly #link: Pick<PeerLink, "announceDigest">;
   #announcedMs = 0;
 
-  constructor(raft: RaftCore, link: PeerLink) {
+  constructor(raft: RaftCore, link: Pick<PeerLink, "announceDigest">) {
     this.#raft = raft;
     this.#link = link;
   }
@@ -27,9 +49,25 @@ export class DigestHistory {
     for (const { id } of this.#raft.status().peers) this.#link.announceDigest(id, index, digest);
   }
 
-  applied({ index, digest }: Readonly<AppliedState>): void {
+  /** Throws DivergenceError if a majority has another digest. */
+  applied({ index, digest }: Pick<AppliedState, "index" | "digest">): void {
     this.#indexes[index % REMEMBERED] = index;
     this.#digests[index % REMEMBERED] = digest;
+    if (this.#comparisons.has(index)) this.#compare(index);
+  }
+
+  /** Takes the digest of another node. Throws as `applied` does. */
+  receive(from: NodeId, index: number, digest: number): void {
+    const comparisons = this.#comparisons;
+    const digests = comparisons.get(index) ?? new Map<NodeId, number>();
+    comparisons.set(index, digests.set(from, digest));
+    this.#compare(index);
+    if (comparisons.size > COMPARISONS_MAX) comparisons.delete(minOf([...comparisons.keys()]));
+  }
+
+  /** A node that connects may have missed answers, or have replaced its data. */
+  connected(): void {
+    this.#comparisons.clear();
   }
 
   /** Whether this node had another digest at that index; false if it no longer knows. */
@@ -37,15 +75,18 @@ export class DigestHistory {
     return this.#indexes[index % REMEMBERED] === index &&
       this.#digests[index % REMEMBERED] !== digest;
   }
-}
 
-/** This node's data differ from the leader's: the node must not serve them any more. */
-export class DivergenceError extends Error {
-  override name = "DivergenceError";
-  constructor(index: number) {
-    super(
-      `The data of this node differs from the leader's at index ${index}: it stops serving. ` +
-        "Remove it from the cluster, wipe its data directory and let it join again.",
-    );
+  #compare(index: number): void {
+    const digests = this.#comparisons.get(index) as Map<NodeId, number>;
+    if (![...digests.values()].some((digest) => this.differs(index, digest))) return;
+    const { id: self, configuration } = this.#raft.status();
+    const own = this.#digests[index % REMEMBERED];
+    if (!digests.has(self)) {
+      digests.set(self, own);
+      for (const id of memberIds(configuration)) {
+        if (id !== self) this.#link.announceDigest(id, index, own);
+      }
+    }
+    if ((majorityDigest(digests, configuration) ?? own) !== own) throw new DivergenceError(index);
   }
 }

@@ -24,6 +24,8 @@ import { missingVoters, noMajorityText } from "./reachable_majority.ts";
 import { holdersHere } from "./log_holders.ts";
 
 export interface ClusterOptions {
+  /** Begins a verification on this leader, and returns its index. */
+  readonly verify: () => number;
   readonly group: Pick<
     RaftGroup,
     | "changeMembership"
@@ -326,6 +328,7 @@ export class Cluster implements ClusterView {
 
   async #carryOut(request: ClusterRequest, deadlineMs: number): Promise<ClusterAnswer> {
     const { group } = this.#options;
+    if (request.kind === "verify") return { ok: true, id: this.#options.verify() };
     if ((request.kind === "remove" || request.kind === "promote") && !request.force) {
       const error = await this.#checkMajority(request);
       if (error !== undefined) return { ok: false, error };

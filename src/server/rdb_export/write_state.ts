@@ -26,6 +26,7 @@ import {
 import { moduleValueParts, writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
+import { assertStored, DamagedStateError } from "../../storage/errors.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { StateView } from "../../storage/snapshots/state_view.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
@@ -110,13 +111,12 @@ class StateWriter {
       output.length(database.expiring);
       for (const key of view.ops.keys(database.db)) {
         this.#progress?.(done++, total);
-        this.#key({
-          db: database.db,
-          key,
-          record: view.ops.findWithoutUse(database.db, key) as KeyRecord,
-        });
+        const record = view.ops.findWithoutUse(database.db, key);
+        assertStored(record !== undefined, "the index has each key");
+        this.#key({ db: database.db, key, record });
       }
     }
+    assertStored(done === total, "the databases have as many keys as they count");
     output.end();
     return this.#counts;
   }
@@ -281,7 +281,8 @@ class StateWriter {
 
 function checkCount({ key, record: { type } }: ViewedKey, left: number): void {
   if (left === 0) return;
-  throw new Error(
-    `state.db is damaged: a ${type} has a different number of elements than its key records: ${key}`,
+  throw new DamagedStateError(
+    "state.db",
+    `a ${type} has a different number of elements than its key records: ${key}`,
   );
 }

@@ -363,7 +363,7 @@ export class StateMachine implements Applying {
           sequence,
         }, client));
     this.#ends();
-    if (isWrite && reply !== undefined) this.#digest = digestReply(this.#digest, reply);
+    if (isWrite && reply !== undefined) this.#digestReply(reply);
     this.#endCommand(command, logged.argv, session);
     if (client !== undefined) {
       if (reply !== undefined) local.reply(client, reply, this.#timer.lap());
@@ -458,12 +458,16 @@ export class StateMachine implements Applying {
       context.beginCommand(0);
       this.#waiting.serve(
         (tryServe) => this.#attempt(tryServe),
-        (reply) => this.#digest = digestReply(this.#digest, reply),
+        (reply) => this.#digestReply(reply),
       );
       context.effects?.endCommand(context);
       this.#metadata.changes.recorder.endCommand("waiting");
     }
     this.#serveReads();
+  }
+
+  #digestReply(reply: Reply): void {
+    this.#digest = digestReply(this.#digest, reply, this.#context.version);
   }
 
   #serveReads(): void {
@@ -494,7 +498,7 @@ export class StateMachine implements Applying {
   #endCommand({ name }: DataCommand, argv: readonly Bytes[], session?: Session): void {
     this.#local.applied(session);
     if (this.#context.isReplica && this.#waiters.size > 0) {
-      this.#waiting.endAll((reply) => this.#digest = digestReply(this.#digest, reply));
+      this.#waiting.endAll((reply) => this.#digestReply(reply));
     }
     const isWrapped = name === "idempotent";
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;

@@ -58,7 +58,10 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   // A window that one entry fills would need a round trip between regions for each.
   const appendBytesMax = Math.max(rules.raft.appendBytesMax, regionMs === 0 ? 0 : FAR_APPEND_BYTES);
   // Most seeds flush far more often than a server does, so that faults meet flushes.
-  const flushLimits = requestTimeoutMs % 4 === 0 ? {} : { flushIdleMs: 50, flushAgeMs: 4000 };
+  // A drifting clock adds an entry about every 2 s, and nodes must still become idle.
+  const flushLimits = requestTimeoutMs % 4 === 0
+    ? { flushIdleMs: 1000 }
+    : { flushIdleMs: 50, flushAgeMs: 4000 };
   return {
     ...rules,
     flushLimits,

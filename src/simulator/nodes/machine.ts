@@ -12,9 +12,10 @@ import { openDataDirectory } from "../../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { type Disk } from "../../storage/disk_interface.ts";
 import { writeRdbNow } from "../../server/rdb_export/task.ts";
-import { checkState } from "../../storage/snapshots/check.ts";
 import { SqliteStateFile } from "../../storage/snapshots/state_file.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../../storage/sqlite/types.ts";
+import { scanState } from "../../storage/verify/scan.ts";
+import { ScanControl, scanNow } from "../../storage/verify/task.ts";
 import { type Process, ProcessDied } from "../process.ts";
 import { type DiskFaults, SimDisk, systemError } from "./disk.ts";
 import { SimCheckpointer } from "./checkpointer.ts";
@@ -40,6 +41,8 @@ export interface DiskRules {
   failIn: number;
   crashIn: number;
   crashLosesPower: boolean;
+  /** The number of reads of keys, pages and entries until one fails. */
+  readFailsIn: number;
 }
 
 /** A machine's disk, which outlives its processes. */
@@ -75,6 +78,7 @@ function noFaults(): DiskRules {
     failIn: Infinity,
     crashIn: Infinity,
     crashLosesPower: false,
+    readFailsIn: Infinity,
   };
 }
 
@@ -118,7 +122,16 @@ export class MemoryMachine implements Machine, DiskFaults {
       checkpointer: (sql) => checkpointerOf(sql, process, () => this.random()),
       logWriter: () => new SimLogWriter(process, () => this.random(), () => this.rules.stallMs),
       stateFile: ({ path }) => simStateFile(this, path, process.clock),
-      checkState: () => sleep(process.clock, 1 + this.random() * 30),
+      scanState: async ({ statePath, withDigest, control }) => {
+        // Another connection sees nothing of a transaction in progress.
+        do await sleep(process.clock, 1); while (
+          this.disk.names.get(statePath)?.database?.isInside
+        );
+        new ScanControl(control).advance(0);
+        const result = scanState(this.state!, { withDigest });
+        await sleep(process.clock, this.random() * 30);
+        return result;
+      },
       writeRdb: async (task) => {
         await sleep(process.clock, 1 + this.random() * 30);
         return writeRdbNow(this.driver, task, this.disk);
@@ -171,16 +184,9 @@ export class MemoryMachine implements Machine, DiskFaults {
     this.disk.wipe();
   }
 
-  /** Flips one bit in a row of the log. Returns false if there is none. */
-  flipBit(): boolean {
-    const log = this.logsInUse.at(-1)?.raw;
-    const row = log?.prepare("SELECT first, data FROM log ORDER BY first DESC LIMIT 1").get();
-    if (log === undefined || row === undefined) return false;
-    const data = Uint8Array.from(row.data as Uint8Array);
-    if (data.length === 0) return false;
-    data[Math.floor(this.random() * data.length)] ^= 1 << Math.floor(this.random() * 8);
-    log.prepare("UPDATE log SET data = ? WHERE first = ?").run(data, row.first);
-    return true;
+  beforeRead(path: string): void {
+    if (--this.rules.readFailsIn !== 0) return;
+    throw new SqliteError(`${path}: disk I/O error`, "SQLITE_CORRUPT");
   }
 
   get isFull(): boolean {
@@ -275,9 +281,9 @@ export class RealMachine implements Machine {
         this.#closers.push(() => file.close());
         return file;
       },
-      checkState: async ({ statePath }) => {
+      scanState: async (task) => {
         await sleep(process.clock, 5);
-        checkState(this.driver, statePath);
+        return scanNow(this.driver, { ...task, bytesPerSecond: undefined });
       },
       writeRdb: async (task) => {
         await sleep(process.clock, 5);

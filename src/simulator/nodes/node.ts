@@ -3,6 +3,7 @@ import { Prng } from "../../base/prng.ts";
 import { ConfigStore } from "../../commands/config/store.ts";
 import { TICK_MS } from "../../constants.ts";
 import { NodeCore } from "../../node/core.ts";
+import { configToRejoin, repair } from "../../node/repair/repair.ts";
 import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { RaftGroup } from "../../server/group.ts";
@@ -12,7 +13,7 @@ import type { Server } from "../../server/server.ts";
 import type { Uptime } from "../../base/uptime.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
-import { LogCorruptError } from "../../storage/errors.ts";
+import { type Damage, damageOf } from "../../storage/errors.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import { MemoryMachine, RealMachine } from "./machine.ts";
 import type { NodeRules } from "../invariants/node_rules.ts";
@@ -54,8 +55,10 @@ export class SimNode {
   storage: NodeStorage | undefined;
   /** Identities that this machine has had, the present one last; 0: none since it was wiped. */
   readonly ids: number[] = [];
-  /** Its data were damaged on purpose: it may refuse to start. */
+  /** Its data were damaged on purpose: it may stop for a repair. */
   isDamaged = false;
+  /** It has a wrong value with a valid checksum, which only a verification can find. */
+  hasLostWrite = false;
   /** Processes that start before this time are of the first release. */
   upgradedAtMs = 0;
   /** What the release before the upgrade knows. */
@@ -75,6 +78,10 @@ export class SimNode {
   /** The number of boots of the machine, and the time of the last one. */
   #boots = 0;
   #bootedMs = 0;
+  /** What has ended the last process. A real one repairs it without ending. */
+  #damage: Damage | undefined;
+  /** Whether a repair has begun since the node last ran. */
+  #hasRepaired = false;
   #isStopping = false;
   #isClosing = false;
 
@@ -146,7 +153,9 @@ export class SimNode {
     this.#isStopping = this.#isClosing = false;
     this.knows = world.scheduler.nowMs < this.upgradedAtMs ? this.knewBefore : STATE_VERSION_NEWEST;
     world.note(`${this.name} starts`);
-    process.enter(() => this.#boot(process));
+    const damage = this.#damage;
+    this.#damage = undefined;
+    process.enter(() => damage === undefined ? this.#boot(process) : this.#repair(process, damage));
   }
 
   /** Ends the process at once. */
@@ -189,8 +198,34 @@ export class SimNode {
     world.note(`${this.name} is wiped`);
     this.machine.wipe();
     this.isDamaged = false;
+    this.#damage = undefined;
+    this.machine.rules.readFailsIn = Infinity;
     // Its acknowledgements still count, as nothing that it has said is taken back.
     this.ids.push(0);
+  }
+
+  #repair(process: Process, damage: Damage): void {
+    const { world } = this.#options;
+    const { path, outside } = this.machine.storageOptions(process);
+    this.machine.rules.readFailsIn = Infinity;
+    this.#hasRepaired = true;
+    repair(damage, {
+      config: { ...this.#config(), dataDirectory: path },
+      driver: this.machine.driver,
+      logger: this.#logger(),
+      outside: {
+        ...outside!,
+        clock: process.clock,
+        net: world.network.of(process),
+        names: world.names,
+      },
+    }).then(() => {
+      if (!process.isAlive) return;
+      // Until it has its new id, it counts as a wiped node.
+      if (damage.kind === "log" && this.hasIdentity) this.ids.push(0);
+      this.isDamaged = this.hasLostWrite = false;
+      process.enter(() => this.#boot(process));
+    }).catch((error) => this.#threw(process, error));
   }
 
   #boot(process: Process): void {
@@ -206,9 +241,10 @@ export class SimNode {
       logWriter: rules.logWriter,
     });
     this.storage = storage;
+    if (storage.log.identity === undefined && this.hasIdentity) this.ids.push(0);
     plantDefect(storage);
     const core = new NodeCore({
-      config: this.#config(),
+      config: configToRejoin(this.#config(), storage),
       logger: this.#logger(),
       storage,
       outside: {
@@ -264,7 +300,12 @@ export class SimNode {
     if (!this.ids.includes(nodeId)) this.ids.push(nodeId);
     if (nodeId > JOINED_ID_BASE) world.oracle.joined(nodeId);
     world.knows.set(nodeId, this.knows);
-    world.oracle.opened(nodeId, shadowOf(storage));
+    world.oracle.opened(
+      nodeId,
+      shadowOf(storage),
+      this.#hasRepaired ? storage.log.snapshot : undefined,
+    );
+    this.#hasRepaired = false;
     const { index } = storage.ops.applied;
     world.oracle.restarted(nodeId, index, 0);
     world.checkState(this, "found at a start");
@@ -287,13 +328,13 @@ export class SimNode {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
     const isExpected = isDiskFull(error) || isIoError(error) ||
-      (this.isDamaged && error instanceof LogCorruptError);
+      (this.isDamaged && damageOf(error) !== undefined);
     if (!isExpected) {
       const detail = error instanceof Error ? error.stack ?? error.message : String(error);
       world.oracle.violate("no unexpected error", `${this.name}: ${detail}`);
     }
     const message = error instanceof Error ? error.message : String(error);
-    if (error instanceof LogCorruptError) this.isRetired = true;
+    this.#damage = damageOf(error);
     this.crash(false, message);
   }
 

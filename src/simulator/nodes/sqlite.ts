@@ -17,6 +17,8 @@ export interface SqliteMachine {
   /** Throws when the process that holds `generation` is dead. */
   checkAlive(generation: number): void;
   readonly generation: number;
+  /** Throws if a read of this database fails. */
+  beforeRead?(path: string): void;
 }
 
 const CHANGES = /^\s*(INSERT|UPDATE|DELETE|REPLACE|CREATE)\b/i;
@@ -221,11 +223,15 @@ class Connection implements SqlDatabase {
     }
     const raw = database.prepare(sql);
     const isChange = CHANGES.test(sql);
+    const isOfData = / FROM (keys|page|log) /.test(sql);
     return {
       run: checked((params) =>
         isChange ? database.alone(() => raw.run(...params)) : raw.run(...params)
       ),
-      get: checked((params) => raw.get(...params)),
+      get: checked((params) => {
+        if (isOfData) this.#machine.beforeRead?.(this.path);
+        return raw.get(...params);
+      }),
       all: checked((params) => raw.all(...params)),
       iterate: checked((params) => raw.iterate(...params)),
     };

@@ -1,11 +1,12 @@
 import { decodeConfiguration, isReplica, memberIds } from "../../raft/membership.ts";
-import type {
-  Configuration,
-  Entry,
-  HardState,
-  Message,
-  NodeId,
-  RaftStatus,
+import {
+  type Configuration,
+  type Entry,
+  type HardState,
+  type Message,
+  type NodeId,
+  type RaftStatus,
+  type SnapshotMeta,
 } from "../../raft/types.ts";
 import { isVoter } from "../../raft/quorum.ts";
 import { MetadataOracle } from "./metadata.ts";
@@ -135,17 +136,21 @@ export class Oracle {
   }
 
   /** Checks a node's log as it was found at a start. */
-  opened(id: NodeId, log: ShadowLog): void {
+  opened(id: NodeId, log: ShadowLog, repairedBy?: SnapshotMeta): void {
     const shadow = this.shadow(id);
     const pending = this.#pending.get(id);
     this.#pending.delete(id);
     shadow.learnMembers(log);
     if (isSame(shadow, log)) return;
-    if (pending !== undefined) {
+    for (const change of [undefined, pending]) {
       const after = shadow.copy();
-      pending(after);
-      this.shadows.set(id, after);
-      if (isSame(after, log)) return;
+      change?.(after);
+      // A repair may drop only entries that its snapshot has, or that conflict with it.
+      if (repairedBy !== undefined && repairedBy.index > after.snapshotIndex) {
+        if (after.termAt(repairedBy.index) === repairedBy.term) after.compact(repairedBy);
+        else after.reset(repairedBy);
+      }
+      if (isSame(after, log)) return void this.shadows.set(id, after);
     }
     this.violate("durable means durable", `node ${id} confirmed ${shadow}, and has ${log}`);
   }

@@ -1,4 +1,6 @@
+import { crc32 } from "node:zlib";
 import type { Disk } from "../disk_interface.ts";
+import { DamagedStateError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import type { CacheRecord } from "./record.ts";
 
@@ -15,6 +17,8 @@ export class SpillFile {
   #fd: number | undefined;
   /** Whether a write has failed since the last `clear`. Pages then stay in memory. */
   #hasFailed = false;
+  /** The CRC-32 of each page, by the number of the slot in which it begins. */
+  #checksums: number[] = [];
 
   /** Removes the file of an earlier run. */
   constructor(disk: Disk, path: string) {
@@ -46,10 +50,13 @@ export class SpillFile {
     }
     if (isNew) this.bytes += Math.max(SLOT_BYTES, valueLength);
     page.spillAt = position;
+    this.#checksums[Math.floor(position / SLOT_BYTES)] = crc32(
+      page.segment.bytes.subarray(valueAt, valueAt + valueLength),
+    );
     return true;
   }
 
-  /** Reads the value of a page into `bytes`, from `at` on. */
+  /** Reads the value of a page into `bytes`, from `at` on. Throws DamagedStateError. */
   read({ spillAt, valueLength }: CacheRecord, bytes: Uint8Array, at: number): void {
     for (let done = 0; done < valueLength;) {
       const count = this.#disk.read(
@@ -59,9 +66,12 @@ export class SpillFile {
         valueLength - done,
         spillAt + done,
       );
-      if (count === 0) throw new Error(`Cannot read ${this.#path}: it is too short`);
+      if (count === 0) throw new DamagedStateError(this.#path, "it is too short");
       done += count;
     }
+    const checksum = this.#checksums[Math.floor(spillAt / SLOT_BYTES)];
+    if (crc32(bytes.subarray(at, at + valueLength)) === checksum) return;
+    throw new DamagedStateError(this.#path, `the page at offset ${spillAt} has a wrong checksum`);
   }
 
   /** Removes the file. */
@@ -71,6 +81,7 @@ export class SpillFile {
     this.#disk.close(this.#fd);
     this.#fd = undefined;
     this.bytes = 0;
+    this.#checksums = [];
     this.#disk.remove(this.#path);
   }
 

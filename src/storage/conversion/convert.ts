@@ -1,10 +1,16 @@
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { DETAILS_BYTES, TREE } from "../cache/record.ts";
+import { addChecksums } from "../checksums/backfill.ts";
 import { assertStored } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import { detailsFromSql, detailsToSql, setDetails } from "../flush/details.ts";
-import { formatOf, STATE_FORMAT, STATE_FORMAT_CONVERTING } from "../flush/schema.ts";
+import {
+  formatOf,
+  STATE_FORMAT,
+  STATE_FORMAT_CONVERTING,
+  STATE_FORMAT_UNCHECKED,
+} from "../flush/schema.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
@@ -31,7 +37,7 @@ const REPORT_MS = 5000;
  * or current file. After an error or a crash, the next call continues from the last transaction.
  */
 export function convertState(sql: SqlDatabase, options: ConversionOptions = {}): void {
-  const { logger, clock = SYSTEM_CLOCK, stepBytes = STEP_BYTES } = options;
+  const { logger, clock = SYSTEM_CLOCK } = options;
   const format = formatOf(sql);
   if (format === 0 || format === STATE_FORMAT) return;
   const { path } = sql;
@@ -42,14 +48,11 @@ export function convertState(sql: SqlDatabase, options: ConversionOptions = {}):
     { path },
   );
   try {
-    if (format !== STATE_FORMAT_CONVERTING) transact(sql, () => beginSchema(sql));
-    const conversion = new Conversion(sql, stepBytes);
-    for (let reportedMs = startMs; !transact(sql, () => conversion.step());) {
-      if (clock.monotonicMs() - reportedMs < REPORT_MS) continue;
-      reportedMs = clock.monotonicMs();
-      logger?.info("converting state.db", { ...conversion.progress });
-    }
-    transact(sql, () => finishSchema(sql));
+    if (format !== STATE_FORMAT_UNCHECKED) convertToPages(sql, format, options);
+    transact(sql, () => {
+      addChecksums(sql);
+      sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
+    });
   } catch (cause) {
     if (!isDiskFull(cause)) throw cause;
     throw new Error(
@@ -59,6 +62,18 @@ export function convertState(sql: SqlDatabase, options: ConversionOptions = {}):
     );
   }
   logger?.info("state.db is converted", { tookMs: Math.round(clock.monotonicMs() - startMs) });
+}
+
+function convertToPages(sql: SqlDatabase, format: number, options: ConversionOptions): void {
+  const { logger, clock = SYSTEM_CLOCK, stepBytes = STEP_BYTES } = options;
+  if (format !== STATE_FORMAT_CONVERTING) transact(sql, () => beginSchema(sql));
+  const conversion = new Conversion(sql, stepBytes);
+  for (let reportedMs = clock.monotonicMs(); !transact(sql, () => conversion.step());) {
+    if (clock.monotonicMs() - reportedMs < REPORT_MS) continue;
+    reportedMs = clock.monotonicMs();
+    logger?.info("converting state.db", { ...conversion.progress });
+  }
+  transact(sql, () => finishSchema(sql));
 }
 
 function transact<T>(sql: SqlDatabase, run: () => T): T {

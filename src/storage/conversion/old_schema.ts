@@ -2,8 +2,8 @@ import { KEY_BYTES } from "../data_bytes.ts";
 import {
   addDatabases,
   SLOT_STRIDE,
-  STATE_FORMAT,
   STATE_FORMAT_CONVERTING,
+  STATE_FORMAT_UNCHECKED,
   TABLES,
 } from "../flush/schema.ts";
 import { createViews } from "../flush/views.ts";
@@ -49,7 +49,7 @@ export function beginSchema(sql: SqlDatabase): void {
   sql.exec(`PRAGMA user_version = ${STATE_FORMAT_CONVERTING}`);
 }
 
-/** The last transaction: the file has the schema of a new one afterwards. */
+/** The last transaction: the file has the schema of release 0.2.0 afterwards. */
 export function finishSchema(sql: SqlDatabase): void {
   const tables = [...Object.keys(OLD_TABLES), "old_purge_owner", "conversion", "conversion_run"];
   for (const table of tables) sql.exec(`DROP TABLE IF EXISTS "${table}"`);
@@ -61,5 +61,5 @@ export function finishSchema(sql: SqlDatabase): void {
     WHERE id > database.slot * ${SLOT_STRIDE} AND id < (database.slot + 1) * ${SLOT_STRIDE}
   )`);
   createViews(sql);
-  sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
+  sql.exec(`PRAGMA user_version = ${STATE_FORMAT_UNCHECKED}`);
 }

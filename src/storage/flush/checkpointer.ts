@@ -1,4 +1,6 @@
 import type { Worker } from "node:worker_threads";
+import { SYSTEM_DISK } from "../disk.ts";
+import type { Disk } from "../disk_interface.ts";
 import { type SqlDatabase, type SqliteDriverName, SqliteError } from "../sqlite/types.ts";
 import { IdleTimer } from "../workers/idle_timer.ts";
 import { WorkerOutcome } from "../workers/outcome.ts";
@@ -78,6 +80,12 @@ export class InlineCheckpointer implements Checkpointer {
   }
 }
 
+export interface WorkerCheckpointerOptions {
+  readonly disk?: Disk;
+  readonly flushRowsMin?: number;
+  readonly idleMs?: number;
+}
+
 /**
  * Runs large flushes and checkpoints on a worker with its own connection. A flush of 100,000 keys
  * takes 200 ms or more, a checkpoint 100 ms (two fsyncs, and a write for each page). The worker
@@ -103,13 +111,12 @@ export class WorkerCheckpointer implements Checkpointer {
   constructor(
     sql: SqlDatabase,
     driver: SqliteDriverName,
-    flushRowsMin = FLUSH_ROWS_MIN,
-    idleMs?: number,
+    { disk = SYSTEM_DISK, flushRowsMin = FLUSH_ROWS_MIN, idleMs }: WorkerCheckpointerOptions = {},
   ) {
     this.#idle = new IdleTimer(() => this.#rest(), idleMs);
     this.#sql = sql;
     this.#driver = driver;
-    this.#sync = new PacedSync(sql.path);
+    this.#sync = new PacedSync(sql.path, disk);
     this.flushWriter = new WorkerFlushWriter(() => this.#started(), this.#outcome, flushRowsMin);
     this.#countFrames = frameCounter(sql);
     sql.exec("PRAGMA wal_autocheckpoint = 0");

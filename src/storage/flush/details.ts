@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
+import { assertStored } from "../errors.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { timeToSql } from "../sqlite/time.ts";
 import type { SqlRow } from "../sqlite/types.ts";
@@ -54,7 +55,13 @@ export function detailsToSql(record: CacheRecord): string | null {
 
 /** Reads the columns `details` and `owner`. */
 export function detailsFromSql(row: SqlRow): StoredDetails {
-  const stored = JSON.parse(String(row.details));
+  let stored;
+  try {
+    stored = JSON.parse(String(row.details));
+  } catch {
+    // Samples and rows of earlier releases are read without a checksum of this column.
+  }
+  assertStored(stored, "the details of a key are JSON");
   return {
     encoding: stored.encoding,
     owner: Number(row.owner),

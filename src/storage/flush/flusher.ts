@@ -1,4 +1,5 @@
 import { assert } from "../../base/assert.ts";
+import { Backfill } from "../checksums/backfill.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import { CacheRecord, PAGE } from "../cache/record.ts";
@@ -76,6 +77,8 @@ export class StateFlusher {
   #transaction: FlushTransaction | undefined;
   /** Whether there are pages of deleted values. */
   #hasOwnerPurges: boolean;
+  /** Undefined once all rows have a checksum. */
+  #backfill: Backfill | undefined;
 
   constructor(
     tables: StateTables,
@@ -94,6 +97,13 @@ export class StateFlusher {
     this.purges = new Set(tables.purges());
     this.#hasOwnerPurges = tables.pages.hasPurges;
     this.isSparse = tables.isSparse;
+    const backfill = new Backfill(tables.sql);
+    if (backfill.isPending) this.#backfill = backfill;
+  }
+
+  /** Whether `addChecksums` is due. The rows grow, so it waits while free space is low. */
+  get lacksChecksums(): boolean {
+    return this.#backfill !== undefined && !this.#tables.isThrifty;
   }
 
   /** Whether rows of deleted databases or collections are still to be deleted. */
@@ -188,6 +198,15 @@ export class StateFlusher {
     for (const slot of done) this.purges.delete(slot);
     this.#hasOwnerPurges = this.#tables.pages.hasPurges;
     this.isSparse = this.#tables.isSparse;
+  }
+
+  /** Gives rows of an earlier release their checksum until `deadlineMs`. */
+  addChecksums(deadlineMs: number): void {
+    const backfill = this.#backfill as Backfill;
+    this.#inTransaction(() => {
+      do backfill.step(); while (backfill.isPending && this.#now() < deadlineMs);
+    });
+    if (!backfill.isPending) this.#backfill = undefined;
   }
 
   /** Removes free pages from the end of the file until `deadlineMs`. */

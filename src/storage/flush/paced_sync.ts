@@ -1,6 +1,6 @@
-import { closeSync, fdatasync, openSync } from "node:fs";
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
+import type { Disk } from "../disk_interface.ts";
 
 /** The time between two fsyncs of the same file. */
 const PAUSE_MS = 20;
@@ -10,6 +10,7 @@ const PAUSE_MS = 20;
  * at the end would delay those of the log, which clients wait for: by 200 ms for 100 MB.
  */
 export class PacedSync {
+  readonly #disk: Disk;
   readonly #paths: readonly string[];
   /**
    * POSIX locks belong to the process: closing one of these files would drop those that SQLite has
@@ -19,7 +20,9 @@ export class PacedSync {
   #running: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(path: string) {
+  /** `disk` must remember a failed fsync, as that of StorageFaults does. */
+  constructor(path: string, disk: Disk) {
+    this.#disk = disk;
     this.#paths = [path, `${path}-wal`];
   }
 
@@ -36,30 +39,25 @@ export class PacedSync {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#running;
-    for (const file of this.#files ?? []) closeSync(file);
+    for (const file of this.#files ?? []) this.#disk.close(file);
     this.#files = undefined;
   }
 
   async #run(isWriting: () => boolean): Promise<void> {
     await setTimeout(PAUSE_MS);
     while (isWriting() && !this.#isClosed) {
-      this.#files ??= this.#paths.flatMap(opened);
-      for (const file of this.#files) await sync(file);
+      this.#files ??= this.#paths.flatMap((path) => opened(this.#disk, path));
+      for (const file of this.#files) await this.#disk.syncInBackground(file).catch(() => {});
       await setTimeout(PAUSE_MS);
     }
   }
 }
 
 /** Opens a file; none if that fails, as SQLite reports what is wrong with it. */
-function opened(path: string): number[] {
+function opened(disk: Disk, path: string): number[] {
   try {
-    return [openSync(path, "r")];
+    return [disk.open(path, "r")];
   } catch {
     return [];
   }
-}
-
-/** Ignores errors, as SQLite's own fsync gets them too. */
-function sync(file: number): Promise<void> {
-  return new Promise((resolve) => fdatasync(file, () => resolve()));
 }

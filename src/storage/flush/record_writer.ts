@@ -2,6 +2,8 @@ import { assert } from "../../base/assert.ts";
 import { freeMemory } from "../../base/bytes.ts";
 import { recordsOf } from "../cache/batch.ts";
 import { ABSENT, type CacheRecord, PAGE, STORED, TREE } from "../cache/record.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
+import { keyChecksum, keyHead } from "../checksums/checksum.ts";
 import { bytesToSql, isText, TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
 import { timeToSql } from "../sqlite/time.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
@@ -10,7 +12,7 @@ import { SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
 
 /** Batches are sorted together until they have this size. */
 const SORTED_BYTES_MAX = 1024 * 1024;
-const KEY_ROW = "keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+const KEY_ROW = "keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
 
 /**
  * Writes batches of records to the tables `keys` and `page`, within the caller's transaction. Rows
@@ -25,6 +27,7 @@ export class RecordWriter {
   readonly #delete: SqlStatement;
   readonly #putPage: SqlStatement;
   readonly #deletePage: SqlStatement;
+  readonly #pages: CheckedTable;
   readonly #progress: () => void;
   #batches: ArrayBuffer[] = [];
   #bytes = 0;
@@ -32,20 +35,22 @@ export class RecordWriter {
   /** `progress` is called after each row. */
   constructor(sql: SqlDatabase, progress: () => void = () => {}) {
     this.#progress = progress;
+    this.#pages = new CheckedTable(sql, "page");
     // OR REPLACE needs a statement journal, and takes half as long again.
     this.#insert = sql.prepare(`INSERT OR IGNORE INTO ${KEY_ROW}`);
     this.#replace = sql.prepare(`INSERT OR REPLACE INTO ${KEY_ROW}`);
     this.#update = sql.prepare(
       "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
-        "owner = ?, details = ? WHERE id = ?",
+        "owner = ?, details = ?, checksum = ? WHERE id = ?",
     );
     this.#updatePlain = sql.prepare(
       "UPDATE keys SET type = 'string', version = ?, expire_at_ms = NULL, value = ?, " +
-        "due_at_ms = NULL, owner = NULL, details = NULL WHERE id = ?",
+        "due_at_ms = NULL, owner = NULL, details = NULL, checksum = ? WHERE id = ?",
     );
     this.#delete = sql.prepare("DELETE FROM keys WHERE slot = ? AND key = ?");
     this.#putPage = sql.prepare(
-      "INSERT INTO page VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET data = excluded.data",
+      "INSERT INTO page VALUES (?, ?, ?, ?) " +
+        "ON CONFLICT DO UPDATE SET data = excluded.data, checksum = excluded.checksum",
     );
     this.#deletePage = sql.prepare("DELETE FROM page WHERE id = ?");
   }
@@ -77,8 +82,9 @@ export class RecordWriter {
   }
 
   #writePage(page: CacheRecord): void {
-    if (page.has(ABSENT)) this.#deletePage.run(page.id);
-    else this.#putPage.run(page.id, page.pageOwner, blobOf(page));
+    if (page.has(ABSENT)) return void this.#deletePage.run(page.id);
+    const row = [page.id, page.pageOwner, blobOf(page)];
+    this.#putPage.run(...row, this.#pages.checksumOf(row));
   }
 
   #writeKey(record: CacheRecord): void {
@@ -94,14 +100,16 @@ export class RecordWriter {
     const due = timeToSql(record.dueAtMs);
     const owner = isTree ? record.owner : null;
     const details = detailsToSql(record);
+    const key = bytesToSql(record.name);
+    const head = keyHead(id, key, type, expiry, due);
+    const checksum = keyChecksum(head, version, value, owner, details);
     if (record.has(STORED)) {
       const updated = details === null && expiry === null
-        ? this.#updatePlain.run(version, value, id)
-        : this.#update.run(type, version, expiry, value, due, owner, details, id);
+        ? this.#updatePlain.run(version, value, checksum, id)
+        : this.#update.run(type, version, expiry, value, due, owner, details, checksum, id);
       if (updated === 1) return;
     }
-    const key = bytesToSql(record.name);
-    const row = [id, slot, key, type, version, expiry, value, due, owner, details];
+    const row = [id, slot, key, type, version, expiry, value, due, owner, details, checksum];
     // A key that was deleted and created again replaces its old row by name.
     if (this.#insert.run(...row) === 0) this.#replace.run(...row);
   }

@@ -1,4 +1,5 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import { bytesFromSql, isText } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
@@ -27,21 +28,23 @@ export class RowsByName {
   /** Each statement twice: for a range with an end, and for one without. */
   readonly #names;
   readonly #matching;
+  readonly #keys: CheckedTable;
 
-  constructor(sql: SqlDatabase) {
-    const both = (columns: string, rest: string) =>
+  constructor(sql: SqlDatabase, keys: CheckedTable) {
+    this.#keys = keys;
+    const both = (rest: string) =>
       [" AND key < ?", ""].map((end) =>
-        sql.prepare(`SELECT ${columns} FROM keys WHERE slot = ? AND key >= ?${end} ${rest}`)
+        sql.prepare(`SELECT ${HEAD_COLUMNS} FROM keys WHERE slot = ? AND key >= ?${end} ${rest}`)
       );
-    this.#names = both("id, key", "ORDER BY key LIMIT +? OFFSET ?");
-    const matching = "id, key, type, CAST(expire_at_ms AS REAL) AS expire_at_ms";
-    this.#matching = both(matching, "AND instr(key, ?) > 0 ORDER BY key LIMIT +?");
+    this.#names = both("ORDER BY key LIMIT +? OFFSET ?");
+    this.#matching = both("AND instr(key, ?) > 0 ORDER BY key LIMIT +?");
   }
 
-  /** Up to `limit` rows of a range, after the first `skipped` ones. It reads the index only. */
+  /** Up to `limit` rows of a range, after the first `skipped` ones. */
   names(slot: number, kind: NameKind, range: NameRange, limit: number, skipped = 0): NamedRow[] {
     const bounds = boundsOf(kind, range);
     return this.#names[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, limit, skipped)
+      .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({ id: Number(row.id) - slot * SLOT_STRIDE, key: bytesFromSql(row.key) }));
   }
 
@@ -58,6 +61,7 @@ export class RowsByName {
     // Of two blobs, SQLite compares the bytes. It takes an empty one for NULL.
     const wanted = kind === "text" || part === "" ? part : toBuffer(part);
     return this.#matching[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, wanted, limit)
+      .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({
         id: Number(row.id) - slot * SLOT_STRIDE,
         key: bytesFromSql(row.key),

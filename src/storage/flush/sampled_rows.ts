@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
@@ -20,15 +21,17 @@ export interface StoredSample {
   readonly size: number;
 }
 
-const COLUMNS = "SELECT id, key, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, " +
-  "length(value) AS value_bytes, owner, details FROM keys ";
+const COLUMNS =
+  `SELECT ${HEAD_COLUMNS}, version, length(value) AS value_bytes, owner, details FROM keys `;
 
 /** Reads what evictions look at, without the values. */
 export class SampledRows {
   readonly #page;
   readonly #one;
+  readonly #keys: CheckedTable;
 
-  constructor(sql: SqlDatabase) {
+  constructor(sql: SqlDatabase, keys: CheckedTable) {
+    this.#keys = keys;
     this.#page = sql.prepare(COLUMNS + "WHERE id > ? AND id < ? ORDER BY id DESC LIMIT +?");
     this.#one = sql.prepare(COLUMNS + "WHERE slot = ? AND key = ?");
   }
@@ -37,12 +40,12 @@ export class SampledRows {
   page(slot: number, before: number, limit: number): StoredSample[] {
     const base = slot * SLOT_STRIDE;
     return this.#page.all(base, base + Math.min(before, SLOT_STRIDE), limit)
-      .map((row) => sampleOf(row, base));
+      .map((row) => sampleOf(this.#keys.verifyHead(row), base));
   }
 
   find(slot: number, key: Bytes): StoredSample | undefined {
     const row = this.#one.get(slot, bytesToSql(key));
-    return row && sampleOf(row, slot * SLOT_STRIDE);
+    return row && sampleOf(this.#keys.verifyHead(row), slot * SLOT_STRIDE);
   }
 }
 

@@ -1,13 +1,17 @@
 import { INDEX_DATABASE } from "../../constants.ts";
+import { addChecksums } from "../checksums/backfill.ts";
+import { DamagedStateError } from "../errors.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
-export const STATE_FORMAT = 6;
+export const STATE_FORMAT = 7;
+/** The format of release 0.2.0: the same tables without checksums. */
+export const STATE_FORMAT_UNCHECKED = 6;
 /** Files from this format on are converted when they are opened. */
 const STATE_FORMAT_OLDEST = 2;
 /** The format of a file whose conversion is not complete. */
-export const STATE_FORMAT_CONVERTING = 1000 + STATE_FORMAT;
+export const STATE_FORMAT_CONVERTING = 1000 + STATE_FORMAT_UNCHECKED;
 
 /** The page cache for state.db. A larger one makes commits longer, see README.md. */
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
@@ -31,6 +35,8 @@ export const SLOT_COUNT = 2 ** 53 / SLOT_STRIDE;
  * A logical database refers to the slot with its keys, so FLUSHDB and SWAPDB change only
  * `database`. Rows of the slots in `purge` and pages of the owners in `purge_owner` are deleted
  * in the background.
+ *
+ * `addChecksums` gives each table a last column, `checksum`.
  */
 export const TABLES = `
 CREATE TABLE applied(
@@ -86,7 +92,7 @@ export function formatOf(sql: SqlDatabase): number {
   const format = pragma(sql, "PRAGMA user_version");
   if (tables === 0 && applicationId === 0) return 0;
   if (applicationId !== APPLICATION_ID) {
-    throw new Error(`Cannot open ${sql.path}: it is a database of another program`);
+    throw new DamagedStateError(sql.path, "it is marked as a database of another program");
   }
   if (format === STATE_FORMAT_CONVERTING) return format;
   if (format >= STATE_FORMAT_OLDEST && format <= STATE_FORMAT) return format;
@@ -105,7 +111,9 @@ export function prepareSchema(sql: SqlDatabase): number {
 /** Adds the rows of databases that are missing, each with a slot that nothing uses. */
 export function addDatabases(sql: SqlDatabase): void {
   const add = sql.prepare(
-    "INSERT INTO database SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0, 0 " +
+    "INSERT INTO database " +
+      "(db, slot, keys, expiring, due, last_id, turns, data_bytes, expiring_hashes) " +
+      "SELECT ?, max(?, coalesce(max(slot), -1) + 1), 0, 0, 0, 0, 0, 0, 0 " +
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
   const count = pragma(sql, "SELECT count(*) FROM database");
@@ -122,6 +130,7 @@ function create(sql: SqlDatabase): void {
   createViews(sql);
   sql.exec("INSERT INTO applied VALUES (1, 0, 0, 0, 0, 0, '[]', x'', 1, NULL)");
   addDatabases(sql);
+  addChecksums(sql);
   sql.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
   sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
   sql.exec("COMMIT");

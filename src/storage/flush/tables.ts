@@ -1,11 +1,15 @@
 import { pushAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { INDEX_DATABASE } from "../../constants.ts";
+import { CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
+import { keyChecksum, keyHead } from "../checksums/checksum.ts";
+import { assertStored } from "../errors.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
-import type { SqlDatabase } from "../sqlite/types.ts";
+import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
 import { detailsFromSql, type StoredDetails } from "./details.ts";
@@ -66,10 +70,17 @@ const FREE_PAGES_MIN = 1024;
 /** The same limit when the disk has little free space. The share does not matter then. */
 const FREE_PAGES_MIN_THRIFTY = 64;
 
-const COLUMNS =
-  "id, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, value, owner, details";
+const COLUMNS = "id, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, value, " +
+  "CAST(due_at_ms AS REAL) AS due_at_ms, owner, details, checksum";
 
-/** All SQL statements for the data in state.db. It makes no decisions and opens no transaction. */
+const FIRST_IDS = "SELECT id FROM keys WHERE id >= ? AND id < ? ORDER BY id LIMIT +?";
+/** Those of these keys that have pages. The first byte of a root is its level. */
+const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND id IN (${FIRST_IDS})`;
+
+/**
+ * All SQL statements for the data in state.db. It makes no decisions and opens no transaction. Each
+ * read verifies what it returns, and throws DamagedStateError.
+ */
 export class StateTables {
   readonly sql: SqlDatabase;
   readonly pages: PageRows;
@@ -77,17 +88,18 @@ export class StateTables {
   readonly byName: RowsByName;
   /** Whether the disk has little free space, so that the file shrinks even for few free pages. */
   isThrifty = false;
+  readonly #keys: CheckedTable;
+  readonly #databases: CheckedTable;
+  readonly #applied: CheckedTable;
+  readonly #purges: CheckedTable;
   readonly #find;
+  readonly #neighbors;
   readonly #page;
   readonly #pageDown;
   readonly #expiriesAt;
   readonly #expiriesAfter;
-  readonly #setDatabase;
-  readonly #setApplied;
-  readonly #addPurge;
   readonly #dropPurge;
   readonly #purge;
-  readonly #purgeOwners;
   readonly #freePages;
   readonly #pageCount;
   #pageBytes: number | undefined;
@@ -97,49 +109,49 @@ export class StateTables {
     assert(prepareSchema(sql) === STATE_FORMAT, "an older state.db is converted before it is used");
     this.sql = sql;
     this.pages = new PageRows(sql);
-    this.samples = new SampledRows(sql);
-    this.byName = new RowsByName(sql);
+    this.#keys = new CheckedTable(sql, "keys");
+    this.#databases = new CheckedTable(sql, "database");
+    this.#applied = new CheckedTable(sql, "applied");
+    this.#purges = new CheckedTable(sql, "purge");
+    this.samples = new SampledRows(sql, this.#keys);
+    this.byName = new RowsByName(sql, this.#keys);
     this.#find = sql.prepare(`SELECT ${COLUMNS} FROM keys WHERE slot = ? AND key = ?`);
-    this.#page = sql.prepare(
-      "SELECT id, key FROM keys WHERE id > ? AND id < ? ORDER BY id LIMIT +?",
-    );
-    this.#pageDown = sql.prepare(
-      "SELECT id, key, type, CAST(expire_at_ms AS REAL) AS expire_at_ms FROM keys " +
-        "WHERE id > ? AND id < ? ORDER BY id DESC LIMIT +?",
-    );
+    const nearest = (where: string, order: "ASC" | "DESC") =>
+      sql.prepare(
+        `SELECT slot, ${HEAD_COLUMNS} FROM keys WHERE ${where} ` +
+          `ORDER BY slot ${order}, key ${order} LIMIT 1`,
+      );
+    this.#neighbors = {
+      before: nearest("slot = ? AND key < ?", "DESC"),
+      after: nearest("(slot, key) > (?, ?)", "ASC"),
+      beforeSlot: nearest("slot < ?", "DESC"),
+      fromSlot: nearest("slot >= ?", "ASC"),
+    };
+    // These have no second bound, at which a damaged id would end the scan unnoticed.
+    const heads = `SELECT ${HEAD_COLUMNS} FROM keys `;
+    this.#page = sql.prepare(heads + "WHERE id > ? ORDER BY id LIMIT +?");
+    this.#pageDown = sql.prepare(heads + "WHERE id < ? ORDER BY id DESC LIMIT +?");
     // There are two statements so that both use the index. `(due_at_ms, id) > (?, ?)` would skip
     // all earlier keys with the same time on each read.
-    const expiry = "SELECT id, key, CAST(due_at_ms AS REAL) AS due FROM keys ";
     this.#expiriesAt = sql.prepare(
-      expiry + "WHERE slot = ? AND due_at_ms = ? AND id > ? ORDER BY id LIMIT +?",
+      heads + "WHERE slot = ? AND due_at_ms = ? AND id > ? ORDER BY id LIMIT +?",
     );
     this.#expiriesAfter = sql.prepare(
-      expiry + "WHERE slot = ? AND due_at_ms > ? ORDER BY due_at_ms, id LIMIT +?",
+      heads + "WHERE slot = ? AND due_at_ms > ? ORDER BY keys.due_at_ms, id LIMIT +?",
     );
-    this.#setDatabase = sql.prepare(
-      "UPDATE database SET slot = ?, keys = ?, expiring = ?, due = ?, last_id = ?, turns = ?, " +
-        "data_bytes = ?, expiring_hashes = ? WHERE db = ?",
-    );
-    this.#setApplied = sql.prepare(
-      "UPDATE applied SET log_index = ?, log_term = ?, log_time_ms = ?, digest = ?, version = ?, " +
-        "origins = ?, configuration = ?, state_version = ?, wall = ?",
-    );
-    this.#addPurge = sql.prepare("INSERT OR IGNORE INTO purge VALUES (?)");
     this.#dropPurge = sql.prepare("DELETE FROM purge WHERE slot = ?");
     this.#freePages = sql.prepare("PRAGMA freelist_count");
     this.#pageCount = sql.prepare("PRAGMA page_count");
-    const first = "FROM keys WHERE id >= ? AND id < ? ORDER BY id LIMIT +?";
-    this.#purge = sql.prepare(`DELETE FROM keys WHERE id IN (SELECT id ${first})`);
-    // The first byte of a root is its level.
-    this.#purgeOwners = sql.prepare(
-      "INSERT OR IGNORE INTO purge_owner SELECT owner FROM keys " +
-        `WHERE owner IS NOT NULL AND value >= x'01' AND id IN (SELECT id ${first})`,
-    );
+    this.#purge = sql.prepare(`DELETE FROM keys WHERE id IN (${FIRST_IDS})`);
   }
 
   find(slot: number, key: Bytes): StoredKey | undefined {
-    const row = this.#find.get(slot, bytesToSql(key));
-    if (row === undefined) return undefined;
+    const name = bytesToSql(key);
+    const row = this.#find.get(slot, name);
+    if (row === undefined) return this.#verifyAbsence(slot, name);
+    const head = keyHead(row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
+    this.#keys.verify(row, keyChecksum(head, row.version, row.value, row.owner, row.details));
+    assertSlot(row, slot);
     return {
       id: Number(row.id) - slot * SLOT_STRIDE,
       type: row.type as KeyType,
@@ -150,10 +162,36 @@ export class StateTables {
     };
   }
 
+  /**
+   * A search that a damaged entry of the index has misled ends next to that entry. So a name is
+   * absent if the entries on both sides agree with their rows.
+   */
+  #verifyAbsence(slot: number, name: SqlValue): undefined {
+    const verified = (row: SqlRow | undefined): SqlRow | undefined => {
+      if (row !== undefined) assertSlot(this.#keys.verifyHead(row), row.slot);
+      return row;
+    };
+    const { before, after, beforeSlot, fromSlot } = this.#neighbors;
+    const next = verified(after.get(slot, name));
+    if (verified(before.get(slot, name)) !== undefined) return;
+    // The slot begins here, unless the entry before has a damaged slot.
+    verified(beforeSlot.get(slot));
+    assertStored(fromSlot.get(slot)?.id === next?.id, "the index of names is in order");
+  }
+
+  /** Verifies rows with HEAD_COLUMNS, and returns those with from < id <= to. */
+  #within(rows: SqlRow[], from: number, to: number): SqlRow[] {
+    return rows.filter((row) => {
+      const id = Number(this.#keys.verifyHead(row).id);
+      return id > from && id <= to;
+    });
+  }
+
   /** Up to `limit` keys with after < id <= `last`, ascending. */
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
     const base = slot * SLOT_STRIDE;
-    return this.#page.all(base + after, base + last + 1, limit).map((row) => ({
+    const rows = this.#page.all(base + after, Math.max(0, Math.min(limit, last - after)));
+    return this.#within(rows, base, base + last).map((row) => ({
       id: Number(row.id) - base,
       key: bytesFromSql(row.key),
     }));
@@ -166,8 +204,9 @@ export class StateTables {
     if (rows.length < limit) {
       pushAll(rows, this.#expiriesAfter.all(slot, afterMs, limit - rows.length));
     }
+    for (const row of rows) assertSlot(this.#keys.verifyHead(row), slot);
     return rows.map((row) => ({
-      dueAtMs: timeFromSql(row.due),
+      dueAtMs: timeFromSql(row.due_at_ms),
       id: Number(row.id) - base,
       key: bytesFromSql(row.key),
     }));
@@ -176,7 +215,8 @@ export class StateTables {
   /** Up to `limit` keys with an id below `before`, descending. */
   pageDown(slot: number, before: number, limit: number): (ScannedKey & { readonly id: number })[] {
     const base = slot * SLOT_STRIDE;
-    return this.#pageDown.all(base, base + before, limit).map((row) => ({
+    const rows = this.#pageDown.all(base + before, Math.min(limit, before));
+    return this.#within(rows, base, base + before).map((row) => ({
       id: Number(row.id) - base,
       key: bytesFromSql(row.key),
       type: row.type as KeyType,
@@ -186,7 +226,9 @@ export class StateTables {
 
   /** The rows of all databases, by number. */
   databases(): StoredDatabase[] {
-    return this.sql.prepare("SELECT * FROM database ORDER BY db").all().map((row) => ({
+    const rows = this.#databases.select("ORDER BY db");
+    assertStored(rows.length > INDEX_DATABASE, "each database has a row");
+    return rows.map((row) => ({
       slot: Number(row.slot),
       keys: Number(row.keys),
       expiring: Number(row.expiring),
@@ -200,17 +242,18 @@ export class StateTables {
 
   setDatabase(db: number, row: Readonly<StoredDatabase>): void {
     const { slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes } = row;
-    this.#setDatabase.run(slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes, db);
+    this.#databases.put(db, slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes);
   }
 
   /** The applied state, and the latest version given to a change. */
   applied(): { applied: AppliedState; version: number } {
-    return appliedIn(this.sql);
+    return appliedOf(this.#applied.select());
   }
 
   setApplied(state: Readonly<AppliedState>, version: number): void {
     const { index, term, logTimeMs, digest, origins, configuration } = state;
-    this.#setApplied.run(
+    this.#applied.put(
+      1,
       index,
       term,
       logTimeMs,
@@ -225,17 +268,19 @@ export class StateTables {
 
   /** Slots whose rows are to be deleted. */
   purges(): number[] {
-    return this.sql.prepare("SELECT slot FROM purge").all().map((row) => Number(row.slot));
+    return this.#purges.select().map((row) => Number(row.slot));
   }
 
   addPurge(slot: number): void {
-    this.#addPurge.run(slot);
+    this.#purges.put(slot);
   }
 
   /** Deletes up to `limit` rows of a slot to purge. True when the slot is empty and free again. */
   purge(slot: number, limit: number): boolean {
     const base = slot * SLOT_STRIDE;
-    this.#purgeOwners.run(base, base + SLOT_STRIDE, limit);
+    for (const { owner } of this.#keys.select(FIRST_OWNERS, base, base + SLOT_STRIDE, limit)) {
+      this.pages.addPurge(Number(owner));
+    }
     if (this.#purge.run(base, base + SLOT_STRIDE, limit) === limit) return false;
     this.#dropPurge.run(slot);
     return true;
@@ -286,13 +331,18 @@ export class StateTables {
 
 /** The applied state in a state.db or a copy of one. Throws for any other file. */
 export function readAppliedState(sql: SqlDatabase): AppliedState {
-  prepareSchema(sql);
-  return appliedIn(sql).applied;
+  const rows = prepareSchema(sql) === STATE_FORMAT
+    ? new CheckedTable(sql, "applied").select()
+    : sql.prepare("SELECT * FROM applied").all();
+  return appliedOf(rows).applied;
 }
 
-function appliedIn(sql: SqlDatabase): { applied: AppliedState; version: number } {
-  const row = sql.prepare("SELECT * FROM applied").get();
-  assert(row !== undefined, "the applied state has a row");
+function assertSlot({ id }: SqlRow, slot: SqlValue): void {
+  assertStored(Math.floor(Number(id) / SLOT_STRIDE) === slot, "an index has the slot of each key");
+}
+
+function appliedOf([row]: readonly SqlRow[]): { applied: AppliedState; version: number } {
+  assertStored(row !== undefined, "the applied state has a row");
   const applied = {
     index: Number(row.log_index),
     term: Number(row.log_term),

@@ -1,4 +1,3 @@
-import { assert } from "../../base/assert.ts";
 import { type Bytes, writeBytes } from "../../base/bytes.ts";
 import { isSignalOnly, type TouchKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
@@ -394,7 +393,7 @@ export class Keyspace implements ValueHost, CachedKeys {
       this.#frozenExpiries.top?.dueAtMs ?? NO_EXPIRY,
       this.#window.top?.dueAtMs ?? NO_EXPIRY,
     );
-    assert(next !== NO_EXPIRY, "a keyspace with keys that are due has an earliest one");
+    assertStored(next !== NO_EXPIRY, "a keyspace with keys that are due has an earliest one");
     return next;
   }
 

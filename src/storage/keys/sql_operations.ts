@@ -62,6 +62,8 @@ export class SqlRedisOperations implements RedisOperations {
   readonly retry = new FlushRetry();
   #isReplacing = false;
   #isClosed = false;
+  /** While there are any, no further flush starts by itself. */
+  readonly #holds = new Set<object>();
 
   /** Takes an open connection to state.db. No other connection may write. */
   constructor(sql: SqlDatabase, options: SqlRedisOperationsOptions) {
@@ -401,8 +403,9 @@ export class SqlRedisOperations implements RedisOperations {
     // A transaction would make the -wal file grow during a checkpoint, so it starts only if there
     // are too many changes to wait.
     if (this.#checkpointer.isBusy && !this.unwritten.isMuch) return CHECKPOINT_WAIT_MS;
-    const { hasGarbage, isSparse } = this.flusher;
-    return hasGarbage || isSparse || this.#state.cache.isSweeping ? 0 : this.#dueWaitMs();
+    const { hasGarbage, lacksChecksums, isSparse } = this.flusher;
+    const hasWork = hasGarbage || lacksChecksums || isSparse || this.#state.cache.isSweeping;
+    return hasWork ? 0 : this.#dueWaitMs();
   }
 
   /**
@@ -421,6 +424,7 @@ export class SqlRedisOperations implements RedisOperations {
         if (this.#dueWaitMs() === 0 && !sweepsFirst) this.#state.freeze();
         else if (this.#state.cache.isSweeping) this.#state.cache.trim(TRIM_STEPS_IDLE);
         else if (this.flusher.hasGarbage) this.flusher.purge(deadlineMs);
+        else if (this.flusher.lacksChecksums) this.flusher.addChecksums(deadlineMs);
         else this.flusher.shrink(deadlineMs);
       }
       const isDone = this.flusher.step(deadlineMs);
@@ -451,6 +455,22 @@ export class SqlRedisOperations implements RedisOperations {
     if (!this.#state.isChanged && !this.flusher.hasFailed) return;
     this.#state.freeze();
     this.flusher.step(Infinity);
+  }
+
+  /**
+   * Starts to flush exactly the entries that are applied now. state.db then stays at that index
+   * until the returned function is called, unless an undo or a lack of memory forces a flush.
+   */
+  flushAndHold(): () => void {
+    try {
+      this.flusher.step(Infinity);
+      if (this.#state.isChanged && !this.flusher.hasFailed) this.#state.freeze();
+    } catch (error) {
+      this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
+    }
+    const hold = {};
+    this.#holds.add(hold);
+    return () => void this.#holds.delete(hold);
   }
 
   /** Flushes, unless the disk is full. Then changes stay in memory, and in the log for restarts. */
@@ -496,11 +516,14 @@ export class SqlRedisOperations implements RedisOperations {
 
   /**
    * Flushes and closes the connection before it returns. Resolves when no other thread has the file
-   * open. Only then may the file be replaced.
+   * open. Only then may the file be replaced. Without `flushes`, the changes in memory are dropped.
    */
-  close(): Promise<void> {
+  close(flushes = true): Promise<void> {
     this.#isClosed = true;
-    if (!this.#isReplacing) this.#flushUnlessFull();
+    if (!this.#isReplacing) {
+      if (flushes) this.#flushUnlessFull();
+      else this.flusher.abandon();
+    }
     this.#options.spill?.clear();
     this.#state.tables.sql.close();
     return this.#checkpointer.close();
@@ -535,6 +558,7 @@ export class SqlRedisOperations implements RedisOperations {
     if (isBetween) return Infinity;
     if (this.flusher.hasFailed) return 0;
     if (!isChanged) return Infinity;
+    if (this.#holds.size > 0) return CHECKPOINT_WAIT_MS;
     return this.schedule.waitMs(this.#state.pending, applied.index);
   }
 }

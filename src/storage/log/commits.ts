@@ -1,6 +1,8 @@
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import { damageOf, LogCorruptError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import type { DiskReserve, ReserveUse } from "../reserve.ts";
+import { SqliteError } from "../sqlite/types.ts";
 
 /** The weight of one commit in the mean duration. */
 const MEAN_SHARE = 0.05;
@@ -54,7 +56,10 @@ export class LogCommits {
     this.check();
     try {
       return access();
-    } catch (error) {
+    } catch (cause) {
+      const error = cause instanceof SqliteError && damageOf(cause) !== undefined
+        ? new LogCorruptError("the log", "a database", cause.message, { cause })
+        : cause;
       if (!isDiskFull(error)) {
         this.failure ??= error instanceof Error ? error : new Error(String(error));
       }

@@ -2,6 +2,7 @@ import { crashPoint } from "../crash_point.ts";
 import { LogCorruptError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import { readPragma, setPragma } from "../sqlite/open.ts";
+import { checkStructure } from "../sqlite/structure.ts";
 import {
   type SqlDatabase,
   type SqliteDriver,
@@ -86,6 +87,14 @@ export class LogDatabase {
   get usedBytes(): number {
     const free = Number(this.#statement("PRAGMA freelist_count").get()?.freelist_count);
     return Math.max(0, this.fileBytes - (free + EMPTY_PAGES) * this.pageBytes);
+  }
+
+  /** Throws LogCorruptError for damage that could hide a row, such as the last one or the vote. */
+  verifyStructure(): void {
+    readingFile(this.path, () => {
+      checkStructure(this.#sql, "quick_check");
+      for (const { key } of this.#statement("SELECT key FROM meta").all()) this.meta.verify(key);
+    });
   }
 
   /** Sizes the page cache for a database that takes appends, or for one that is only read. */

@@ -2,7 +2,7 @@ import type { Configuration, HardState, SnapshotMeta } from "../../raft/types.ts
 import { metaChecksum } from "./codec.ts";
 import type { ClockRecord, Identity, PeerRecords } from "./types.ts";
 import { readPragma } from "../sqlite/open.ts";
-import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import { type SqlDatabase, type SqlStatement, type SqlValue } from "../sqlite/types.ts";
 import { checkFormatVersion, LogCorruptError, StorageFormatError } from "../errors.ts";
 
 /** "BlsL": marks the SQLite file as a log of Balsa. */
@@ -109,6 +109,11 @@ export class LogMeta {
       this.#corrupt(key, "its checksum does not match");
     }
     return JSON.parse(value) as MetaValues[K];
+  }
+
+  /** Verifies a row that the table lists. With a damaged key, it would seem to be absent. */
+  verify(key: SqlValue): void {
+    if (this.read(key as keyof MetaValues) === undefined) this.#corrupt("a key", "it is damaged");
   }
 
   write<K extends keyof MetaValues>(key: K, content: MetaValues[K]): void {

@@ -208,6 +208,11 @@ export class RaftLog implements LogStore {
     return found;
   }
 
+  /** Reads the row with a live entry from its file. Throws LogCorruptError, and stays usable. */
+  verifyRow(index: number): Pick<LogRow, "last" | "dataBytes"> {
+    return this.#rotation.holding(index);
+  }
+
   append(
     entries: readonly Entry[],
     hardState: HardState | undefined,
@@ -300,10 +305,19 @@ export class RaftLog implements LogStore {
 
   /** Stops the thread that writes appends, if there is one. Call this before `close`. */
   async stopWriter(): Promise<void> {
-    this.settle();
     const writer = this.#background?.writer;
-    this.#background = undefined;
-    await writer?.close();
+    try {
+      this.settle();
+    } finally {
+      this.#background = undefined;
+      await writer?.close();
+    }
+  }
+
+  /** Closes the log without a further write. */
+  abandon(): void {
+    this.#commits.failure ??= new Error(`${this.#rotation.active.path} is closed`);
+    this.close();
   }
 
   close(): void {

@@ -5,11 +5,11 @@ import { LogCorruptError } from "../errors.ts";
 import { errnoOf, syncFile } from "../files.ts";
 import type { DiskReserve } from "../reserve.ts";
 import type { SqliteDriver } from "../sqlite/types.ts";
+import { findWalDamage } from "../sqlite/wal_damage.ts";
 import type { LogCommits } from "./commits.ts";
 import { LogDatabase, readingFile, unlessFull } from "./database.ts";
 import { LOG_FORMAT_VERSION, type Sealed } from "./meta.ts";
 import type { LogRow } from "./rows.ts";
-import { checkWal } from "./wal_damage.ts";
 
 /** With this many databases in use, the active one grows beyond its size. */
 export const DATABASES_MAX = 16;
@@ -65,7 +65,10 @@ export class LogRotation {
     const { path, disk } = options;
     // This comes first, as SQLite deletes a -wal file when it closes its database.
     for (let number = 0; number < DATABASES_MAX; number++) {
-      checkWal(disk, `${databasePath(path, number)}-wal`);
+      const file = databasePath(path, number);
+      const offset = readingFile(file, () => findWalDamage(disk, file, "full"));
+      if (offset === undefined) continue;
+      throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, "it is damaged");
     }
     try {
       const isNew = disk.size(path) === undefined;
@@ -210,8 +213,9 @@ export class LogRotation {
       const turn = readingFile(database.path, () => database.meta.turn);
       if (turn.number > this.active.meta.turn.number) this.active = database;
     }
+    for (const database of this.#databases) database.verifyStructure();
     this.#activate(this.active);
-    // Damage in the last commits of a -wal file looks like a torn write to `checkWal`.
+    // Damage in the last commits of a -wal file can look like a torn write.
     for (const { last } of this.#sealed) this.holding(last);
     // The contents of a -wal file that a crash has left are unknown, so it gets a checkpoint.
     const walBytes = this.#options.disk.size(`${this.active.path}-wal`) ?? 0;

@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import { freeMemory, fromUint8Array, sliceBytes, writeBytes } from "../../base/bytes.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { type Change, type ChangeKind, ChangeRecorder, decodeChanges } from "./change_recorder.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
@@ -39,11 +40,13 @@ CREATE TABLE IF NOT EXISTS changes(
   log_index INTEGER PRIMARY KEY,
   log_time_ms INTEGER NOT NULL,
   end_bytes INTEGER NOT NULL,
-  data BLOB NOT NULL
+  data BLOB NOT NULL,
+  checksum INTEGER
 );
 CREATE TABLE IF NOT EXISTS changes_trimmed(
   id INTEGER PRIMARY KEY CHECK (id = 1),
-  log_index INTEGER NOT NULL
+  log_index INTEGER NOT NULL,
+  checksum INTEGER
 );
 `;
 /** The estimated size of a row without its data, in bytes. */
@@ -75,11 +78,10 @@ export class ChangesTable implements SideTable {
   /** Rows up to this index are deleted from SQL, by the open transaction or an earlier one. */
   #deletedIndex = 0;
   #sql!: {
-    readonly insert: SqlStatement;
-    readonly read: SqlStatement;
+    readonly rows: CheckedTable;
     readonly oldest: SqlStatement;
     readonly trim: SqlStatement;
-    readonly setTrimmed: SqlStatement;
+    readonly trimmed: CheckedTable;
   };
 
   constructor(bytesMax: number) {
@@ -122,7 +124,9 @@ export class ChangesTable implements SideTable {
    */
   read(after: number): EntryChanges[] {
     if (after < this.#storedIndex) {
-      const rows = this.#sql.read.all(after, this.#storedIndex, ROWS_PER_READ);
+      const rows = this.#sql.rows
+        .select("WHERE log_index > ? ORDER BY log_index LIMIT +?", after, ROWS_PER_READ)
+        .filter((row) => Number(row.log_index) <= this.#storedIndex);
       if (rows.length > 0) {
         return rows.map((row) => ({
           index: Number(row.log_index),
@@ -151,25 +155,20 @@ export class ChangesTable implements SideTable {
   load(sql: SqlDatabase, appliedIndex: number): void {
     sql.exec(TABLES);
     this.#sql = {
-      insert: sql.prepare("INSERT INTO changes VALUES (?, ?, ?, ?)"),
-      read: sql.prepare(
-        "SELECT log_index, CAST(log_time_ms AS REAL) AS log_time_ms, data FROM changes " +
-          "WHERE log_index > ? AND log_index <= ? ORDER BY log_index LIMIT +?",
-      ),
+      rows: new CheckedTable(sql, "changes"),
       oldest: sql.prepare(
         "SELECT log_index, end_bytes FROM changes WHERE log_index > ? ORDER BY log_index LIMIT +?",
       ),
       trim: sql.prepare("DELETE FROM changes WHERE log_index <= ?"),
-      setTrimmed: sql.prepare("UPDATE changes_trimmed SET log_index = ?"),
+      trimmed: new CheckedTable(sql, "changes_trimmed"),
     };
     // A state.db without this table has no changes of the entries that it has applied.
-    sql.exec(`INSERT OR IGNORE INTO changes_trimmed VALUES (1, ${appliedIndex})`);
-    this.#trimmedIndex = Number(sql.prepare("SELECT * FROM changes_trimmed").get()?.log_index);
+    const [trimmed] = this.#sql.trimmed.select();
+    if (trimmed === undefined) this.#sql.trimmed.put(1, appliedIndex);
+    this.#trimmedIndex = Number(trimmed?.log_index ?? appliedIndex);
     this.#trimmedBefore = this.#trimmedIndex;
     this.#deletedIndex = 0;
-    const last = sql.prepare(
-      "SELECT log_index, end_bytes FROM changes ORDER BY log_index DESC LIMIT 1",
-    ).get();
+    const [last] = this.#sql.rows.select("ORDER BY log_index DESC LIMIT 1");
     this.#storedIndex = appliedIndex;
     this.#endBytes = Number(last?.end_bytes ?? 0);
     this.#dirty = [];
@@ -199,7 +198,7 @@ export class ChangesTable implements SideTable {
     for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
       const { index, timeMs, chunk, from, to, endBytes } = this.#frozen[this.#written];
       bytes += to - from;
-      this.#sql.insert.run(index, timeMs, endBytes, chunk.subarray(from, to));
+      this.#sql.rows.put(index, timeMs, endBytes, chunk.subarray(from, to));
     }
     if (this.#written < this.#frozen.length) return false;
     if (!this.#isTrimmed) this.#isTrimmed = this.#trimSome();
@@ -243,7 +242,7 @@ export class ChangesTable implements SideTable {
       this.#trimmedIndex = Math.max(this.#trimmedIndex, this.#deletedIndex);
     }
     if (old.length === ROWS_PER_WRITE) return false;
-    this.#sql.setTrimmed.run(this.#trimmedIndex);
+    this.#sql.trimmed.put(1, this.#trimmedIndex);
     return true;
   }
 }

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
@@ -26,7 +27,8 @@ const TABLE = `CREATE TABLE IF NOT EXISTS idempotency(
   key NOT NULL,
   fingerprint TEXT NOT NULL,
   expire_at_ms INTEGER NOT NULL,
-  reply NOT NULL
+  reply NOT NULL,
+  checksum INTEGER
 )`;
 
 /** The estimated size of a row without its key and reply, in bytes. */
@@ -49,7 +51,7 @@ export class IdempotencyTable implements SideTable {
   #frozenDeleted: number[] = [];
   /** How many frozen changes are written. Deletions come first. */
   #written = 0;
-  #insert: SqlStatement | undefined;
+  #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   constructor(bytesMax: number) {
@@ -119,7 +121,7 @@ export class IdempotencyTable implements SideTable {
 
   load(sql: SqlDatabase): void {
     sql.exec(TABLE);
-    this.#insert = sql.prepare("INSERT INTO idempotency VALUES (?, ?, ?, ?, ?)");
+    this.#stored = new CheckedTable(sql, "idempotency");
     this.#delete = sql.prepare("DELETE FROM idempotency WHERE id = ?");
     this.#rows = new Map();
     this.#expiries = new ExpiryHeap();
@@ -128,8 +130,7 @@ export class IdempotencyTable implements SideTable {
     this.#deleted = [];
     this.#frozenAdded = [];
     this.#frozenDeleted = [];
-    const columns = "id, key, fingerprint, CAST(expire_at_ms AS REAL) AS expire_at_ms, reply";
-    for (const row of sql.prepare(`SELECT ${columns} FROM idempotency ORDER BY id`).all()) {
+    for (const row of this.#stored.select("ORDER BY id")) {
       this.#lastId = Number(row.id);
       this.#hold({
         key: bytesFromSql(row.key),
@@ -180,7 +181,7 @@ export class IdempotencyTable implements SideTable {
   }
 
   #write({ id, key, fingerprint, dueAtMs, reply }: RememberedRow): void {
-    this.#insert!.run(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply));
+    this.#stored!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply));
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
 import type { SideTable } from "./side_table.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
@@ -7,17 +8,17 @@ import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 export class NamedTable<T> implements SideTable {
   /** Called when a value was changed or deleted, or without a name when all were replaced. */
   changed: (name?: Bytes, before?: T) => void = () => {};
-  readonly #table: string;
+  readonly #table: TableName;
   readonly #column: string;
   #values = new Map<Bytes, T>();
   /** Names changed since the last freeze. */
   #touched = new Set<Bytes>();
   #frozen: (readonly [name: Bytes, value: T | undefined])[] = [];
-  #upsert: SqlStatement | undefined;
+  #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   /** `table` is the table's name in state.db, and `column` the column with the values. */
-  constructor(table: string, column: string) {
+  constructor(table: TableName, column: string) {
     this.#table = table;
     this.#column = column;
   }
@@ -56,16 +57,17 @@ export class NamedTable<T> implements SideTable {
   load(sql: SqlDatabase): void {
     const [table, column] = [this.#table, this.#column];
     sql.exec(
-      `CREATE TABLE IF NOT EXISTS ${table}(name NOT NULL PRIMARY KEY, ${column} TEXT NOT NULL)`,
+      `CREATE TABLE IF NOT EXISTS ${table}` +
+        `(name NOT NULL PRIMARY KEY, ${column} TEXT NOT NULL, checksum INTEGER)`,
     );
-    this.#upsert = sql.prepare(`INSERT OR REPLACE INTO ${table} VALUES (?, ?)`);
+    this.#stored = new CheckedTable(sql, table);
     this.#delete = sql.prepare(`DELETE FROM ${table} WHERE name = ?`);
     this.#touched = new Set();
     this.#frozen = [];
     this.#values = new Map(
-      sql.prepare(`SELECT name, ${column} AS value FROM ${table}`).all().map((row) =>
+      this.#stored.select().map((row) =>
         // Earlier releases may have stored a long value as a BLOB.
-        [bytesFromSql(row.name), JSON.parse(bytesFromSql(row.value)) as T] as const
+        [bytesFromSql(row.name), JSON.parse(bytesFromSql(row[column])) as T] as const
       ),
     );
     this.changed();
@@ -81,7 +83,7 @@ export class NamedTable<T> implements SideTable {
   writeSome(): boolean {
     for (const [name, value] of this.#frozen) {
       if (value === undefined) this.#delete!.run(bytesToSql(name));
-      else this.#upsert!.run(bytesToSql(name), JSON.stringify(value));
+      else this.#stored!.put(bytesToSql(name), JSON.stringify(value));
     }
     return true;
   }

@@ -1,8 +1,8 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, freeMemory } from "../../base/bytes.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
-import { bytesFor } from "../sqlite/recorded_database.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import type { SideTable } from "./side_table.ts";
-import { bytesFromSql } from "../sqlite/bytes.ts";
+import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
 const TABLE = `CREATE TABLE IF NOT EXISTS piece(
@@ -10,6 +10,7 @@ const TABLE = `CREATE TABLE IF NOT EXISTS piece(
   start INTEGER NOT NULL,
   total INTEGER NOT NULL,
   data NOT NULL,
+  checksum INTEGER,
   PRIMARY KEY (node, start)
 )`;
 
@@ -48,8 +49,7 @@ export class PiecesTable implements SideTable {
   #frozen: Change[] = [];
   #written = 0;
   #frozenBytes = 0;
-  #sql: SqlDatabase | undefined;
-  #insert: SqlStatement | undefined;
+  #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   get frozenBytes(): number {
@@ -106,13 +106,12 @@ export class PiecesTable implements SideTable {
 
   load(sql: SqlDatabase): void {
     sql.exec(TABLE);
-    this.#sql = sql;
-    this.#insert = sql.prepare("INSERT OR REPLACE INTO piece VALUES (?, ?, ?, ?)");
+    this.#stored = new CheckedTable(sql, "piece");
     this.#delete = sql.prepare("DELETE FROM piece WHERE node = ? AND start = ?");
     this.#unfinished = new Map();
     this.#deleted = [];
     this.committed();
-    for (const row of sql.prepare("SELECT * FROM piece ORDER BY node, start").all()) {
+    for (const row of this.#stored.select("ORDER BY node, start")) {
       const node = Number(row.node);
       const start = Number(row.start);
       const data = bytesFromSql(row.data);
@@ -145,7 +144,11 @@ export class PiecesTable implements SideTable {
     if (this.#written === this.#frozen.length) return true;
     const { node, start, data, of } = this.#frozen[this.#written++];
     if (data === undefined || of === undefined) this.#delete!.run(node, start);
-    else this.#insert!.run(node, start, of.total, bytesFor(this.#sql!, data));
+    else {
+      const value = bytesToSql(data);
+      this.#stored!.put(node, start, of.total, value);
+      if (typeof value !== "string") freeMemory(value);
+    }
     return this.#written === this.#frozen.length;
   }
 

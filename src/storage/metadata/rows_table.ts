@@ -1,4 +1,5 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
@@ -6,17 +7,17 @@ import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 export class RowsTable implements SideTable {
   /** Called when another state.db was loaded. */
   loaded: () => void = () => {};
-  readonly #name: string;
+  readonly #name: TableName;
   #rows = new Map<number, Bytes>();
   /** Positions changed since the last freeze. */
   #changed = new Set<number>();
   #frozen: (readonly [position: number, data: Bytes | undefined])[] = [];
   #written = 0;
-  #insert: SqlStatement | undefined;
+  #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
   /** `name` is the table's name in state.db. */
-  constructor(name: string) {
+  constructor(name: TableName) {
     this.#name = name;
   }
 
@@ -38,15 +39,16 @@ export class RowsTable implements SideTable {
   load(sql: SqlDatabase): void {
     const name = this.#name;
     sql.exec(
-      `CREATE TABLE IF NOT EXISTS ${name}(position INTEGER PRIMARY KEY, data BLOB NOT NULL)`,
+      `CREATE TABLE IF NOT EXISTS ${name}` +
+        "(position INTEGER PRIMARY KEY, data BLOB NOT NULL, checksum INTEGER)",
     );
-    this.#insert = sql.prepare(`INSERT OR REPLACE INTO ${name} VALUES (?, ?)`);
+    this.#stored = new CheckedTable(sql, name);
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
     this.#changed = new Set();
     this.#frozen = [];
     this.#written = 0;
     this.#rows = new Map(
-      sql.prepare(`SELECT position, data FROM ${name}`).all().map((row) =>
+      this.#stored.select().map((row) =>
         [Number(row.position), fromUint8Array(row.data as Uint8Array)] as const
       ),
     );
@@ -66,7 +68,7 @@ export class RowsTable implements SideTable {
       const [position, data] = this.#frozen[this.#written];
       bytes += data?.length ?? 0;
       if (data === undefined) this.#delete!.run(position);
-      else this.#insert!.run(position, toBuffer(data));
+      else this.#stored!.put(position, toBuffer(data));
     }
     return this.#written === this.#frozen.length;
   }

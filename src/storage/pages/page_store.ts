@@ -8,7 +8,8 @@ import { isWholePage, PAGE_BYTES } from "./page.ts";
 export interface StoredPages {
   /** The highest id of a page, or 0. */
   lastPageId(): number;
-  page(id: number): Uint8Array | undefined;
+  /** Throws DamagedStateError unless the page is as this owner has written it. */
+  page(id: number, owner: number): Uint8Array | undefined;
 }
 
 /** The pages below the roots of all trees: in the cache, in the spill file, or in state.db. */
@@ -53,7 +54,7 @@ export class PageStore {
   }
 
   #load(root: CacheRecord, id: number): CacheRecord {
-    const data = this.#stored.page(id);
+    const data = this.#stored.page(id, root.owner);
     assertStored(data !== undefined, "a tree has all its pages");
     const page = this.#add(root, id, PAGE | STORED, data.length);
     page.segment.bytes.set(data, page.valueAt);

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import { SqlRedisOperations } from "../keys/sql_operations.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
@@ -49,7 +50,7 @@ export class StateView {
 
   /** The sources of the libraries of functions. */
   libraries(): Bytes[] {
-    return this.#sql.prepare("SELECT data FROM library ORDER BY position").all()
+    return new CheckedTable(this.#sql, "library").select("ORDER BY position")
       .map(({ data }) => bytesFromSql(data));
   }
 

@@ -33,7 +33,7 @@ const CODE_NAMES: Readonly<Record<number, string>> = {
 const CODE_BY_MESSAGE: readonly (readonly [RegExp, string])[] = [
   [/database or disk is full/, "SQLITE_FULL"],
   [/disk I\/O error/, "SQLITE_IOERR"],
-  [/database disk image is malformed/, "SQLITE_CORRUPT"],
+  [/database disk image is malformed|malformed database schema/, "SQLITE_CORRUPT"],
   [/file is not a database/, "SQLITE_NOTADB"],
   [/database is locked/, "SQLITE_BUSY"],
   [/database table is locked/, "SQLITE_LOCKED"],
@@ -56,6 +56,20 @@ const GROWTH_CODES: ReadonlySet<unknown> = new Set([
   "SQLITE_IOERR_SHMSIZE",
   778,
   4874,
+]);
+
+/**
+ * SQLITE_IOERR_READ, _SHORT_READ and _CORRUPTFS: the disk cannot return the data.
+ * ERR_OUT_OF_RANGE: node:sqlite has read an integer of a size that Balsa never reads as one.
+ */
+const DAMAGE_CODES: ReadonlySet<unknown> = new Set([
+  "SQLITE_IOERR_READ",
+  "SQLITE_IOERR_SHORT_READ",
+  "SQLITE_IOERR_CORRUPTFS",
+  266,
+  522,
+  8458,
+  "ERR_OUT_OF_RANGE",
 ]);
 
 /**
@@ -84,6 +98,7 @@ function mayNeedSpace(error: unknown, message: string): boolean {
 
 function codeOf(error: unknown, message: string): string {
   const { code, errcode } = error as { code?: unknown; errcode?: unknown };
+  if (DAMAGE_CODES.has(code) || DAMAGE_CODES.has(errcode)) return "SQLITE_CORRUPT";
   if (typeof errcode === "number" && CODE_NAMES[errcode & 0xff]) return CODE_NAMES[errcode & 0xff];
   const match = typeof code === "string" ? PRIMARY_CODE.exec(code) : null;
   if (match) return match[1];

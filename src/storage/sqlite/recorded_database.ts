@@ -1,19 +1,6 @@
-import type { Bytes } from "../../base/bytes.ts";
-import { bytesToSql } from "./bytes.ts";
 import { ReadTransaction } from "./read_transaction.ts";
-import { type Recording, RecordingWriter, UnconvertedBytes } from "./recording.ts";
+import { type Recording, RecordingWriter } from "./recording.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "./types.ts";
-
-/** Whether a connection records its statements now. */
-function isRecording(sql: SqlDatabase): sql is RecordedDatabase {
-  return sql instanceof RecordedDatabase && sql.isOn;
-}
-
-/** The value to store for a byte string. A recording connection leaves that to the other thread. */
-export function bytesFor(sql: SqlDatabase, bytes: Bytes): SqlValue {
-  // Only `run` gets it, which records its parameters.
-  return isRecording(sql) ? new UnconvertedBytes(bytes) as unknown as SqlValue : bytesToSql(bytes);
-}
 
 /**
  * A connection that can record statements for another thread to run. While `isOn`, `run` records

@@ -1,7 +1,6 @@
 import { Buffer } from "node:buffer";
 import { ByteWriter } from "../../base/byte_writer.ts";
-import { type Bytes, isAscii, sliceBytes, toBuffer } from "../../base/bytes.ts";
-import { isText, TEXT_LENGTH_MAX } from "./bytes.ts";
+import { isAscii, sliceBytes } from "../../base/bytes.ts";
 import type { SqlValue } from "./types.ts";
 
 /**
@@ -11,17 +10,8 @@ import type { SqlValue } from "./types.ts";
 export interface Recording {
   /** For each statement `number u32, count u8`, and for each parameter a tag and its value. */
   readonly data: ArrayBuffer;
-  /** The strings that are not in `data`, in their order: the long ones, and those not in ASCII. */
+  /** The strings that are not in `data`, in their order: those not in ASCII. */
   readonly strings: readonly string[];
-}
-
-/** A byte string of which the other thread finds out whether it is a TEXT or a BLOB. */
-export class UnconvertedBytes {
-  readonly bytes: Bytes;
-
-  constructor(bytes: Bytes) {
-    this.bytes = bytes;
-  }
 }
 
 const NULL = 0;
@@ -29,10 +19,8 @@ const NUMBER = 1;
 const BIGINT = 2;
 const TEXT = 3;
 const BLOB = 4;
-const BYTES = 5;
 /** The value is the next one of `strings`. */
-const TEXT_APART = 6;
-const BLOB_APART = 7;
+const TEXT_APART = 5;
 
 /** The memory that is kept for the next recording. Only the pages that are used take any. */
 const KEPT_BYTES = 256 * 1024;
@@ -42,14 +30,10 @@ export class RecordingWriter {
   readonly #out = new ByteWriter(KEPT_BYTES);
   #strings: string[] = [];
 
-  statement(number: number, params: readonly (SqlValue | UnconvertedBytes)[]): void {
+  statement(number: number, params: readonly SqlValue[]): void {
     this.#out.uint32(number);
     this.#out.uint8(params.length);
-    for (let i = 0; i < params.length; i++) {
-      const value = params[i];
-      if (value instanceof UnconvertedBytes) this.#bytes(value.bytes);
-      else this.#value(value);
-    }
+    for (let i = 0; i < params.length; i++) this.#value(params[i]);
   }
 
   /** Returns what was recorded since the last call. */
@@ -61,12 +45,6 @@ export class RecordingWriter {
     return recording;
   }
 
-  #bytes(bytes: Bytes): void {
-    if (bytes.length > TEXT_LENGTH_MAX) return this.#apart(BLOB_APART, bytes);
-    this.#out.uint8(BYTES);
-    this.#out.sized(bytes);
-  }
-
   #value(value: SqlValue): void {
     const out = this.#out;
     if (typeof value === "number") {
@@ -75,7 +53,7 @@ export class RecordingWriter {
     } else if (value === null) {
       out.uint8(NULL);
     } else if (typeof value === "string") {
-      if (!isAscii(value)) return this.#apart(TEXT_APART, value);
+      if (!isAscii(value)) return this.#apart(value);
       out.uint8(TEXT);
       out.sized(value);
     } else if (typeof value === "bigint") {
@@ -88,8 +66,8 @@ export class RecordingWriter {
     }
   }
 
-  #apart(tag: number, string: string): void {
-    this.#out.uint8(tag);
+  #apart(string: string): void {
+    this.#out.uint8(TEXT_APART);
     this.#strings.push(string);
   }
 }
@@ -128,12 +106,10 @@ export class RecordingReader {
     if (tag === NULL) return null;
     if (tag === NUMBER) return this.#view.getFloat64(this.#take(8));
     if (tag === TEXT_APART) return this.#strings[this.#stringAt++];
-    if (tag === BLOB_APART) return toBuffer(this.#strings[this.#stringAt++]);
     const start = this.#take(this.#view.getUint32(this.#take(4)));
     if (tag === BLOB) return this.#buffer.subarray(start, this.#at);
     const text = sliceBytes(this.#buffer, start, this.#at);
-    if (tag === BIGINT) return BigInt(text);
-    return tag === TEXT || isText(text) ? text : this.#buffer.subarray(start, this.#at);
+    return tag === BIGINT ? BigInt(text) : text;
   }
 
   /** Passes over bytes. Returns where they begin. */

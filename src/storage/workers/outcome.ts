@@ -13,8 +13,8 @@ const ERROR_BYTES_MAX = 1000;
 const OPEN = 0;
 const COMMITTED = 1;
 const FAILED = 2;
-/** Errors that can pass by themselves. All others are FAILED. */
-const PASSING = new Map([["SQLITE_FULL", 3], ["SQLITE_BUSY", 4]]);
+/** Errors that can pass by themselves, or be repaired. All others are FAILED. */
+const CODES = new Map([["SQLITE_FULL", 3], ["SQLITE_BUSY", 4], ["SQLITE_CORRUPT", 5]]);
 
 /** The longest wait without any progress. */
 const WAIT_MS_MAX = 60_000;
@@ -61,7 +61,7 @@ export class WorkerOutcome {
     this.#text.set(bytes);
     Atomics.store(this.#words, ERROR_LENGTH, bytes.length);
     const code = error instanceof SqliteError ? error.code : "";
-    Atomics.store(this.#words, OUTCOME, PASSING.get(code) ?? FAILED);
+    Atomics.store(this.#words, OUTCOME, CODES.get(code) ?? FAILED);
   }
 
   begin(): void {
@@ -73,8 +73,8 @@ export class WorkerOutcome {
     if (outcome < FAILED) return outcome === COMMITTED;
     const length = Atomics.load(this.#words, ERROR_LENGTH);
     const text = Buffer.from(this.#text.slice(0, length)).toString("utf8");
-    const passing = [...PASSING].find(([, word]) => word === outcome);
-    throw new SqliteError(text, passing?.[0] ?? "SQLITE_IOERR");
+    const known = [...CODES].find(([, word]) => word === outcome);
+    throw new SqliteError(text, known?.[0] ?? "SQLITE_IOERR");
   }
 
   /**

@@ -71,6 +71,8 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["removed", factsOf(THREE, { status: { nodeId: 9 } }), "not_a_member@9 health_unknown@9"],
   ["not joined", factsOf([{}], { whyNotJoined: "alone" }), "not_joined@1"],
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
+  ["damage without a good copy", third({ own: { damage: "a", repairs: 1 } }), "data_damaged@3"],
+  ["a second repair", third({ own: { repairs: 2 } }), "repeated_damage@3"],
   ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
   [
     "a node of an earlier release needs a snapshot",

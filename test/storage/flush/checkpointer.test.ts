@@ -51,7 +51,7 @@ for (const [name, make] of kinds) {
 
 test("WorkerCheckpointer: an idle worker ends, and another one writes the next flush", async () => {
   const sql = driver.open(join(directory, "idle.db"), { synchronous: "normal" });
-  const checkpointer = new WorkerCheckpointer(sql, driver.name, 10, 20);
+  const checkpointer = new WorkerCheckpointer(sql, driver.name, { flushRowsMin: 10, idleMs: 20 });
   const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
   const pause = () => new Promise((resolve) => setTimeout(resolve, 1));
   for (let round = 1; round <= 3; round++) {

@@ -1,8 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FlushBatch } from "../../../src/storage/flush/writer.ts";
 import { FlushRunner } from "../../../src/storage/flush/runner.ts";
-import { RecordingWriter, UnconvertedBytes } from "../../../src/storage/sqlite/recording.ts";
-import { fromUint8Array } from "../../../src/base/bytes.ts";
+import { RecordingWriter } from "../../../src/storage/sqlite/recording.ts";
 import { type SqlDatabase, SqliteError, type SqlValue } from "../../../src/storage/sqlite/types.ts";
 import { WorkerOutcome } from "../../../src/storage/workers/outcome.ts";
 
@@ -15,8 +14,7 @@ test("long values of a flush that has failed are none of the next one's", () => 
       ({
         run(...values: SqlValue[]) {
           if (isFull) throw new SqliteError("full", "SQLITE_FULL");
-          // The memory of a long value is used again.
-          written.push(values.map((v) => v instanceof Uint8Array ? fromUint8Array(v) : v));
+          written.push(values);
           return 1;
         },
       }) as unknown as ReturnType<SqlDatabase["prepare"]>,
@@ -24,7 +22,7 @@ test("long values of a flush that has failed are none of the next one's", () => 
   const runner = new FlushRunner(sql as SqlDatabase, new WorkerOutcome());
   const take = (key: string, long: string, more: Partial<FlushBatch>) => {
     const writer = new RecordingWriter();
-    writer.statement(0, [key, new UnconvertedBytes(long.repeat(2000))]);
+    writer.statement(0, [key, `é${long}`]);
     const { data, strings } = writer.take();
     expect(strings).toHaveLength(1);
     runner.takeStrings(strings);
@@ -43,5 +41,5 @@ test("long values of a flush that has failed are none of the next one's", () => 
   isFull = false;
   take("d", "D", { first: true });
   take("e", "E", { last: true });
-  expect(written).toEqual([["d", "D".repeat(2000)], ["e", "E".repeat(2000)]]);
+  expect(written).toEqual([["d", "éD"], ["e", "éE"]]);
 });

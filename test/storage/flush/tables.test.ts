@@ -1,3 +1,4 @@
+import { CheckedTable } from "../../../src/storage/checksums/checked_table.ts";
 import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -37,8 +38,8 @@ test("StateTables: expiries go on after a position among equal times", () => {
   const tables = new StateTables(sql);
   for (let id = 1; id <= 10; id++) {
     const expireAtMs = id === 10 ? -5 : 1000;
-    sql.prepare("INSERT INTO keys VALUES (?, 3, ?, 'string', 1, ?, '', ?, NULL, NULL)")
-      .run(3 * SLOT_STRIDE + id, `k${id}`, expireAtMs, expireAtMs);
+    new CheckedTable(sql, "keys")
+      .put(3 * SLOT_STRIDE + id, 3, `k${id}`, "string", 1, expireAtMs, "", expireAtMs, null, null);
   }
   const first = tables.expiries(3, -Infinity, 0, 4);
   expect(first.map(({ id }) => id)).toEqual([10, 1, 2, 3]);

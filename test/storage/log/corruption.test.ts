@@ -63,7 +63,7 @@ describe("a damaged row at the end is refused when the log is opened", () => {
       expect(error).toBeInstanceOf(LogCorruptError);
       expect(error.message).toContain(path);
       expect(error.message).toMatch(/entries (91|101)\.\.\d+/);
-      expect(error.message).toContain("remove its data directory and let it join");
+      expect(error.message).not.toMatch(/remove|wipe|delete/);
       expect(error.message).not.toContain("\n");
     });
   }

@@ -285,7 +285,8 @@ test("a long named value is read again, written on another thread or by an earli
   read.load(again);
   expect(read.find("many")).toEqual(rules);
   const asBlob = Buffer.from(JSON.stringify(rules), "latin1");
-  again.prepare("UPDATE acl_user SET rules = ?").run(asBlob);
+  again.prepare("UPDATE acl_user SET rules = ?, checksum = NULL").run(asBlob);
+  again.exec("INSERT INTO backfill VALUES ('acl_user', -1)");
   read.load(again);
   expect(read.find("many")).toEqual(rules);
   again.close();

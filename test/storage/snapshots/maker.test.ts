@@ -6,14 +6,15 @@ import { join } from "node:path";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { CheckedTable } from "../../../src/storage/checksums/checked_table.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { prepareSchema } from "../../../src/storage/flush/schema.ts";
-import { checkState } from "../../../src/storage/snapshots/check.ts";
 import { SnapshotMaker } from "../../../src/storage/snapshots/maker.ts";
 import { SnapshotGivenUp, type SnapshotReader } from "../../../src/storage/snapshots/reader.ts";
 import { SqliteStateFile } from "../../../src/storage/snapshots/state_file.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
+import { ScanControl, scanNow } from "../../../src/storage/verify/task.ts";
 import { testSeed } from "../../seeds.ts";
 import { temporaryDirectory } from "../log/fixture.ts";
 
@@ -33,7 +34,11 @@ beforeEach(() => {
   state.exec("CREATE TABLE kv(k INTEGER PRIMARY KEY, v)");
   const clock = SYSTEM_CLOCK;
   file = new SqliteStateFile({ driver, path, disk: SYSTEM_DISK, clock });
-  const check = () => Promise.resolve().then(() => checkState(driver, path));
+  const task = { statePath: path, driver: driver.name, withDigest: false };
+  const check = () =>
+    Promise.resolve().then(() =>
+      void scanNow(driver, { ...task, control: new ScanControl().memory })
+    );
   maker = new SnapshotMaker({ file, clock, check, sync: () => Promise.resolve() });
 });
 
@@ -45,7 +50,8 @@ afterEach(() => {
 });
 
 function write(index: number, key: number, bytes: number): void {
-  state.exec(`BEGIN; UPDATE applied SET log_index = ${index}`);
+  state.exec("BEGIN");
+  new CheckedTable(state, "applied").put(1, index, 0, 0, 0, 0, "[]", new Uint8Array(), 1, null);
   state.prepare("REPLACE INTO kv VALUES (?, ?)").run(key, new Uint8Array(bytes).fill(index));
   state.exec("COMMIT");
 }

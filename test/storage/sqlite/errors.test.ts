@@ -12,7 +12,6 @@ const WRITES = [
 /** Errors that are not caused by a full disk. */
 const OTHERS = [
   { code: "SQLITE_IOERR_FSYNC" },
-  { code: "SQLITE_IOERR_READ" },
   { code: "ERR_SQLITE_ERROR", errcode: 1034 },
 ].map(failure);
 
@@ -23,4 +22,12 @@ test("a write that fails is a full disk where nothing else can be written either
     expect([codeOf(error, false), codeOf(error, true)]).toEqual(["SQLITE_FULL", "SQLITE_IOERR"]);
   }
   for (const error of OTHERS) expect(codeOf(error, false)).toBe("SQLITE_IOERR");
+});
+
+test("a read that fails is damage", () => {
+  for (
+    const fields of [{ code: "SQLITE_IOERR_READ" }, { code: "ERR_SQLITE_ERROR", errcode: 266 }]
+  ) {
+    expect(toSqliteError(failure(fields), "x.db", () => false).code).toBe("SQLITE_CORRUPT");
+  }
 });

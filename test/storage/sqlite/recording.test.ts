@@ -1,9 +1,5 @@
 import { expect, test } from "bun:test";
-import {
-  RecordingReader,
-  RecordingWriter,
-  UnconvertedBytes,
-} from "../../../src/storage/sqlite/recording.ts";
+import { RecordingReader, RecordingWriter } from "../../../src/storage/sqlite/recording.ts";
 import { bytesToSql } from "../../../src/storage/sqlite/bytes.ts";
 
 test("a recording has the values that the connection itself would bind", () => {
@@ -11,7 +7,7 @@ test("a recording has the values that the connection itself would bind", () => {
   const bytes = ["", "text", "\0", "\xe9", "a".repeat(1024), "a".repeat(1025), "b".repeat(900_000)];
   const writer = new RecordingWriter();
   for (let round = 0; round < 2; round++) {
-    writer.statement(70_000, [...plain, ...bytes.map((each) => new UnconvertedBytes(each))]);
+    writer.statement(70_000, [...plain, ...bytes.map(bytesToSql)]);
     writer.statement(1, [5, null]);
     const reader = new RecordingReader(structuredClone(writer.take()));
     const stored = bytes.map(bytesToSql);

@@ -124,6 +124,7 @@ test("every node shows one node's certificate, stopped service and wrong data", 
 
   await nodes[0].command("SET", "lost", "1");
   await nodes[0].command("DEL", "lost");
-  await until(() => !node.isRunning, "the node with wrong data stops");
-  await shown(nodes.slice(0, 3), "digest_mismatch", "member_down");
+  await until(() => node.output.includes("repair: state.db is replaced"), "a repair");
+  expect(node.output).toContain("differ from those of a majority");
+  expect(nodes.every(({ isRunning }) => isRunning)).toBe(true);
 }, TIMEOUT_MS);

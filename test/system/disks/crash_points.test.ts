@@ -101,7 +101,7 @@ async function crash(point: CrashPoint, writer: string): Promise<ClusterNode> {
 }
 
 /** storage/log/crash.test.ts has the points that ordinary load need not reach. */
-const POINTS = CRASH_POINTS.filter((point) => !/^(switch_created|append_in)/.test(point));
+const POINTS = CRASH_POINTS.filter((point) => !/^(switch_created|append_in|repair)/.test(point));
 const INLINE = POINTS.map((point) => [point, "inline"] as const);
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"))
   .map((point) => [point, "worker"] as const);

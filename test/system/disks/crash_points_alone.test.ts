@@ -73,7 +73,7 @@ async function lead(point: CrashPoint): Promise<void> {
  * has those that ordinary load need not reach.
  */
 const POINTS = CRASH_POINTS.filter((point) =>
-  !/^(send|receive|install|switch_created|append_in)/.test(point)
+  !/^(send|receive|install|repair|switch_created|append_in)/.test(point)
 );
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"));
 

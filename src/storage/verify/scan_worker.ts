@@ -1,20 +1,19 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { lowerPriority, SLIGHTLY_NICE } from "../../runtime/priority.ts";
-import { type CheckResult, checkState, type CheckTask } from "../snapshots/check.ts";
 import { loadSqlite } from "../sqlite/load.ts";
+import { type ScanAnswer, scanNow, type ScanTask } from "./task.ts";
 
-// The thread of checkStateInBackground. It checks state.db for one snapshot, answers and ends.
-assert(parentPort !== null, "the snapshot worker is started as a worker");
+// The thread of scanInWorker. It verifies state.db once, answers and ends.
+assert(parentPort !== null, "the scan worker is started as a worker");
 const port = parentPort;
 lowerPriority(false, SLIGHTLY_NICE);
 // There is no top-level await, as Bun's bytecode does not support it.
-run(workerData as CheckTask).then((result) => port.postMessage(result));
+run(workerData as ScanTask).then((result) => port.postMessage(result));
 
-async function run(task: CheckTask): Promise<CheckResult> {
+async function run(task: ScanTask): Promise<ScanAnswer> {
   try {
-    checkState(await loadSqlite(task.driver), task.statePath);
-    return {};
+    return scanNow(await loadSqlite(task.driver), task);
   } catch (error) {
     const code = String((error as { code?: unknown }).code ?? "");
     return { code, message: error instanceof Error ? error.message : String(error) };

@@ -1,0 +1,62 @@
+import process from "node:process";
+import { quoteBytes } from "./client/format_reply.ts";
+import { keyCount } from "./data/tally.ts";
+import type { FlagTable } from "./flag.ts";
+import { flagHelp, parseCommandLine } from "./flags.ts";
+import { SERVE_FLAGS } from "./serve/flags.ts";
+import { dataDirectoryIn } from "./serve/volume.ts";
+import { UsageError } from "./usage_error.ts";
+import { withSqlite } from "./with_sqlite.ts";
+
+const SALVAGE_FLAGS = {
+  data: { ...SERVE_FLAGS.data, help: "the damaged data directory" },
+  to: { kind: SERVE_FLAGS.data.kind, help: "a new data directory", notInEnvironment: true },
+  "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
+} as const satisfies FlagTable;
+
+/** `balsa salvage`. Returns the exit code: 1 if no new directory was made. */
+export async function salvage(args: readonly string[]): Promise<number> {
+  const { settings, positionals, help } = parseCommandLine(SALVAGE_FLAGS, {
+    args,
+    environment: process.env,
+  });
+  if (help) {
+    console.log(salvageHelp());
+    return 0;
+  }
+  const { data, to } = settings;
+  if (positionals.length > 0 || to === undefined) {
+    throw new UsageError("usage: balsa salvage --data DAMAGED --to NEW");
+  }
+  return await withSqlite(settings["sqlite-driver"], ["salvage", ...args], async (name) => {
+    const { salvage } = await import("../src/node/restores/salvage.ts");
+    const { createLogger } = await import("../src/server/log.ts");
+    const { keys, lostKeys, otherLosses } = await salvage({
+      from: dataDirectoryIn(data),
+      to,
+      driverName: name,
+      logger: createLogger({ level: "error", format: "text" }),
+    });
+    for (const { db, key, isRewritten } of lostKeys) {
+      const note = isRewritten ? " (later writes have created it again: check its value)" : "";
+      console.log(`lost: key ${quoteBytes(key)} of database ${db}${note}`);
+    }
+    for (const loss of otherLosses) console.log(`lost: ${loss}`);
+    if (lostKeys.length + otherLosses.length === 0) console.log("no loss was found");
+    console.log(`salvaged ${keyCount(keys)} into a new cluster of one node`);
+    console.log(`start it:  balsa serve --data ${to} (and its other flags)`);
+    return 0;
+  }, `cannot salvage ${data}`);
+}
+
+function salvageHelp(): string {
+  return [
+    "Usage: balsa salvage --data DAMAGED --to NEW",
+    "",
+    "Copies all intact data of a stopped node into the directory of a new cluster, and lists what",
+    "is lost. DAMAGED is not changed. NEW needs free space for three times its size.",
+    "Use it only if no member and no backup has the data.",
+    "",
+    flagHelp(SALVAGE_FLAGS),
+  ].join("\n");
+}

@@ -1,0 +1,130 @@
+import process from "node:process";
+import { setTimeout } from "node:timers/promises";
+import { minOf } from "../src/base/arrays.ts";
+import type { Verification } from "../src/commands/server/verification.ts";
+import type { ServeConfig } from "../src/server/config.ts";
+import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
+import { VERIFY_FLAGS } from "./admin/flags.ts";
+import { ConnectionError } from "./client/resp_client.ts";
+import { Progress } from "./data/progress.ts";
+import { flagHelp, parseCommandLine } from "./flags.ts";
+import { dataDirectoryIn } from "./serve/volume.ts";
+import { UsageError } from "./usage_error.ts";
+import { withSqlite } from "./with_sqlite.ts";
+
+const POLL_MS = 100;
+/** How long the node may show no verification, or be away for its repair. */
+const ABSENT_MS = 20_000;
+const SUMMARIES = {
+  ok: "all members are intact and equal",
+  failed: "damage was found. A member repairs itself if a good copy is known: see balsa status",
+  incomplete: "not all members were verified",
+  running: "it has not ended",
+} as const;
+
+/** `balsa verify`. Returns the exit code: 0 only if everything was verified and is intact. */
+export async function verify(args: readonly string[]): Promise<number> {
+  const { settings, positionals, help } = parseCommandLine(VERIFY_FLAGS, {
+    args,
+    environment: process.env,
+  });
+  if (help) {
+    console.log(verifyHelp());
+    return 0;
+  }
+  if (positionals.length > 0) throw new UsageError(`verify takes flags only: ${positionals[0]}`);
+  const { data, json } = settings;
+  if (data !== undefined) {
+    const run = (driver: ServeConfig["sqliteDriver"]) => verifyFiles(data, driver, json);
+    return await withSqlite(settings["sqlite-driver"], ["verify", ...args], run, "cannot verify");
+  }
+  try {
+    const verification = await verifyCluster(settings);
+    const { index, result, members } = verification;
+    const lines = members.map(({ id, result, detail }) =>
+      `node ${id}: ${result}${detail && `: ${detail}`}`
+    );
+    lines.push(`index ${index}: ${SUMMARIES[result]}`);
+    console.log(json ? JSON.stringify({ ok: result === "ok", ...verification }) : lines.join("\n"));
+    return result === "ok" ? 0 : 1;
+  } catch (error) {
+    if (!isOfNode(error)) throw error;
+    if (json) console.log(JSON.stringify({ ok: false, error: error.message }));
+    else console.error(error.message);
+    return 1;
+  }
+}
+
+function isOfNode(error: unknown): error is Error {
+  return error instanceof ConnectionError || error instanceof AnswerError;
+}
+
+async function verifyCluster(address: NodeAddress): Promise<Verification> {
+  const progress = new Progress({ isLogged: true });
+  let client: ClusterClient | undefined = await ClusterClient.connect(address);
+  try {
+    const index = Number(await client.call("RAFT.CLUSTER", "VERIFY"));
+    for (let seenMs = performance.now(); performance.now() - seenMs < ABSENT_MS;) {
+      await setTimeout(POLL_MS);
+      try {
+        client ??= await ClusterClient.connect(address);
+        const { verification, verifying } = await client.status();
+        if (verification !== undefined && verification.index >= index) return verification;
+        if (verifying === undefined) continue;
+        seenMs = performance.now();
+        const running = verifying.members.filter(({ result }) => result === "running");
+        const percent = minOf(running.map(({ percent }) => percent));
+        progress.update(percent / 100, `verifying node ${running.map(({ id }) => id).join(", ")}`);
+      } catch (error) {
+        if (!isOfNode(error)) throw error;
+        client?.close();
+        client = undefined;
+      }
+    }
+    throw new AnswerError("the verification was interrupted: see balsa status, and run it again");
+  } finally {
+    progress.clear();
+    client?.close();
+  }
+}
+
+async function verifyFiles(
+  path: string,
+  name: ServeConfig["sqliteDriver"],
+  json: boolean,
+): Promise<number> {
+  const { verifyDirectory } = await import("../src/node/verify/directory.ts");
+  const { remedies } = await import("../src/node/repair/repair.ts");
+  const progress = new Progress({ isLogged: true });
+  const report = await verifyDirectory(
+    name,
+    dataDirectoryIn(path),
+    (share) => progress.update(share, "state.db"),
+  );
+  progress.clear();
+  const ok = report.damage.length === 0;
+  const lines = ok ? [`${path}: no damage was found`] : [
+    ...report.damage,
+    "If other members have the data, start this node and run balsa verify: it repairs itself.",
+    `Otherwise ${remedies(path)}`,
+  ];
+  if (report.lacksChecksums) {
+    lines.push("Values that an earlier release wrote have no checksums yet.");
+  }
+  console.log(json ? JSON.stringify({ ok, ...report }) : lines.join("\n"));
+  return ok ? 0 : 1;
+}
+
+function verifyHelp(): string {
+  return [
+    "Usage: balsa verify [FLAGS]",
+    "",
+    "Verifies the checksums of all members, and compares their data at one log index, while they",
+    "serve. A damaged member then repairs itself. The exit code is 1 for damage, a difference, or a",
+    "member that could not be verified.",
+    "",
+    flagHelp(VERIFY_FLAGS),
+    "",
+    "BALSA_HOST, BALSA_PORT and BALSA_PASSWORD are read from the environment.",
+  ].join("\n");
+}

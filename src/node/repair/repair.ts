@@ -1,0 +1,302 @@
+import * as v from "valibot";
+import { sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import type { ServeConfig } from "../../server/config.ts";
+import type { NodeStorage, StorageOutside } from "../../server/node_storage.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { crashPoint } from "../../storage/crash_point.ts";
+import type { DataDirectory } from "../../storage/data_directory.ts";
+import { type Damage, LogCorruptError } from "../../storage/errors.ts";
+import { errnoOf } from "../../storage/files.ts";
+import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
+import {
+  DAMAGE_HISTORY,
+  type DamageHistory,
+  MEMBERSHIP,
+  type Membership,
+} from "../../storage/repair_records.ts";
+import { DiskReserve } from "../../storage/reserve.ts";
+import { SnapshotStore } from "../../storage/snapshots/store.ts";
+import type { SqliteDriver } from "../../storage/sqlite/types.ts";
+import { reachableAt } from "../../transport/address.ts";
+import type { PeerIdentity } from "../../transport/handshake.ts";
+import { Peers } from "../../transport/peers.ts";
+import type { Outside } from "../outside.ts";
+import { JoinTargets } from "../peers/join_targets.ts";
+import { AnswerSchema } from "../peers/questions.ts";
+import { answerRequests, OTHER_CLUSTER, PeerRequests } from "../peers/requests.ts";
+import { SnapshotIntake } from "../snapshot_transfer/intake.ts";
+import { metaOf } from "../snapshot_transfer/snapshots.ts";
+import { VERIFY_RECORD } from "../verify/verifier.ts";
+import { clearAside, MEMBER_FILES, setAside, STATE_FILES } from "./aside.ts";
+
+const RETRY_MS = 250;
+/** A node that finds no good copy logs that: soon at first, then at longer intervals. */
+const FIRST_NOTICE_MS = 3000;
+const NOTICE_MS = 30_000;
+const REPAIRING = "the node is repairing damaged data";
+const REPAIRS_KEPT = 10;
+const FRAME_PAYLOAD_BYTES_MAX = 2 * 1024 * 1024;
+
+export interface RepairOptions {
+  readonly config: ServeConfig;
+  readonly driver: SqliteDriver;
+  readonly outside:
+    & Pick<Outside, "clock" | "entropy" | "net" | "names">
+    & Pick<StorageOutside, "disk" | "openDirectory">;
+  readonly logger: Logger;
+  readonly signal?: AbortSignal;
+}
+
+/** What an operator can do where no other node has the data. */
+export function remedies(directory: string): string {
+  return "restore a backup (balsa restore), or copy what is readable with " +
+    `balsa salvage --data ${directory} --to NEW`;
+}
+
+/**
+ * Repairs the closed data directory of a member from the others, and waits until that is possible:
+ * see README.md. Rejects at once, with the remedies, if the node has no other members.
+ */
+export async function repair(damage: Damage, options: RepairOptions): Promise<void> {
+  const { config: { dataDirectory }, driver, outside } = options;
+  const membership = MEMBERSHIP.read(outside.disk, dataDirectory);
+  if (membership === undefined || membership.others.length === 0) {
+    throw new Error(
+      `${damage.message}. No other member is known, and the files stay in place: ` +
+        remedies(dataDirectory),
+    );
+  }
+  const directory = outside.openDirectory(driver, dataDirectory);
+  try {
+    await new Repair(damage, { ...options, membership, directory }).run();
+  } finally {
+    directory.close();
+  }
+}
+
+/** A node that has given up its identity joins its former cluster, and never founds another. */
+export function configToRejoin(config: ServeConfig, storage: NodeStorage): ServeConfig {
+  const membership = MEMBERSHIP.read(storage.disk, storage.directory.path);
+  if (storage.log.identity !== undefined || membership === undefined) return config;
+  const join = [...new Set([...membership.others, ...config.join])];
+  return { ...config, join, bootstrapExpect: 0, replica: membership.isReplica };
+}
+
+type Context = RepairOptions & {
+  readonly membership: Membership;
+  readonly directory: DataDirectory;
+};
+
+class Repair {
+  readonly #damage: Damage;
+  readonly #context: Context;
+  readonly #requests: PeerRequests;
+  readonly #targets: JoinTargets;
+  /** By address: why a member has not helped. */
+  readonly #refusals = new Map<string, string>();
+  #peers: Peers;
+  #log: RaftLog | undefined;
+  #intake: SnapshotIntake | undefined;
+  #failure: unknown;
+  #noticeAtMs: number;
+
+  constructor(damage: Damage, context: Context) {
+    const { config, outside, logger } = this.#context = context;
+    this.#damage = damage;
+    this.#peers = this.#makePeers(config.peerPort);
+    this.#requests = new PeerRequests(() => this.#peers, outside.clock, logger);
+    this.#targets = new JoinTargets(config, outside);
+    this.#noticeAtMs = outside.clock.monotonicMs() + FIRST_NOTICE_MS;
+  }
+
+  async run(): Promise<void> {
+    const { outside: { disk, clock }, directory: { path }, logger } = this.#context;
+    const damage = this.#damage;
+    logger.error(`${damage.message}. This node stops serving, and recovers from the others`);
+    try {
+      const keptIn = await (damage.kind === "log" ? this.#leave() : this.#replaceState());
+      const verified = VERIFY_RECORD.read(disk, path);
+      if (verified) VERIFY_RECORD.write(disk, path, { ...verified, finding: undefined });
+      const repairs = [...this.#history.repairs, { ...damage, atMs: clock.wallMs() }];
+      if (!DAMAGE_HISTORY.write(disk, path, { repairs: repairs.slice(-REPAIRS_KEPT) })) {
+        DAMAGE_HISTORY.remove(disk, path);
+        disk.syncDirectory(path);
+      }
+      const what = damage.kind === "log" ? "joining as a new member" : "state.db is replaced";
+      logger.warn(`repair: ${what}`, { damagedFiles: keptIn ?? "deleted for lack of space" });
+    } finally {
+      this.#intake?.stop();
+      this.#peers.stop();
+      this.#log?.abandon();
+    }
+  }
+
+  get #history(): DamageHistory {
+    const { outside: { disk }, directory } = this.#context;
+    return DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
+  }
+
+  /** Keeps later starts from serving the damaged files. False if the disk is full. */
+  #markPending(): boolean {
+    const { outside: { disk }, directory } = this.#context;
+    return DAMAGE_HISTORY.write(disk, directory.path, { ...this.#history, pending: this.#damage });
+  }
+
+  /** The node may have forgotten votes and entries, so its id must never be used again. */
+  async #leave(): Promise<string | undefined> {
+    const { outside: { disk }, directory: { path }, membership } = this.#context;
+    if (this.#history.pending?.kind !== "log") {
+      const isMember = membership.nodeId !== 0;
+      while ((isMember && !await this.#hasMajority()) || !this.#markPending()) await this.#wait();
+    }
+    crashPoint("repair_decided");
+    const keptIn = setAside(disk, path, MEMBER_FILES);
+    crashPoint("repair_set_aside");
+    while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#wait();
+    return keptIn;
+  }
+
+  /** Term, vote and the entries after the snapshot stay, so the node keeps all its promises. */
+  async #replaceState(): Promise<string | undefined> {
+    const { outside: { disk, clock }, directory, driver, logger } = this.#context;
+    this.#markPending();
+    const reserve = new DiskReserve(disk, directory.path);
+    const log = this.#log = openRaftLog(driver, directory.logPath, { disk, reserve });
+    if (log.identity === undefined) {
+      throw new LogCorruptError(directory.logPath, "the identity of the node", "it is missing");
+    }
+    const store = new SnapshotStore(directory.snapshotsPath, disk);
+    store.forget();
+    const fatal = (error: unknown): void => void (this.#failure ??= error);
+    const intake = this.#intake = new SnapshotIntake({ store, clock, logger, fatal });
+    await this.#listen();
+    const after = log.snapshot.index;
+    const isReceived = (): boolean => (store.current?.index ?? -1) >= after;
+    do {
+      intake.resume();
+      await this.#fetch(after, isReceived);
+      await intake.pause();
+    } while (!isReceived());
+    // A snapshot has only committed entries, so any member's may take the place of the log.
+    const snapshot = metaOf(store.current!);
+    if (log.term(snapshot.index) === snapshot.term) log.compact(snapshot);
+    else log.reset(snapshot);
+    crashPoint("repair_decided");
+    const keptIn = setAside(disk, directory.path, STATE_FILES);
+    crashPoint("repair_set_aside");
+    store.install(directory.statePath);
+    return keptIn;
+  }
+
+  /** Asks each member in turn for a snapshot, until one has sent it. */
+  async #fetch(after: number, isReceived: () => boolean): Promise<void> {
+    const { outside: { disk }, directory } = this.#context;
+    const { nodeId: id, address } = this.#identity();
+    for (const donor of await this.#addresses()) {
+      while (!isReceived() && await this.#ask(donor, { kind: "state", id, address, after })) {
+        await this.#pause();
+      }
+      if (isReceived()) return;
+      // The snapshot does not fit beside the damaged file.
+      if (this.#intake?.refused !== undefined && await this.#hasMajority()) {
+        setAside(disk, directory.path, STATE_FILES);
+        clearAside(disk, directory.path);
+      }
+    }
+    await this.#wait();
+  }
+
+  /** Whether a majority of the voters works without this node. */
+  async #hasMajority(): Promise<boolean> {
+    const request = { kind: "majority", id: this.#context.membership.nodeId };
+    const answers = (await this.#addresses()).map((address) => this.#ask(address, request));
+    return (await Promise.all(answers)).includes(true);
+  }
+
+  async #addresses(): Promise<string[]> {
+    await this.#targets.refresh();
+    const all = new Set([...this.#context.membership.others, ...this.#targets.known]);
+    return [...all].filter((address) => address !== this.#identity().address);
+  }
+
+  async #ask(address: string, request: object): Promise<boolean> {
+    const failed = (reason: string): void => void this.#refusals.set(address, reason);
+    const answer = await this.#requests.ask(address, request, { failed });
+    if (!v.is(AnswerSchema, answer)) return false;
+    if (!answer.ok) failed(answer.error.startsWith("Invalid") ? "upgrade it first" : answer.error);
+    return answer.ok;
+  }
+
+  /** Pauses after all members were asked without success. */
+  #wait(): Promise<void> {
+    const { outside: { clock }, config, logger } = this.#context;
+    if (clock.monotonicMs() >= this.#noticeAtMs) {
+      this.#noticeAtMs = clock.monotonicMs() + NOTICE_MS;
+      logger.error(
+        `${this.#damage.message}. The repair waits for the other members. If they are lost or ` +
+          `damaged too, stop this node and ${remedies(config.dataDirectory)}`,
+        { members: [...this.#refusals].map((each) => each.join(": ")).join("; ") },
+      );
+    }
+    return this.#pause();
+  }
+
+  async #pause(): Promise<void> {
+    await sleep(this.#context.outside.clock, RETRY_MS);
+    this.#context.signal?.throwIfAborted();
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async #listen(): Promise<void> {
+    try {
+      await this.#peers.listen();
+    } catch (error) {
+      if (this.#context.config.isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") throw error;
+      this.#peers = this.#makePeers(0);
+      await this.#peers.listen();
+    }
+  }
+
+  #identity(): PeerIdentity {
+    const { config: { advertise, peerHost, peerPort }, membership: { clusterId, nodeId } } =
+      this.#context;
+    const log = this.#log;
+    return {
+      ...log?.identity ?? { clusterId, nodeId, incarnation: 0, runs: [] },
+      term: log?.hardState.term ?? 0,
+      lastIndex: log?.lastIndex ?? 0,
+      address: reachableAt(advertise, peerHost, this.#peers.port || peerPort),
+      knows: STATE_VERSION_NEWEST,
+    };
+  }
+
+  /** It exchanges no Raft messages, so the node takes part in no election and no commit. */
+  #makePeers(port: number): Peers {
+    const { config, outside, logger, membership } = this.#context;
+    const ignore = (): void => {};
+    return new Peers({
+      ...outside,
+      host: config.peerHost,
+      port,
+      secrets: config.clusterSecrets,
+      payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
+      logger,
+      local: () => this.#identity(),
+      refuse: ({ clusterId }, purpose) => {
+        if (clusterId !== membership.clusterId) return OTHER_CLUSTER;
+        return purpose === "messages" ? REPAIRING : undefined;
+      },
+      accepted: (connection) =>
+        connection.purpose === "snapshot"
+          ? this.#intake!.accept(connection)
+          : answerRequests(connection, () => Promise.resolve({ ok: false, error: REPAIRING })),
+      mayBeNew: () => false,
+      word: () => new Uint8Array(),
+      connected: ignore,
+      disconnected: ignore,
+      heard: ignore,
+      message: ignore,
+    });
+  }
+}

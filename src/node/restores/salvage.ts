@@ -1,0 +1,156 @@
+import { mkdirSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Logger } from "../../base/log.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { convertState } from "../../storage/conversion/convert.ts";
+import type { Disk } from "../../storage/disk_interface.ts";
+import { errnoOf } from "../../storage/files.ts";
+import { readAppliedState } from "../../storage/flush/tables.ts";
+import { SalvagedLog } from "../../storage/salvage/log.ts";
+import { unlessDamaged } from "../../storage/salvage/rows.ts";
+import { salvageState, type StateLosses } from "../../storage/salvage/state.ts";
+import { loadSqlite } from "../../storage/sqlite/load.ts";
+import {
+  type SqlDatabase,
+  type SqliteDriver,
+  type SqliteDriverName,
+} from "../../storage/sqlite/types.ts";
+import { findWalDamage } from "../../storage/sqlite/wal_damage.ts";
+import { openStoppedNode } from "../verify/directory.ts";
+import { endLog, NewDirectory } from "./new_directory.ts";
+import { Replay } from "./replay.ts";
+
+const BLOCK_BYTES = 4096;
+
+export interface SalvageReport {
+  /** The number of keys in the new directory. */
+  readonly keys: number;
+  /** `isRewritten`: later commands have created the key again, without its earlier value. */
+  readonly lostKeys: readonly (StateLosses["keys"][number] & { readonly isRewritten: boolean })[];
+  readonly otherLosses: readonly string[];
+}
+
+export interface SalvageOptions {
+  /** The data directory of a stopped node. Its data are only read. */
+  readonly from: string;
+  /** A new directory. */
+  readonly to: string;
+  readonly driverName: SqliteDriverName | "auto";
+  readonly logger: Logger;
+}
+
+/** Makes the directory of a new cluster from all that is intact in a damaged one. */
+export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
+  const { from, to, driverName, logger } = options;
+  const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+  const source = openStoppedNode(driver, from);
+  let report: SalvageReport | undefined;
+  try {
+    await NewDirectory.make(to, driver.name, async ({ storage }) => {
+      const copies = join(to, "salvage");
+      mkdirSync(copies, { mode: 0o700 });
+      for (const name of readdirSync(from).filter((name) => /^(state|log(-\d+)?)\.db/.test(name))) {
+        copyReadable(storage.disk, join(from, name), join(copies, name));
+      }
+      report = await fill(storage, copies, driver, logger);
+      rmSync(copies, { recursive: true });
+    });
+  } finally {
+    source.close();
+  }
+  return report as SalvageReport;
+}
+
+async function fill(
+  storage: NodeStorage,
+  copies: string,
+  driver: SqliteDriver,
+  logger: Logger,
+): Promise<SalvageReport> {
+  const { ops } = storage;
+  const statePath = join(copies, "state.db");
+  // A checkpoint has copied its frames, and the log has what came later.
+  if (findWalDamage(storage.disk, statePath, "normal") !== undefined) rmSync(`${statePath}-wal`);
+  const log = new SalvagedLog(driver, join(copies, "log.db"));
+  const state = unlessDamaged(() => driver.open(statePath, { synchronous: "normal" }));
+  try {
+    const stored = state && unlessDamaged(() => readAppliedState(state));
+    let replayable = 0;
+    for (const { index } of log.after({ index: 0, term: 0 })) replayable = index;
+    // A log that was never compacted has all the data.
+    const isLogEnough = replayable > 0 && replayable >= (stored?.index ?? 0);
+    const losses = isLogEnough ? { keys: [], others: [] } : copyState(state, storage, driver);
+    if (!isLogEnough && ops.applied.index === 0) {
+      losses.others.push(
+        "the position of state.db in the log: its latest writes are lost, and expiries may shift",
+      );
+      ops.setApplied({ ...ops.applied, index: log.lastIndex + 1, term: 1 });
+    }
+    const replay = await Replay.start(storage, logger);
+    for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
+    replay.flush();
+    await endLog(storage);
+    const { index, logTimeMs, wall } = ops.applied;
+    const time = new Date(logTimeMs + wall.offsetMs).toISOString();
+    if (log.lastIndex > index) {
+      losses.others.push(`entries ${index + 1} to ${log.lastIndex}: all writes after ${time}`);
+    } else if (log.mayLackEnd) losses.others.push(`any writes after ${time} (entry ${index})`);
+    let keys = 0;
+    for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
+    const lostKeys = losses.keys.map((lost) => ({
+      ...lost,
+      isRewritten: ops.find(lost.db, lost.key) !== undefined,
+    }));
+    return { keys, lostKeys, otherLosses: losses.others };
+  } finally {
+    state?.close();
+    log.close();
+  }
+}
+
+function copyState(
+  source: SqlDatabase | undefined,
+  { directory, ops }: NodeStorage,
+  driver: SqliteDriver,
+): StateLosses {
+  const target = driver.open(directory.statePath, { synchronous: "normal" });
+  try {
+    const losses = source && unlessDamaged(() => {
+      convertState(source);
+      return salvageState(source, target);
+    });
+    if (losses === undefined) {
+      throw new Error(
+        "the schema of state.db is unreadable, and the log is compacted: restore a backup",
+      );
+    }
+    ops.goBack();
+    return losses;
+  } finally {
+    target.close();
+  }
+}
+
+/** Copies a file, with zeros in place of the blocks that the disk cannot read. */
+function copyReadable(disk: Disk, from: string, to: string): void {
+  const block = new Uint8Array(BLOCK_BYTES);
+  const bytes = disk.size(from) ?? 0;
+  const [source, target] = [disk.open(from, "r"), disk.open(to, "w")];
+  try {
+    disk.truncate(target, bytes);
+    for (let at = 0; at < bytes;) {
+      let count = Math.min(BLOCK_BYTES, bytes - at);
+      try {
+        count = disk.read(source, block, 0, count, at) || count;
+      } catch (error) {
+        if (errnoOf(error) !== "EIO") throw error;
+        block.fill(0);
+      }
+      at += disk.write(target, block, 0, count, at);
+    }
+  } finally {
+    disk.close(source);
+    disk.close(target);
+  }
+}

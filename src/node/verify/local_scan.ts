@@ -1,0 +1,78 @@
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { damageOf } from "../../storage/errors.ts";
+import { ScanControl } from "../../storage/verify/task.ts";
+import type { Report } from "./messages.ts";
+
+/** A member that has not applied the entry after this time is not verified. */
+const APPLY_WAIT_MS = 30_000;
+/** The log is read on the loop, in steps of this size. A row counts as at least LOG_ROW_BYTES. */
+const LOG_STEP_BYTES = 128 * 1024;
+const LOG_ROW_BYTES = 1024;
+
+export interface LocalScanOptions {
+  readonly storage: Pick<NodeStorage, "scans" | "log" | "ops">;
+  readonly clock: Clock;
+  readonly index: number;
+  readonly bytesPerSecond: number | undefined;
+  /** Called when the scan has a result, unless it was stopped. */
+  readonly onEnd: () => void;
+}
+
+/** This node's part of a verification: its state.db as of one index, and its log. */
+export class LocalScan {
+  /** The error that has shown damage. */
+  damage: unknown;
+  readonly #options: LocalScanOptions;
+  readonly #control = new ScanControl();
+  /** Infinity once the scan has begun. */
+  #deadlineMs: number;
+  #outcome: Pick<Report, "result" | "detail" | "digest"> = { result: "running", detail: "" };
+
+  constructor(options: LocalScanOptions) {
+    this.#options = options;
+    this.#deadlineMs = options.clock.monotonicMs() + APPLY_WAIT_MS;
+  }
+
+  report(): Report {
+    const { storage, clock, index } = this.#options;
+    const hasPassed = this.#deadlineMs !== Infinity && storage.ops.applied.index > index;
+    if (hasPassed || clock.monotonicMs() > this.#deadlineMs) {
+      this.stop();
+      this.#outcome = { result: "unverified", detail: "it is catching up" };
+    }
+    const percent = this.#outcome.result === "running" ? this.#control.percent : 100;
+    return { kind: "report", index, percent, ...this.#outcome };
+  }
+
+  /** Call it right after the entry is applied. */
+  begin(): void {
+    const { storage, bytesPerSecond, onEnd } = this.#options;
+    if (this.#control.isStopped) return;
+    this.#deadlineMs = Infinity;
+    void storage.scans.digest(this.#control, bytesPerSecond).then(async (digest) => {
+      await this.#scanLog();
+      this.#outcome = { result: "ok", detail: "", digest };
+    }).catch((error: Error) => {
+      const isDamage = damageOf(error) !== undefined;
+      if (isDamage) this.damage = error;
+      this.#outcome = { result: isDamage ? "damaged" : "unverified", detail: error.message };
+    }).then(() => this.#control.isStopped || onEnd());
+  }
+
+  stop(): void {
+    this.#control.stop();
+  }
+
+  async #scanLog(): Promise<void> {
+    const { storage: { log }, clock, index, bytesPerSecond = Infinity } = this.#options;
+    for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
+      if (this.#control.isStopped) throw new Error("the scan was stopped");
+      const { last, dataBytes } = log.verifyRow(next);
+      next = last + 1;
+      if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
+      await sleep(clock, 1000 * bytes / bytesPerSecond);
+      bytes = 0;
+    }
+  }
+}

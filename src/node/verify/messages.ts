@@ -1,0 +1,53 @@
+import * as v from "valibot";
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { MEMBER_RESULTS, VERIFICATION_RESULTS } from "../../commands/server/verification.ts";
+
+/** The name of all messages of a verification. */
+export const VERIFY = "verify";
+/** How often members report their progress, and the coordinator passes it on. */
+export const REPORT_MS = 500;
+/** A node that is silent for this long has left the verification. */
+export const SILENCE_MS = 15_000;
+
+const index = v.number();
+const outcome = { result: v.picklist(MEMBER_RESULTS), percent: v.number(), detail: v.string() };
+const ReportSchema = v.object({
+  kind: v.literal("report"),
+  index,
+  ...outcome,
+  /** Only with the result "ok". */
+  digest: v.optional(v.number()),
+});
+const MessageSchema = v.variant("kind", [
+  v.object({ kind: v.literal("begin"), index, bytesPerSecond: v.optional(v.number()) }),
+  ReportSchema,
+  v.object({
+    kind: v.literal("status"),
+    verification: v.pipe(
+      v.object({
+        index,
+        timeMs: v.number(),
+        result: v.picklist(VERIFICATION_RESULTS),
+        members: v.pipe(v.array(v.object({ id: v.number(), ...outcome })), v.readonly()),
+      }),
+      v.readonly(),
+    ),
+  }),
+]);
+
+/** What a member has found so far. */
+export type Report = v.InferOutput<typeof ReportSchema>;
+export type VerifyMessage = v.InferOutput<typeof MessageSchema>;
+
+export function encodeMessage(message: VerifyMessage): Bytes[] {
+  return [VERIFY, utf8Encode(JSON.stringify(message))];
+}
+
+/** Undefined if the words are no message that this release knows. */
+export function decodeMessage(words: readonly Bytes[]): VerifyMessage | undefined {
+  try {
+    return v.parse(MessageSchema, JSON.parse(utf8Decode(words[1])));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,245 @@
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
+import type { Verification } from "../../commands/server/verification.ts";
+import { memberIds } from "../../raft/membership.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { majorityDigest } from "../../server/cluster/digest_check.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import type { PeerMessages } from "../../server/peer_link.ts";
+import { SINCE } from "../../state_versions.ts";
+import { damageOf, DivergenceError } from "../../storage/errors.ts";
+import { RecordFile } from "../../storage/record_file.ts";
+import { LocalScan } from "./local_scan.ts";
+import {
+  decodeMessage,
+  encodeMessage,
+  REPORT_MS,
+  SILENCE_MS,
+  VERIFY,
+  type VerifyMessage,
+} from "./messages.ts";
+import { Tally } from "./tally.ts";
+
+/** What a node remembers of verifications. */
+export interface VerifyRecord {
+  /** When the last one ended, or else when the node first ran, as Unix time. */
+  readonly sinceMs: number;
+  readonly last?: Verification;
+  /** What it has found on this node, until a repair. */
+  readonly finding?: string;
+}
+
+export const VERIFY_RECORD: RecordFile<VerifyRecord> = new RecordFile("verify.json");
+/** The schedule is checked at least this often, as wall clocks are set and leaders change. */
+const SCHEDULE_CHECK_MS = 60_000;
+/** A damaged node stops after this time, in which the verdict reaches the others and the client. */
+const VERDICT_MS = 250;
+
+export interface VerifierOptions {
+  readonly group: Pick<
+    RaftGroup,
+    "identity" | "raft" | "leadership" | "versions" | "afterEntry" | "proposeEntry"
+  >;
+  readonly storage: NodeStorage;
+  readonly peers: PeerMessages;
+  readonly config: Pick<ConfigStore, "number" | "follow">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly fatal: (error: unknown) => void;
+}
+
+/** Takes part in verifications, and coordinates those that begin while this node leads. */
+export class Verifier {
+  readonly #options: VerifierOptions;
+  readonly #self: NodeId;
+  #record: VerifyRecord;
+  #coordinated: { readonly tally: Tally; readonly isPaced: boolean } | undefined;
+  #joined:
+    | {
+      readonly coordinator: NodeId;
+      readonly index: number;
+      readonly scan: LocalScan;
+      heardMs: number;
+    }
+    | undefined;
+  #progress: Verification | undefined;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: VerifierOptions) {
+    const { group, storage: { disk, directory }, peers, config, clock } = this.#options = options;
+    this.#self = group.identity.nodeId;
+    this.#record = VERIFY_RECORD.read(disk, directory.path) ?? { sinceMs: clock.wallMs() };
+    VERIFY_RECORD.write(disk, directory.path, this.#record);
+    peers.on(VERIFY, (from, words) => this.#receive(from, decodeMessage(words)));
+    peers.watch({
+      connected: ({ nodeId }) => {
+        const { last } = this.#record;
+        if (last !== undefined) this.#send(nodeId, { kind: "status", verification: last });
+      },
+      disconnected: (node) => this.#coordinated?.tally.skip(node, "it is not connected"),
+    });
+    config.follow("verify-interval", () => this.#plan());
+  }
+
+  get status(): Pick<ClusterStatus, "verification" | "verifying"> {
+    return { verification: this.#record.last, verifying: this.#progress };
+  }
+
+  /** Damage of this node, or a difference, that no other node could repair. */
+  get finding(): string | undefined {
+    return this.#record.finding;
+  }
+
+  /** On the leader: begins a verification, unless one runs at full speed. Returns its index. */
+  start(bytesPerSecond?: number): number {
+    const { group, clock } = this.#options;
+    if (this.#coordinated?.isPaced === false) return this.#coordinated.tally.index;
+    const { lastIndex, configuration } = group.raft.status();
+    // No node has this entry yet, so each gets the message before it.
+    const index = lastIndex + 1;
+    const timeMs = Math.floor(clock.wallMs());
+    const tally = new Tally({ index, timeMs }, configuration, clock.monotonicMs());
+    this.#coordinated = { tally, isPaced: bytesPerSecond !== undefined };
+    for (const id of memberIds(configuration)) {
+      if (id !== this.#self && (group.versions.knownBy(id) ?? Infinity) < SINCE.rowChecksums) {
+        tally.skip(id, "it runs an earlier release");
+      } else if (!this.#send(id, { kind: "begin", index, bytesPerSecond })) {
+        tally.skip(id, "it is not connected");
+      }
+    }
+    this.#publish();
+    return index;
+  }
+
+  /** A snapshot or an export has met damage, and there is no other member to repair it from. */
+  noteDamage({ message }: Error): void {
+    this.#options.logger.error(message);
+    this.#save({ ...this.#record, finding: message });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    this.#leave();
+  }
+
+  #send(to: NodeId, message: VerifyMessage): boolean {
+    if (to !== this.#self) return this.#options.peers.send(to, encodeMessage(message));
+    this.#receive(to, message);
+    return true;
+  }
+
+  #receive(from: NodeId, message: VerifyMessage | undefined): void {
+    const { group, storage, clock } = this.#options;
+    if (message === undefined || this.#isStopped) return;
+    if (message.kind === "status") return this.#learn(from, message.verification);
+    const { index } = message;
+    if (message.kind === "report") {
+      if (index !== this.#coordinated?.tally.index) return;
+      this.#coordinated.tally.add(from, message, clock.monotonicMs());
+      return message.result === "running" ? undefined : this.#publish();
+    }
+    if (from !== this.#self) this.#coordinated = undefined;
+    this.#leave();
+    const onEnd = (): void => void this.#send(from, scan.report());
+    const { bytesPerSecond } = message;
+    const scan: LocalScan = new LocalScan({ storage, clock, index, bytesPerSecond, onEnd });
+    this.#joined = { coordinator: from, index, scan, heardMs: clock.monotonicMs() };
+    group.afterEntry(index, () => scan.begin());
+    this.#plan();
+  }
+
+  /** On the coordinator: sends the progress or the verdict to all. */
+  #publish(): void {
+    const { group, peers, clock } = this.#options;
+    const verification = this.#coordinated?.tally.verification(clock.monotonicMs());
+    if (verification === undefined) return;
+    if (verification.result !== "running") this.#coordinated = undefined;
+    peers.broadcast(encodeMessage({ kind: "status", verification }));
+    this.#learn(this.#self, verification);
+    const lacksEntry = group.raft.status().lastIndex < verification.index;
+    if (lacksEntry && group.leadership.isLeader) group.proposeEntry();
+  }
+
+  #learn(from: NodeId, verification: Verification): void {
+    const { clock } = this.#options;
+    const joined = this.#joined;
+    const { index, result } = verification;
+    if (joined?.index !== index || joined.coordinator !== from) {
+      if (result === "running" || index <= (this.#record.last?.index ?? 0)) return;
+      this.#save({ ...this.#record, sinceMs: verification.timeMs, last: verification });
+    } else if (result === "running") {
+      joined.heardMs = clock.monotonicMs();
+      this.#progress = verification;
+    } else {
+      this.#leave();
+      this.#conclude(verification, joined.scan.damage);
+    }
+  }
+
+  /** Records the verdict. If this node is wrong and a repair is possible, it stops for that. */
+  #conclude(verification: Verification, damage: unknown): void {
+    const { group, clock, logger, fatal } = this.#options;
+    const { index, result, members } = verification;
+    const own = members.find(({ id }) => id === this.#self);
+    const isKnown = own !== undefined && own.result !== "unverified";
+    const finding = isKnown ? own.detail || undefined : this.#record.finding;
+    logger[result === "ok" ? "info" : "warn"]("verification ended", { index, result, finding });
+    this.#save({ sinceMs: clock.wallMs(), last: verification, finding });
+    const sound = new Map(members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []));
+    // A new log means a new member, which only a majority can admit.
+    const canRepair = damageOf(damage)?.kind === "log"
+      ? majorityDigest(sound, group.raft.status().configuration) !== undefined
+      : sound.size > 0;
+    const error = own?.result === "differs" ? new DivergenceError(index) : damage;
+    if (error === undefined || !canRepair) return;
+    clock.after(VERDICT_MS, () => this.#isStopped || fatal(error));
+  }
+
+  #leave(): void {
+    this.#joined?.scan.stop();
+    this.#joined = this.#progress = undefined;
+  }
+
+  #save(record: VerifyRecord): void {
+    const { storage: { disk, directory }, fatal } = this.#options;
+    this.#record = record;
+    try {
+      VERIFY_RECORD.write(disk, directory.path, record);
+    } catch (error) {
+      fatal(error);
+    }
+  }
+
+  /** Sets the one timer: for the next report, or else for the schedule. */
+  #plan(): void {
+    const { clock, config } = this.#options;
+    const intervalMs = 1000 * config.number("verify-interval");
+    const isBusy = this.#joined !== undefined || this.#coordinated !== undefined;
+    this.#timer?.cancel();
+    if (this.#isStopped || (!isBusy && intervalMs === 0)) return;
+    this.#timer = clock.after(isBusy ? REPORT_MS : Math.min(intervalMs, SCHEDULE_CHECK_MS), () => {
+      if (isBusy) this.#report();
+      else this.#startIfDue(intervalMs);
+      this.#plan();
+    });
+  }
+
+  #report(): void {
+    this.#publish();
+    if (this.#joined === undefined) return;
+    const { coordinator, scan, heardMs } = this.#joined;
+    if (this.#options.clock.monotonicMs() - heardMs > SILENCE_MS) this.#leave();
+    else this.#send(coordinator, scan.report());
+  }
+
+  #startIfDue(intervalMs: number): void {
+    const { group, config, clock } = this.#options;
+    const isDue = Math.abs(clock.wallMs() - this.#record.sinceMs) >= intervalMs;
+    if (isDue && group.leadership.isLeader) this.start(config.number("verify-rate"));
+  }
+}

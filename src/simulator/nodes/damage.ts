@@ -1,0 +1,115 @@
+import { Buffer } from "node:buffer";
+import type { Prng } from "../../base/prng.ts";
+import { CheckedTable, tablesIn } from "../../storage/checksums/checked_table.ts";
+import type { SqlDatabase, SqlRow, SqlValue } from "../../storage/sqlite/types.ts";
+import type { MemoryMachine } from "./machine.ts";
+
+const FAULTS = ["changed bit", "zeroed block", "misdirected write", "lost write"] as const;
+type Fault = typeof FAULTS[number];
+
+/** The columns that say where a row is. An UPDATE would move its index entries, unlike a disk. */
+const PLACES: ReadonlySet<string> = new Set([
+  "id",
+  "db",
+  "slot",
+  "key",
+  "name",
+  "owner",
+  "due_at_ms",
+  "position",
+  "node",
+  "start",
+  "first",
+  "log_index",
+]);
+
+/** Damages a row of state.db so that the node can detect it. Returns what was done, if anything. */
+export function damageState({ state }: MemoryMachine, random: Prng): string | undefined {
+  if (state === undefined) return undefined;
+  const table = pick(random.next() < 0.7 ? ["keys", "page"] : tablesIn(state), random);
+  // Of the lost writes, only that of a new page shows on the node itself: see `loseWrite`.
+  const fault = pick(FAULTS.filter((each) => each !== "lost write" || table === "page"), random);
+  const rows = state.prepare(`SELECT rowid AS row_id FROM ${table}`).all();
+  return damageRow(
+      state,
+      { table, by: "rowid", ids: rows.map(({ row_id }) => row_id) },
+      fault,
+      random,
+    )
+    ? `${fault} in state.db`
+    : undefined;
+}
+
+/** Damages a row of the log or of its meta table. */
+export function damageLog({ logsInUse }: MemoryMachine, random: Prng): string | undefined {
+  if (logsInUse.length === 0) return undefined;
+  const { raw } = pick(logsInUse, random);
+  const fault = pick(FAULTS, random);
+  const [table, by] = fault !== "lost write" && random.next() < 0.3
+    ? ["meta", "key"]
+    : ["log", "first"];
+  const ids = raw.prepare(`SELECT ${by} AS id FROM ${table} ORDER BY 1`).all().map(({ id }) => id);
+  // Only the -wal and -shm files show the loss of the last row, and this SQLite has none.
+  if (fault === "lost write") ids.pop();
+  return damageRow(raw, { table, by, ids }, fault, random) ? `${fault} in the log` : undefined;
+}
+
+/** Changes a bit in one of the small files of the data directory. */
+export function damageRecord({ disk }: MemoryMachine, random: Prng): string | undefined {
+  const files = [...disk.names].filter(([path]) => /\/(members|verify|founding)\.json$/.test(path));
+  if (files.length === 0) return undefined;
+  const [, inode] = pick(files, random);
+  inode.bytes = inode.durable = withBitChanged(inode.bytes, random) as Uint8Array;
+  return "changed bit in a small file";
+}
+
+/** Gives a string another value with a valid checksum, as a lost write does. False without one. */
+export function loseWrite({ state }: MemoryMachine, random: Prng): boolean {
+  const keys = new CheckedTable(state!, "keys");
+  const rows = keys.select(
+    "WHERE owner IS NULL AND due_at_ms IS NULL AND slot IN (SELECT slot FROM database)",
+  );
+  if (rows.length > 0) keys.put(...keys.valuesOf({ ...pick(rows, random), value: "stale" }));
+  return rows.length > 0;
+}
+
+function damageRow(
+  sql: SqlDatabase,
+  { table, by, ids }: { table: string; by: string; ids: readonly SqlValue[] },
+  fault: Fault,
+  random: Prng,
+): boolean {
+  if (ids.length === 0) return false;
+  const id = pick(ids, random);
+  const where = `WHERE ${by} = ?`;
+  if (fault === "lost write") return sql.prepare(`DELETE FROM ${table} ${where}`).run(id) > 0;
+  const read = sql.prepare(`SELECT * FROM ${table} ${where}`);
+  const [row, other] = [read.get(id), read.get(pick(ids, random))] as SqlRow[];
+  const columns = Object.keys(row).filter((name) => !PLACES.has(name));
+  for (const name of fault === "changed bit" ? [pick(columns, random)] : columns) {
+    const value = fault === "misdirected write"
+      ? other[name]
+      : fault === "zeroed block"
+      ? zeroed(row[name])
+      : withBitChanged(row[name], random);
+    sql.prepare(`UPDATE ${table} SET ${name} = ? ${where}`).run(value, id);
+  }
+  return true;
+}
+
+function withBitChanged(value: SqlValue, random: Prng): SqlValue {
+  const [share, bit] = [random.next(), 1 << random.below(5)];
+  if (typeof value !== "string" && !(value instanceof Uint8Array)) return Number(value) + bit;
+  const bytes = Buffer.from(value);
+  bytes[Math.floor(share * bytes.length)] ^= bit;
+  return typeof value === "string" ? bytes.toString() : bytes;
+}
+
+function zeroed(value: SqlValue): SqlValue {
+  if (value instanceof Uint8Array) return new Uint8Array(value.length);
+  return typeof value === "string" ? "" : value && 0;
+}
+
+function pick<T>(items: readonly T[], random: Prng): T {
+  return items[random.below(items.length)];
+}

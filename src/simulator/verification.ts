@@ -1,0 +1,66 @@
+import type { Verification } from "../commands/server/verification.ts";
+import type { AcceptanceOptions } from "./acceptance.ts";
+import { loseWrite } from "./nodes/damage.ts";
+import { MemoryMachine } from "./nodes/machine.ts";
+import type { SimNode } from "./nodes/node.ts";
+
+const LIMIT_MS = 60_000;
+/** A damaged node has stopped this long after the verdict. */
+const STOP_MS = 500;
+/** A verification may meet an election, a repair or a node that catches up. */
+const ATTEMPTS_MAX = 6;
+
+type Options = Pick<AcceptanceOptions, "world" | "random" | "within" | "isConverged" | "stuck">;
+
+/** Verifies a healed cluster until all running members are intact and equal. */
+export async function verifyUntilSound(options: Options): Promise<boolean> {
+  const { world, within, isConverged, stuck } = options;
+  let last: Verification | undefined;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    await within(LIMIT_MS, () => isConverged() && leaderOf(options) !== undefined);
+    const damaged = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
+    last = await verify(options);
+    const others = last?.members.filter(({ result }) => result !== "ok");
+    if (others?.some(({ id, result }) => result !== "unverified" && !damaged.includes(id))) {
+      stuck("a verification blames only damaged nodes", JSON.stringify(last));
+      return false;
+    }
+    const isGone = (id: number): boolean => world.nodes.every(({ ids }) => ids.at(-1) !== id);
+    if (others?.every(({ id }) => isGone(id))) return true;
+    await within(STOP_MS, () => false);
+  }
+  stuck("a damaged node is repaired", JSON.stringify(last));
+  return false;
+}
+
+/** One of at least three voters has lost a write. It must be outvoted, also if it leads. */
+export async function outvoteLostWrite(options: Options, node: SimNode): Promise<boolean> {
+  const { world, random, stuck } = options;
+  const { machine, process, storage } = node;
+  if (!(machine instanceof MemoryMachine) || process?.isBehind) return true;
+  process!.enter(() => storage!.ops.reload());
+  if (!loseWrite(machine, random)) return true;
+  node.isDamaged = node.hasLostWrite = true;
+  world.count("lost write of a key");
+  if (!await verifyUntilSound(options)) return false;
+  if (node.hasLostWrite) stuck("a verification finds a lost write", node.name);
+  return !node.hasLostWrite;
+}
+
+function leaderOf({ world }: Options): SimNode | undefined {
+  return world.nodes.find(({ group }) => group?.leadership.isLeader);
+}
+
+async function verify(options: Options): Promise<Verification | undefined> {
+  const { core, process } = leaderOf(options) ?? {};
+  const view = core?.clusterView;
+  if (view === undefined || process === undefined) return undefined;
+  let index: number | undefined;
+  process.enter(() =>
+    void view.request({ kind: "verify" }).then((answer) => index = answer.ok ? answer.id : 0)
+  );
+  await options.within(LIMIT_MS, () => index !== undefined || !process.isAlive);
+  const status = () => process.isAlive ? core!.verifications : undefined;
+  await options.within(LIMIT_MS, () => status()?.verifying === undefined);
+  return status()?.verification?.index === index ? status()?.verification : undefined;
+}

@@ -1,0 +1,66 @@
+import type { SqlDatabase, SqlRow, SqlStatement } from "../sqlite/types.ts";
+import { CheckedTable, type TableName, tablesIn } from "./checked_table.ts";
+
+/** The limits of one step. */
+const STEP_ROWS = 64;
+const STEP_BYTES = 256 * 1024;
+/** The steps that `addChecksums` takes at once. They complete a new file. */
+const FIRST_STEPS = 6;
+
+/**
+ * Adds the column `checksum` to all tables, within the caller's transaction. It takes the same time
+ * for any size: `backfill` lists the tables with rows that have none yet.
+ */
+export function addChecksums(sql: SqlDatabase): void {
+  sql.exec("CREATE TABLE backfill(name TEXT NOT NULL, last_row INTEGER NOT NULL)");
+  for (const name of tablesIn(sql)) {
+    sql.exec(`ALTER TABLE ${name} ADD COLUMN checksum INTEGER`);
+    sql.exec(`INSERT INTO backfill VALUES ('${name}', -1)`);
+  }
+  const backfill = new Backfill(sql);
+  for (let step = 0; step < FIRST_STEPS && backfill.isPending; step++) backfill.step();
+}
+
+/** Computes the checksums of rows that an earlier release has written. It opens no transaction. */
+export class Backfill {
+  readonly #sql: SqlDatabase;
+  readonly #next: SqlStatement;
+  #current:
+    | { table: CheckedTable; read: SqlStatement; write: SqlStatement; advance: SqlStatement }
+    | undefined;
+
+  constructor(sql: SqlDatabase) {
+    this.#sql = sql;
+    this.#next = sql.prepare("SELECT name, last_row FROM backfill ORDER BY rowid LIMIT 1");
+  }
+
+  get isPending(): boolean {
+    return this.#next.get() !== undefined;
+  }
+
+  /** Gives some rows their checksum. Call it only while `isPending`. */
+  step(): void {
+    const sql = this.#sql;
+    let { name, last_row: last } = this.#next.get() as SqlRow;
+    if (this.#current === undefined || this.#current.table.name !== name) {
+      const table = new CheckedTable(sql, name as TableName);
+      const after = `FROM ${name} WHERE rowid > ? ORDER BY rowid LIMIT 1`;
+      this.#current = {
+        table,
+        read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${after}`),
+        write: sql.prepare(`UPDATE ${name} SET checksum = ? WHERE rowid = ?`),
+        advance: sql.prepare("UPDATE backfill SET last_row = ? WHERE name = ?"),
+      };
+    }
+    const { table, read, write, advance } = this.#current;
+    for (let rows = 0, bytes = 0; rows < STEP_ROWS && bytes < STEP_BYTES; rows++) {
+      const row = read.get(last);
+      if (row === undefined) return sql.exec(`DELETE FROM backfill WHERE name = '${name}'`);
+      const values = table.valuesOf(row);
+      for (const value of values) if (value instanceof Uint8Array) bytes += value.length;
+      last = row.row_id;
+      if (row.checksum === null) write.run(table.checksumOf(values), last);
+    }
+    advance.run(last, name);
+  }
+}

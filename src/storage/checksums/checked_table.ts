@@ -1,0 +1,119 @@
+import { DamagedStateError } from "../errors.ts";
+import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
+import { hasHead, keyChecksum, keyHead, mix } from "./checksum.ts";
+
+/** The tables of state.db, small ones first, with their columns before the last, `checksum`. */
+const COLUMNS = {
+  applied:
+    "id log_index log_term log_time_ms digest version origins configuration state_version wall",
+  database: "db slot keys expiring due last_id turns data_bytes expiring_hashes",
+  purge: "slot",
+  changes_trimmed: "id log_index",
+  acl_user: "name rules",
+  setting: "name value",
+  library: "position data",
+  script: "position data",
+  waiter: "position data",
+  piece: "node start total data",
+  purge_owner: "owner",
+  idempotency: "id key fingerprint expire_at_ms reply",
+  keys: "id slot key type version expire_at_ms value due_at_ms owner details",
+  page: "id owner data",
+  changes: "log_index log_time_ms end_bytes data",
+} as const;
+
+export type TableName = keyof typeof COLUMNS;
+
+/** The columns that `verifyHead` needs. */
+export const HEAD_COLUMNS: string = selectList(["id", "key", "type", "expire_at_ms", "due_at_ms"]);
+
+/** The tables that a state.db has. Those of the metadata are created when a node first opens it. */
+export function tablesIn(sql: SqlDatabase): TableName[] {
+  const present = sql.prepare("SELECT name FROM sqlite_schema").all().map(({ name }) => name);
+  return (Object.keys(COLUMNS) as TableName[]).filter((name) => present.includes(name));
+}
+
+/** Writes the rows of a table of state.db with a checksum, and verifies it when they are read. */
+export class CheckedTable {
+  readonly name: TableName;
+  /** What a SELECT lists to read whole rows. */
+  readonly columns: string;
+  readonly #sql: SqlDatabase;
+  readonly #names: readonly string[];
+  readonly #seed: number;
+  readonly #selects = new Map<string, SqlStatement>();
+  #put: SqlStatement | undefined;
+  /** Whether rows of an earlier release may still lack a checksum. Read at the first such row. */
+  #isUpgrading: boolean | undefined;
+
+  constructor(sql: SqlDatabase, name: TableName) {
+    this.name = name;
+    this.#sql = sql;
+    this.#names = COLUMNS[name].split(" ");
+    this.#seed = mix(0, name);
+    this.columns = selectList(this.#names);
+  }
+
+  /** Inserts or replaces a row. */
+  put(...values: SqlValue[]): void {
+    this.#put ??= this.#sql.prepare(
+      `INSERT OR REPLACE INTO ${this.name} VALUES (${"?, ".repeat(this.#names.length)}?)`,
+    );
+    this.#put.run(...values, this.checksumOf(values));
+  }
+
+  /** The rows that `clauses` select, such as "WHERE id > ?". Throws DamagedStateError. */
+  select(clauses = "", ...params: SqlValue[]): SqlRow[] {
+    let statement = this.#selects.get(clauses);
+    if (statement === undefined) {
+      statement = this.#sql.prepare(`SELECT ${this.columns} FROM ${this.name} ${clauses}`);
+      this.#selects.set(clauses, statement);
+    }
+    const rows = statement.all(...params);
+    for (const row of rows) this.verify(row);
+    return rows;
+  }
+
+  /** The values of a whole row in the order of the columns, without its checksum. */
+  valuesOf(row: SqlRow): SqlValue[] {
+    return this.#names.map((name) => row[name]);
+  }
+
+  checksumOf(values: readonly SqlValue[]): number {
+    if (this.name !== "keys") return values.reduce(mix, this.#seed);
+    // The slot is a part of the id.
+    const [id, , key, type, version, expireAtMs, value, dueAtMs, owner, details] = values;
+    return keyChecksum(keyHead(id, key, type, expireAtMs, dueAtMs), version, value, owner, details);
+  }
+
+  /** Throws DamagedStateError unless a row has the `expected` checksum. */
+  verify(row: SqlRow, expected: number = this.checksumOf(this.valuesOf(row))): void {
+    if (row.checksum !== expected) this.#mismatch(row);
+  }
+
+  /** Verifies the HEAD_COLUMNS of a row of `keys`, and returns the row. */
+  verifyHead(row: SqlRow): SqlRow {
+    const head = keyHead(row.id, row.key, row.type, row.expire_at_ms, row.due_at_ms);
+    if (!hasHead(row.checksum, head)) this.#mismatch(row);
+    return row;
+  }
+
+  #mismatch(row: SqlRow): void {
+    if (row.checksum === null) {
+      this.#isUpgrading ??=
+        this.#sql.prepare("SELECT 1 FROM backfill WHERE name = ?").get(this.name) !== undefined;
+      if (this.#isUpgrading) return;
+    }
+    const id = row[this.#names[0]];
+    throw new DamagedStateError(
+      this.#sql.path,
+      `${typeof id === "number" ? `row ${id}` : "a row"} of "${this.name}" has a wrong checksum`,
+    );
+  }
+}
+
+/** Times may exceed the integers that node:sqlite reads. */
+function selectList(names: readonly string[]): string {
+  const read = (name: string) => name.endsWith("_ms") ? `CAST(${name} AS REAL) AS ${name}` : name;
+  return `${names.map(read).join(", ")}, checksum`;
+}

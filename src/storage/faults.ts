@@ -1,0 +1,97 @@
+import type { Disk } from "./disk_interface.ts";
+import { damageOf } from "./errors.ts";
+import { lacksDescriptors } from "./files.ts";
+
+/**
+ * The faults of a node's files that must stop it, whatever the caller that meets them does.
+ *
+ * Linux reports a failed write-back once and marks the pages clean, so a later fsync would succeed
+ * without writing them. Therefore the first failure of any fsync is final.
+ */
+export class StorageFaults {
+  /** The disk for all files of the node. After a failed fsync, each further one fails too. */
+  readonly disk: Disk;
+  /** Resolves to the error of the first failed fsync. */
+  readonly syncFailed: Promise<Error>;
+  /** Resolves to the first error that `watch` or `report` has found to mean damage. */
+  readonly damageFound: Promise<Error>;
+  readonly #onSyncFailure: (error: Error) => void;
+  readonly #onDamage: (error: Error) => void;
+  /** The paths of open files, for messages. */
+  readonly #paths = new Map<number, string>();
+  /** The fsync in progress for each path. */
+  readonly #running = new Map<string | undefined, Promise<void>>();
+  #failure: Error | undefined;
+
+  constructor(disk: Disk) {
+    ({ promise: this.syncFailed, resolve: this.#onSyncFailure } = Promise.withResolvers<Error>());
+    ({ promise: this.damageFound, resolve: this.#onDamage } = Promise.withResolvers<Error>());
+    this.disk = {
+      open: (path, flags) => {
+        const fd = disk.open(path, flags);
+        this.#paths.set(fd, path);
+        return fd;
+      },
+      close: (fd) => {
+        this.#paths.delete(fd);
+        disk.close(fd);
+      },
+      read: (...args) => disk.read(...args),
+      write: (...args) => disk.write(...args),
+      truncate: (...args) => disk.truncate(...args),
+      rename: (...args) => disk.rename(...args),
+      remove: (...args) => disk.remove(...args),
+      removeInBackground: (...args) => disk.removeInBackground(...args),
+      list: (...args) => disk.list(...args),
+      makeDirectory: (...args) => disk.makeDirectory(...args),
+      size: (...args) => disk.size(...args),
+      modifiedMs: (...args) => disk.modifiedMs(...args),
+      readText: (...args) => disk.readText(...args),
+      freeBytes: (...args) => disk.freeBytes(...args),
+      totalBytes: (...args) => disk.totalBytes(...args),
+      sync: (fd) => this.#guard(this.#paths.get(fd), () => disk.sync(fd)),
+      syncDirectory: (path) => this.#guard(path, () => disk.syncDirectory(path)),
+      syncInBackground: (fd) => this.#syncInBackground(disk, fd),
+    };
+  }
+
+  /** Takes an error of background work, such as a snapshot or an export. */
+  report(error: unknown): void {
+    if (damageOf(error) !== undefined) this.#onDamage(error as Error);
+  }
+
+  /** Returns `work`, and reports its error. */
+  watch<T>(work: Promise<T>): Promise<T> {
+    work.catch((error) => this.report(error));
+    return work;
+  }
+
+  #guard(path: string | undefined, sync: () => void): void {
+    try {
+      if (this.#failure === undefined) sync();
+    } catch (error) {
+      // A directory that could not be opened was not synced, so that can be repeated.
+      if (lacksDescriptors(error)) throw error;
+      this.#fail(path, error);
+    }
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async #syncInBackground(disk: Disk, fd: number): Promise<void> {
+    const path = this.#paths.get(fd);
+    // Of two fsyncs of a file at a time, only one may get the error.
+    while (this.#running.has(path)) await this.#running.get(path);
+    this.#guard(path, () => {
+      const synced = disk.syncInBackground(fd).catch((error) => this.#fail(path, error));
+      this.#running.set(path, synced.finally(() => this.#running.delete(path)));
+    });
+    await this.#running.get(path);
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  #fail(path: string | undefined, cause: unknown): void {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    const message = `Cannot sync ${path}: ${reason}. Check the disk before you restart`;
+    this.#onSyncFailure(this.#failure ??= new Error(message, { cause }));
+  }
+}

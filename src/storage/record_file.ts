@@ -1,0 +1,44 @@
+import { Buffer } from "node:buffer";
+import { join } from "node:path";
+import { crc32 } from "node:zlib";
+import type { Disk } from "./disk_interface.ts";
+import { errnoOf, isDiskFull, lacksDescriptors, writeFileDurably } from "./files.ts";
+
+/** A small JSON file of the data directory, with a checksum. A node can run without it. */
+export class RecordFile<T> {
+  readonly #name: string;
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** Undefined if the file is missing or damaged. */
+  read(disk: Disk, directory: string): T | undefined {
+    try {
+      const { checksum, value } = JSON.parse(disk.readText(join(directory, this.#name)) ?? "") ??
+        {};
+      return value !== undefined && checksum === crc32(JSON.stringify(value)) ? value : undefined;
+    } catch (error) {
+      if (error instanceof SyntaxError || errnoOf(error) === "EIO") return undefined;
+      throw error;
+    }
+  }
+
+  /** Replaces the value durably. Returns false if there is no space or no file descriptor. */
+  write(disk: Disk, directory: string, value: T): boolean {
+    const text = JSON.stringify(value);
+    try {
+      if (text === JSON.stringify(this.read(disk, directory))) return true;
+      const content = Buffer.from(`{"checksum":${crc32(text)},"value":${text}}\n`);
+      writeFileDurably(disk, join(directory, this.#name), content);
+      return true;
+    } catch (error) {
+      if (isDiskFull(error) || lacksDescriptors(error)) return false;
+      throw error;
+    }
+  }
+
+  remove(disk: Disk, directory: string): void {
+    disk.remove(join(directory, this.#name));
+  }
+}

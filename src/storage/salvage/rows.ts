@@ -1,0 +1,49 @@
+import { damageOf } from "../errors.ts";
+import { type SqlDatabase, SqliteError, type SqlRow } from "../sqlite/types.ts";
+
+/** The result of a read, or undefined if damage prevents it. */
+export function unlessDamaged<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    const isOfSchema = error instanceof SqliteError && error.code === "SQLITE_ERROR";
+    if (!isOfSchema && damageOf(error) === undefined) throw error;
+    return undefined;
+  }
+}
+
+/**
+ * The rows of a table with a row id in `range`, unverified. It yields undefined for each part that
+ * cannot be read, and searches for the first row after it.
+ */
+export function* readableRows(
+  sql: SqlDatabase,
+  { name, columns }: { readonly name: string; readonly columns: string },
+  [from, to]: readonly [number, number] = [0, Number.MAX_SAFE_INTEGER],
+): Generator<SqlRow | undefined> {
+  const statement = unlessDamaged(() =>
+    sql.prepare(
+      `SELECT rowid AS row_id, ${columns} FROM ${name} WHERE rowid >= ? ORDER BY rowid LIMIT 1`,
+    )
+  );
+  if (statement === undefined) return yield undefined;
+  /** No row at the end of the table; undefined for damage. */
+  const at = (id: number): SqlRow[] | undefined => {
+    const rows = unlessDamaged(() => statement.all(id));
+    return Number(rows?.[0]?.row_id) < id ? undefined : rows;
+  };
+  while (from <= to) {
+    const rows = at(from);
+    if (rows !== undefined) {
+      if (rows.length === 0 || Number(rows[0].row_id) > to) return;
+      from = Number(rows[0].row_id) + 1;
+      yield rows[0];
+      continue;
+    }
+    yield undefined;
+    let step = 1;
+    for (; from + step <= to && at(from + step) === undefined; step *= 2) from += step;
+    while ((step /= 2) >= 1) if (from + step <= to && at(from + step) === undefined) from += step;
+    from++;
+  }
+}

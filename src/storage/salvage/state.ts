@@ -1,0 +1,171 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT, INDEX_DATABASE } from "../../constants.ts";
+import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
+import { KEY_BYTES } from "../data_bytes.ts";
+import { detailsFromSql } from "../flush/details.ts";
+import { PageRows } from "../flush/page_rows.ts";
+import { SLOT_STRIDE } from "../flush/schema.ts";
+import { EMPTY_DATABASE, StateTables, type StoredDatabase } from "../flush/tables.ts";
+import { NO_EXPIRY } from "../redis_operations.ts";
+import { bytesFromSql } from "../sqlite/bytes.ts";
+import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
+import { StoredTrees } from "../verify/stored_tree.ts";
+import { readableRows, unlessDamaged } from "./rows.ts";
+
+/** What could not be copied. */
+export interface StateLosses {
+  readonly keys: { readonly db: number; readonly key: Bytes }[];
+  /** A description of each other loss. */
+  readonly others: string[];
+}
+
+/** The metadata to copy, with what users call them. The change feed starts anew. */
+const METADATA: Readonly<Partial<Record<TableName, string>>> = {
+  acl_user: "users (check ACL LIST before clients connect)",
+  setting: "settings of CONFIG SET",
+  library: "function libraries",
+  script: "cached scripts",
+  waiter: "blocked commands",
+  piece: "parts of an unfinished large command",
+  idempotency: "idempotency keys",
+};
+
+/**
+ * Copies all intact rows of a damaged state.db to an empty one that has all tables. A key is copied
+ * whole or not at all.
+ */
+export function salvageState(source: SqlDatabase, target: SqlDatabase): StateLosses {
+  target.exec("BEGIN IMMEDIATE");
+  const losses = new StateCopy(source, target).run();
+  target.exec("COMMIT");
+  return losses;
+}
+
+class StateCopy {
+  readonly #source: SqlDatabase;
+  readonly #target: StateTables;
+  readonly #keys: readonly [from: CheckedTable, to: CheckedTable];
+  readonly #pages: readonly [from: PageRows, to: CheckedTable];
+  readonly #trees = new StoredTrees();
+  readonly #losses: StateLosses = { keys: [], others: [] };
+  /** The highest version or owner of a key. */
+  #version = 0;
+
+  constructor(source: SqlDatabase, target: SqlDatabase) {
+    this.#source = source;
+    this.#target = new StateTables(target);
+    this.#keys = [new CheckedTable(source, "keys"), new CheckedTable(target, "keys")];
+    this.#pages = [new PageRows(source), new CheckedTable(target, "page")];
+  }
+
+  run(): StateLosses {
+    const { others } = this.#losses;
+    this.#target.sql.exec("DELETE FROM changes_trimmed");
+    for (const [name, what] of Object.entries(METADATA)) {
+      if (!this.#copyTable(name as TableName)) others.push(`one or more ${what}`);
+    }
+    const known = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
+    const used = new Set(known.map((row) => row?.slot));
+    for (let db = 0; db <= INDEX_DATABASE; db++) {
+      const row = known.find((each) => each?.db === db);
+      let slot = Number(row?.slot ?? db);
+      while (row === undefined && used.has(slot)) slot++;
+      used.add(slot);
+      const copied = this.#copyDatabase(db, slot, row);
+      if (row === undefined && db < DATABASE_COUNT) {
+        others.push(
+          `the record of database ${db}: its ${copied} keys may be incomplete, or another's`,
+        );
+      }
+    }
+    if (!this.#copyTable("applied")) {
+      this.#target.setApplied(this.#target.applied().applied, this.#version);
+    }
+    return this.#losses;
+  }
+
+  /** Yields undefined in place of damaged rows. */
+  *#intactRows(table: CheckedTable, range?: [number, number]): Generator<SqlRow | undefined> {
+    for (const row of readableRows(this.#source, table, range)) {
+      yield row && unlessDamaged(() => (table.verify(row), row));
+    }
+  }
+
+  /** Returns false if a row is lost. */
+  #copyTable(name: TableName): boolean {
+    const to = new CheckedTable(this.#target.sql, name);
+    let isWhole = true;
+    for (const row of this.#intactRows(new CheckedTable(this.#source, name))) {
+      if (row === undefined) isWhole = false;
+      else to.put(...to.valuesOf(row));
+    }
+    return isWhole;
+  }
+
+  /** Returns the number of copied keys. */
+  #copyDatabase(db: number, slot: number, stored: SqlRow | undefined): number {
+    const base = slot * SLOT_STRIDE;
+    const [lastId, turns] = [Number(stored?.last_id ?? 0), Number(stored?.turns ?? 0)];
+    const sums = { ...EMPTY_DATABASE, slot, lastId, turns };
+    for (const row of this.#intactRows(this.#keys[0], [base, base + SLOT_STRIDE - 1])) {
+      if (row !== undefined) this.#copyKey(row, sums);
+    }
+    const expected = Number(stored?.keys ?? sums.keys);
+    const lost = sums.keys < expected ? this.#copyByIndex(sums) : [];
+    const unnamed = expected - sums.keys - lost.length;
+    if (db < DATABASE_COUNT) {
+      for (const key of lost) this.#losses.keys.push({ db, key });
+      if (unnamed > 0) {
+        this.#losses.others.push(`${unnamed} keys of database ${db}, and their names`);
+      }
+    } else if (db === INDEX_DATABASE && sums.keys < expected) {
+      this.#losses.others.push("one or more search indexes (compare FT._LIST)");
+    }
+    this.#target.setDatabase(db, sums);
+    return sums.keys;
+  }
+
+  /** Looks for the missing keys in the index of names. Returns those that stay lost. */
+  #copyByIndex(sums: StoredDatabase): Bytes[] {
+    const lost: Bytes[] = [];
+    const names = this.#source.prepare("SELECT id, key FROM keys WHERE slot = ? ORDER BY key");
+    const copied = this.#target.sql.prepare("SELECT 1 FROM keys WHERE id = ?");
+    unlessDamaged(() => {
+      for (const { id, key } of names.iterate(sums.slot)) {
+        if (copied.get(id) !== undefined || typeof key === "number") continue;
+        const row = unlessDamaged(() => this.#keys[0].select("WHERE id = ?", id)[0]);
+        if (row === undefined || !this.#copyKey(row, sums)) lost.push(bytesFromSql(key));
+      }
+    });
+    return lost;
+  }
+
+  /** Returns false if one of its pages is lost. */
+  #copyKey(row: SqlRow, sums: StoredDatabase): boolean {
+    const details = row.owner === null ? undefined : detailsFromSql(row);
+    if (details !== undefined && !this.#copyPages(row.value, details.owner)) return false;
+    const [, to] = this.#keys;
+    to.put(...to.valuesOf({ ...row, slot: sums.slot }));
+    sums.keys++;
+    sums.expiring += Number(row.expire_at_ms !== null);
+    sums.due += Number(row.due_at_ms !== null);
+    sums.expiringHashes += Number(details !== undefined && details.nextExpiryMs !== NO_EXPIRY);
+    sums.lastId = Math.max(sums.lastId, Number(row.id) % SLOT_STRIDE);
+    sums.dataBytes += KEY_BYTES + bytesFromSql(row.key).length +
+      (details?.elementBytes ?? bytesFromSql(row.value).length);
+    this.#version = Math.max(this.#version, Number(row.version), Number(row.owner));
+    return true;
+  }
+
+  #copyPages(root: SqlValue, owner: number): boolean {
+    const [from, to] = this.#pages;
+    const copy = (id: number): Uint8Array | undefined => {
+      const page = from.page(id, owner);
+      if (page !== undefined) to.put(id, owner, page);
+      return page;
+    };
+    if (unlessDamaged(() => this.#trees.walk(root, copy, () => {})) !== undefined) return true;
+    this.#target.pages.addPurge(owner);
+    return false;
+  }
+}

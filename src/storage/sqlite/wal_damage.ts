@@ -1,0 +1,191 @@
+import type { Disk } from "../disk_interface.ts";
+import { errnoOf } from "../files.ts";
+import { SqliteError, type SqliteOpenOptions } from "./types.ts";
+
+/** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
+const HEADER_BYTES = 32;
+const FRAME_HEADER_BYTES = 24;
+/** The lowest bit says that checksums read big-endian words. */
+const MAGIC = 0x377f0682;
+const WAL_VERSION = 3007000;
+/** The page sizes of the logs of all releases, for a file whose header is damaged. */
+const PAGE_SIZES = [8192, 4096];
+
+type Checksum = readonly [number, number];
+
+interface WalHeader {
+  readonly pageBytes: number;
+  readonly isLittleEndian: boolean;
+  /** Frames with another salt are left from before the file restarted. Undefined if unknown. */
+  readonly salt?: bigint;
+  readonly checksum?: Checksum;
+}
+
+/** The layout of a -shm file: https://www.sqlite.org/walformat.html#the_wal_index_header */
+const INDEX = { bytes: 100, lastFrame: 16, salt: 32, checksum: 40, checkpointed: 96 } as const;
+
+/** Fills `view` from a position of a file. Returns false at its end. */
+type Fill = (view: DataView, position: number) => boolean;
+
+/**
+ * The offset of damage that makes SQLite ignore durable commits of a database's -wal file: it takes
+ * the first invalid frame for the end. Call it before the database is opened. There are two proofs
+ * that a frame was durable, and so was not torn by a crash:
+ *
+ * - The -shm file counts it as checkpointed, or as committed if each commit is synced.
+ * - Each commit is synced, and another transaction continues one at or after the frame.
+ */
+export function findWalDamage(
+  disk: Disk,
+  databasePath: string,
+  synchronous: SqliteOpenOptions["synchronous"],
+): number | undefined {
+  const isSynced = synchronous === "full";
+  const durable = reading(disk, `${databasePath}-shm`, (fill) => durableFrames(fill, isSynced));
+  if (!isSynced && !durable?.count) return undefined;
+  return reading(disk, `${databasePath}-wal`, (fill) => {
+    const view = new DataView(new ArrayBuffer(HEADER_BYTES));
+    if (!fill(view, 0)) return undefined;
+    for (const header of headersOf(view)) {
+      const { brokenAt, isContinued, salts } = readFrames(header, fill);
+      if (isSynced && isContinued) return brokenAt;
+      if (!durable?.count || !salts.has(durable.salt)) continue;
+      const end = HEADER_BYTES + durable.count * (FRAME_HEADER_BYTES + header.pageBytes);
+      if (brokenAt < end) return brokenAt;
+    }
+  });
+}
+
+/**
+ * Gives all frames of a -wal file valid checksums, so that SQLite reads past damage. Use it on a
+ * copy, and only where the rows have checksums of their own.
+ */
+export function acceptAllFrames(file: Uint8Array): void {
+  const view = new DataView(file.buffer, file.byteOffset, file.length);
+  if (file.length < HEADER_BYTES) return;
+  for (const { pageBytes, isLittleEndian, salt: known } of headersOf(view)) {
+    const frames: number[] = [];
+    const frameBytes = FRAME_HEADER_BYTES + pageBytes;
+    for (let at = HEADER_BYTES; at + frameBytes <= file.length; at += frameBytes) frames.push(at);
+    const salts = frames.map((at) => view.getBigUint64(at + 8));
+    const salt = known ?? salts.find((each, at) => each !== 0n && each === salts[at + 1]);
+    if (salt === undefined) continue;
+    const store = (at: number, checksum: Checksum): Checksum => {
+      checksum.forEach((word, half) => view.setInt32(at + 4 * half, word));
+      return checksum;
+    };
+    [isLittleEndian ? MAGIC : MAGIC + 1, WAL_VERSION, pageBytes]
+      .forEach((word, at) => view.setUint32(4 * at, word));
+    view.setBigUint64(16, salt);
+    let checksum = store(24, sum(view, 0, 24, [0, 0], isLittleEndian));
+    const kept = frames.filter((from, at) => salts[at] === salt && view.getUint32(from) !== 0);
+    for (const [number, from] of kept.entries()) {
+      const at = frames[number];
+      file.copyWithin(at, from, from + frameBytes);
+      checksum = sum(view, at, at + 8, checksum, isLittleEndian);
+      checksum = sum(view, at + FRAME_HEADER_BYTES, at + frameBytes, checksum, isLittleEndian);
+      store(at + 16, checksum);
+    }
+    return;
+  }
+}
+
+/** Runs `read` on a file, unless it is missing or empty. */
+function reading<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | undefined {
+  if (!disk.size(path)) return undefined;
+  const fd = disk.open(path, "r");
+  try {
+    return read((view, position) => {
+      const bytes = new Uint8Array(view.buffer);
+      for (let done = 0; done < bytes.length;) {
+        const count = disk.read(fd, bytes, done, bytes.length - done, position + done);
+        if (count === 0) return false;
+        done += count;
+      }
+      return true;
+    });
+  } catch (cause) {
+    if (errnoOf(cause) !== "EIO") throw cause;
+    throw new SqliteError(`${path}: it cannot be read`, "SQLITE_CORRUPT", { cause });
+  } finally {
+    disk.close(fd);
+  }
+}
+
+/** The frames that a -shm file shows to be synced. After a power loss there may have been more. */
+function durableFrames(fill: Fill, isSynced: boolean): { salt: bigint; count: number } | undefined {
+  const view = new DataView(new ArrayBuffer(INDEX.bytes));
+  if (!fill(view, 0)) return undefined;
+  const word = (at: number): number => view.getInt32(at, true);
+  const stored = [word(INDEX.checksum), word(INDEX.checksum + 4)] as const;
+  if (!isSame(stored, sum(view, 0, INDEX.checksum, [0, 0], true))) return undefined;
+  const committed = word(INDEX.lastFrame);
+  const count = isSynced ? committed : Math.min(committed, word(INDEX.checkpointed));
+  return { salt: view.getBigUint64(INDEX.salt), count };
+}
+
+/** The header, or those that the file may have had if it is damaged. */
+function headersOf(view: DataView): WalHeader[] {
+  const magic = view.getUint32(0);
+  const isLittleEndian = magic === MAGIC;
+  const checksum = storedAt(view, 24);
+  if ((magic & ~1) !== MAGIC || !isSame(checksum, sum(view, 0, 24, [0, 0], isLittleEndian))) {
+    return PAGE_SIZES.map((pageBytes) => ({ pageBytes, isLittleEndian: true }));
+  }
+  return [{ pageBytes: view.getUint32(8), isLittleEndian, salt: view.getBigUint64(16), checksum }];
+}
+
+/**
+ * Finds where the valid frames end, whether a transaction continues a commit after that, and the
+ * salts that the file may have.
+ */
+function readFrames(
+  header: WalHeader,
+  fill: Fill,
+): { brokenAt: number; isContinued: boolean; salts: ReadonlySet<bigint | undefined> } {
+  const { isLittleEndian, pageBytes } = header;
+  const frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + pageBytes));
+  let brokenAt = header.checksum === undefined ? 0 : undefined;
+  let before = header.checksum ?? [0, 0];
+  let isAfterCommit = false;
+  let isContinued = false;
+  const salts = new Set([header.salt]);
+  let position = HEADER_BYTES;
+  for (; fill(frame, position); position += frame.byteLength) {
+    const stored = storedAt(frame, 16);
+    const isCurrent = frame.getUint32(0) !== 0 &&
+      (header.salt === undefined || frame.getBigUint64(8) === header.salt);
+    const start = sum(frame, 0, 8, before, isLittleEndian);
+    const continues = isCurrent &&
+      isSame(stored, sum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian));
+    if (continues) salts.add(frame.getBigUint64(8));
+    isContinued ||= continues && isAfterCommit && brokenAt !== undefined;
+    if (!continues) brokenAt ??= position;
+    isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
+    before = stored;
+  }
+  return { brokenAt: brokenAt ?? position, isContinued, salts };
+}
+
+/** Continues SQLite's checksum over the bytes from `from` to before `to`. */
+function sum(
+  view: DataView,
+  from: number,
+  to: number,
+  [first, second]: Checksum,
+  isLittleEndian: boolean,
+): Checksum {
+  for (let at = from; at < to; at += 8) {
+    first = (first + view.getInt32(at, isLittleEndian) + second) | 0;
+    second = (second + view.getInt32(at + 4, isLittleEndian) + first) | 0;
+  }
+  return [first, second];
+}
+
+function storedAt(view: DataView, at: number): Checksum {
+  return [view.getInt32(at), view.getInt32(at + 4)];
+}
+
+function isSame(a: Checksum, b: Checksum): boolean {
+  return a[0] === b[0] && a[1] === b[1];
+}

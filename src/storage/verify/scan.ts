@@ -1,0 +1,129 @@
+import { INDEX_DATABASE } from "../../constants.ts";
+import { CheckedTable, type TableName, tablesIn } from "../checksums/checked_table.ts";
+import { mix } from "../checksums/checksum.ts";
+import { assertStored } from "../errors.ts";
+import { detailsFromSql } from "../flush/details.ts";
+import { SLOT_STRIDE } from "../flush/schema.ts";
+import { StateTables } from "../flush/tables.ts";
+import { bytesFromSql } from "../sqlite/bytes.ts";
+import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
+import type { KeyType } from "../types.ts";
+import { StoredTrees } from "./stored_tree.ts";
+import { ValueDigest } from "./value_digest.ts";
+
+/** A state.db in which no damage was found. */
+export interface ScanResult {
+  /** The last entry that it has. */
+  readonly index: number;
+  /** Equal on all healthy nodes at that index. 0 unless it was asked for. */
+  readonly digest: number;
+}
+
+export interface ScanOptions {
+  readonly withDigest: boolean;
+  /** Called with the approximate size of each row that was read. It may wait, or throw. */
+  readonly onRead?: (bytes: number) => void;
+}
+
+/** The columns of the metadata that are equal on all nodes. */
+const COMPARED: Readonly<Partial<Record<TableName, readonly string[]>>> = {
+  acl_user: ["name", "rules"],
+  setting: ["name", "value"],
+  library: ["data"],
+  script: ["data"],
+  waiter: ["data"],
+  idempotency: ["key", "fingerprint", "reply"],
+};
+/** The approximate size of a row and its index entries, without its strings. */
+const ROW_BYTES = 48;
+/** Whether each index leads to the row `k`. */
+const IS_INDEXED = `EXISTS (
+  SELECT 1 FROM keys INDEXED BY keys_by_name WHERE slot = k.slot AND key = k.key AND +id = k.id
+) AND (due_at_ms IS NULL OR EXISTS (
+  SELECT 1 FROM keys INDEXED BY keys_by_due
+  WHERE slot = k.slot AND due_at_ms = k.due_at_ms AND id = k.id
+))`;
+
+/**
+ * Verifies all live rows of a state.db: their checksums, index entries, trees and counts. Call it
+ * within a transaction. Throws DamagedStateError or SqliteError.
+ */
+export function scanState(sql: SqlDatabase, options: ScanOptions): ScanResult {
+  return new StateScan(sql, options).run();
+}
+
+class StateScan {
+  readonly #tables: StateTables;
+  readonly #options: ScanOptions;
+  readonly #trees = new StoredTrees();
+  /** A sum, so that the order of rows does not matter. */
+  #digest = 0;
+
+  constructor(sql: SqlDatabase, options: ScanOptions) {
+    this.#tables = new StateTables(sql);
+    this.#options = options;
+  }
+
+  run(): ScanResult {
+    for (const name of tablesIn(this.#tables.sql)) {
+      if (name === "keys") this.#scanKeys();
+      else if (name !== "page") this.#scanMetadata(name);
+    }
+    const digest = this.#options.withDigest ? this.#digest : 0;
+    return { index: this.#tables.applied().applied.index, digest };
+  }
+
+  #scanMetadata(name: TableName): void {
+    const { sql } = this.#tables;
+    const table = new CheckedTable(sql, name);
+    for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
+      table.verify(row);
+      const compared = COMPARED[name]?.map((column) => bytesFromSql(row[column]));
+      if (compared !== undefined) this.#add([name, ...compared]);
+      this.#read(row.data);
+    }
+  }
+
+  #scanKeys(): void {
+    const { sql } = this.#tables;
+    const table = new CheckedTable(sql, "keys");
+    const rows = sql.prepare(
+      `SELECT ${table.columns}, ${IS_INDEXED} AS is_indexed FROM keys AS k WHERE id > ? AND id < ?`,
+    );
+    for (const [db, { slot, keys }] of this.#tables.databases().entries()) {
+      // Each node builds its search indexes at its own pace.
+      const isCompared = this.#options.withDigest && db !== INDEX_DATABASE;
+      let count = 0;
+      for (const row of rows.iterate(slot * SLOT_STRIDE, (slot + 1) * SLOT_STRIDE)) {
+        table.verify(row);
+        assertStored(row.slot === slot && row.is_indexed, "the indexes have each key");
+        const value = row.owner === null ? row.value ?? "" : this.#scanTree(row, isCompared);
+        if (isCompared) this.#add([db, row.key, row.type, row.expire_at_ms, value]);
+        this.#read(row.value);
+        count++;
+      }
+      assertStored(count === keys, "a database has as many keys as it counts");
+    }
+  }
+
+  /** Returns the digest of the value. */
+  #scanTree(row: SqlRow, isCompared: boolean): number {
+    const digest = isCompared ? new ValueDigest(row.type as KeyType) : undefined;
+    const pageOf = (id: number): Uint8Array | undefined => {
+      const page = this.#tables.pages.page(id, Number(row.owner));
+      this.#read(page);
+      return page;
+    };
+    this.#trees.walk(row.value, pageOf, (leaf) => digest?.add(leaf));
+    return digest === undefined ? 0 : mix(digest.finish(), detailsFromSql(row).size);
+  }
+
+  #add(values: readonly SqlValue[]): void {
+    this.#digest = (this.#digest + values.reduce(mix, 0)) >>> 0;
+  }
+
+  #read(value: SqlValue | undefined): void {
+    const isLong = typeof value === "string" || value instanceof Uint8Array;
+    this.#options.onRead?.(ROW_BYTES + (isLong ? value.length : 0));
+  }
+}

@@ -1,0 +1,65 @@
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { SqlRedisOperations } from "../keys/sql_operations.ts";
+import type { ScanResult } from "./scan.ts";
+import { ScanControl, type ScanTask } from "./task.ts";
+
+const POLL_MS = 5;
+
+export interface StateScansOptions {
+  readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "flusher" | "flushAndHold">;
+  readonly clock: Clock;
+  readonly task: Pick<ScanTask, "statePath" | "driver">;
+  readonly run: (task: ScanTask) => Promise<ScanResult>;
+}
+
+/** Verifies the state.db of a running node on other threads. Damage rejects with its error. */
+export class StateScans {
+  readonly #options: StateScansOptions;
+  readonly #running = new Map<ScanControl, Promise<unknown>>();
+
+  constructor(options: StateScansOptions) {
+    this.#options = options;
+  }
+
+  /** Verifies the last commit. */
+  async check(): Promise<void> {
+    const { task, run } = this.#options;
+    const control = new ScanControl();
+    await this.#track(control, run({ ...task, withDigest: false, control: control.memory }));
+  }
+
+  /** Verifies the data of exactly the entry that was applied last, and returns their digest. */
+  digest(control: ScanControl, bytesPerSecond: number | undefined): Promise<number> {
+    const release = this.#options.ops.flushAndHold();
+    return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release));
+  }
+
+  /** Ends all scans, before state.db is closed or replaced. */
+  async stop(): Promise<void> {
+    for (const control of this.#running.keys()) control.stop();
+    await Promise.allSettled(this.#running.values());
+  }
+
+  async #digest(
+    control: ScanControl,
+    bytesPerSecond: number | undefined,
+    release: () => void,
+  ): Promise<number> {
+    const { ops, clock, task, run } = this.#options;
+    const { index } = ops.applied;
+    while (ops.flusher.isActive && !control.isStopped) await sleep(clock, POLL_MS);
+    if (ops.durable.index === index && !control.isStopped) {
+      const scan = run({ ...task, withDigest: true, bytesPerSecond, control: control.memory });
+      while (!control.hasBegun) await Promise.race([scan, sleep(clock, POLL_MS)]);
+      release();
+      const result = await scan;
+      if (result.index === index) return result.digest;
+    }
+    throw new Error(`state.db could not be read as of index ${index}`);
+  }
+
+  #track<T>(control: ScanControl, scan: Promise<T>): Promise<T> {
+    this.#running.set(control, scan);
+    return scan.finally(() => this.#running.delete(control));
+  }
+}

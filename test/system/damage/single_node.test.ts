@@ -1,0 +1,78 @@
+import { afterEach, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { TestCluster } from "../cluster/cluster.ts";
+import { cleanupAll, scratchDirectory, startBalsa, until } from "../harness.ts";
+import { RespClient, RespError } from "../resp_client.ts";
+import { balsa, edit, flipIn, problemsAt } from "./support.ts";
+
+afterEach(cleanupAll);
+
+async function start() {
+  const [node] = (await TestCluster.start({ nodes: 1 })).nodes;
+  await node.command("MSET", "a", "1", "b", "2");
+  await node.command("RPUSH", "list", ...Array.from({ length: 2000 }, (_, n) => `item${n}`));
+  await node.command("RAFT.SNAPSHOT");
+  return node;
+}
+
+async function salvage(data: string) {
+  const to = join(scratchDirectory(), "new");
+  const { code, output } = await balsa("salvage", "--data", data, "--to", to);
+  expect([code, output]).toEqual([0, expect.stringContaining("salvaged")]);
+  expect(await balsa("verify", "--data", to)).toMatchObject({ code: 0 });
+  const { port } = await startBalsa({ data: to, http: false });
+  return { output, client: await RespClient.open(port) };
+}
+
+test("damaged rows are reported, passed on nowhere, and listed by salvage", async () => {
+  const node = await start();
+  expect((await balsa("verify", "--data", node.data)).output).toContain("is in use");
+  await node.command("DEBUG", "RELOAD");
+  edit(node.data, "state.db", "UPDATE keys SET value = '9' WHERE key = 'a'");
+  edit(node.data, "state.db", "UPDATE page SET checksum = checksum + 1 WHERE id = 2");
+  expect(await node.command("SAVE")).toBeInstanceOf(RespError);
+  expect(await node.command("RAFT.BACKUP")).toBeInstanceOf(RespError);
+  expect(await problemsAt(node)).toContain("data_damaged");
+  expect(await balsa("verify", "-p", node.port)).toMatchObject({ code: 1 });
+  expect(await node.command("INCR", "b")).toBe(3);
+  await expect(node.command("GET", "a")).rejects.toThrow();
+  await until(() => !node.isRunning, "the stop");
+  expect(node.lastExit?.code).toBe(1);
+  expect(node.output).toMatch(/state\.db is damaged.*balsa restore.*balsa salvage/);
+  const before = readFileSync(join(node.data, "state.db"));
+  expect(await balsa("verify", "--data", node.data)).toMatchObject({ code: 1 });
+
+  const replayed = await salvage(node.data);
+  expect(replayed.output).toContain("no loss was found");
+  expect(await replayed.client.command("MGET", "a", "b")).toEqual(["1", "3"]);
+
+  // The compacted entries are gone, as they are once their database is reused.
+  edit(node.data, "log.db", "DELETE FROM log WHERE first = 1");
+  const { output, client } = await salvage(node.data);
+  expect(output.match(/^lost: .*/gm)).toEqual([
+    'lost: key "a" of database 0',
+    'lost: key "list" of database 0',
+  ]);
+  expect(await client.pipeline([["DBSIZE"], ["INCR", "b"]])).toEqual([1, 4]);
+  expect(readFileSync(join(node.data, "state.db"))).toEqual(before);
+});
+
+test("damage in the last commit of the log stops the start, and salvage names the entry", async () => {
+  const node = await start();
+  await node.command("SET", "a", "before");
+  await node.command("SET", "b", "the last write");
+  await node.kill9();
+  const wal = join(node.data, "log.db-wal");
+  flipIn(wal, "the last write");
+  const before = readFileSync(wal);
+  for (let start = 0; start < 2; start++) {
+    node.start();
+    await until(() => !node.isRunning, "the refusal");
+  }
+  expect(node.output.match(/log\.db-wal: .*balsa salvage/g)).toHaveLength(2);
+  const { output, client } = await salvage(node.data);
+  expect(output).toMatch(/^lost: .*writes after/m);
+  expect(await client.pipeline([["GET", "a"], ["LLEN", "list"]])).toEqual(["before", 2000]);
+  expect(readFileSync(wal)).toEqual(before);
+});
