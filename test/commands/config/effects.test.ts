@@ -19,6 +19,8 @@ const READERS = [
   ...sourcesOf("src/{server,node,listeners}/**/*.ts").filter((text) =>
     /\bConfigStore\b/.test(text)
   ),
+  ...sourcesOf("src/server/loop.ts"),
+  ...sourcesOf("src/server/monitoring/info.ts"),
   ...sourcesOf("cli/serve/serve.ts"),
   ...sourcesOf("src/commands/discovery/cluster.ts"),
   ...sourcesOf("src/commands/hyperloglogs/count.ts"),
