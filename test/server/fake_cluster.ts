@@ -32,6 +32,7 @@ export function clusterWith(
     addressOf: (id) => MEMBERS.addresses[id],
     ask,
     snapshot: notAsked,
+    verify: () => 0,
     copies: { open: notAsked, read: () => undefined, close: () => {} },
     withHealth: (status) => status,
     isUnused: () => true,
