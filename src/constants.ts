@@ -85,8 +85,9 @@ export const SNAPSHOT_IDLE_MS = 600_000;
 // --- consensus ---------------------------------------------------------------------------------
 /** How long a command waits for a leader or its commit before it is answered with an error. */
 export const REQUEST_TIMEOUT_MS = 10_000;
-/** The period of the loop's tick. */
-export const TICK_MS = 10;
+/** How soon a node notices a change that requests wait for, and one for its background work. */
+export const PROMPT_CHECK_MS = 10;
+export const BACKGROUND_CHECK_MS = 100;
 export const RAFT_DEFAULTS = {
   electionTimeoutMs: 400,
   shortLeaseTimeoutMs: 220,

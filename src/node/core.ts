@@ -1,10 +1,16 @@
 import { assert } from "../base/assert.ts";
+import { Deadlines } from "../base/deadlines.ts";
 import { randomFraction, randomUint32 } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
 import { OptionalServices } from "../base/optional_services.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { ClusterStatus, ClusterView } from "../commands/server/cluster_view.ts";
-import { LOG_BYTES_HARD_MAX, RAFT_DEFAULTS } from "../constants.ts";
+import {
+  BACKGROUND_CHECK_MS,
+  LOG_BYTES_HARD_MAX,
+  PROMPT_CHECK_MS,
+  RAFT_DEFAULTS,
+} from "../constants.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftOptions } from "../raft/types.ts";
 import type { ServeConfig } from "../server/config.ts";
@@ -46,6 +52,8 @@ export interface NodeCoreOptions {
   readonly stateVersion?: number;
   /** Called regularly while the node works on its data. */
   readonly onWork?: () => void;
+  /** Called with the delay of each timer of the loop. */
+  readonly onWake?: (lateMs: number) => void;
   /** Where the backups of `config.backup` go. */
   readonly backups?: BackupObjects;
   /** Size of the pieces into which the log splits large commands; has a default. */
@@ -66,6 +74,7 @@ export interface RunOptions
 /** A node without its listeners: storage, Raft core, main loop, and its part in the cluster. */
 export class NodeCore {
   readonly cluster: ClusterNode;
+  readonly deadlines: Deadlines;
   readonly services: OptionalServices;
   /** Undefined without --backup-to. */
   readonly backup: BackupWriter | undefined;
@@ -75,8 +84,6 @@ export class NodeCore {
   readonly #options: NodeCoreOptions;
   readonly #housekeeper: Housekeeper;
   readonly #guard: DiskGuard;
-  /** Undefined without --prefer-leader. */
-  readonly #preferred: PreferredLeader | undefined;
   #isStopped = false;
 
   constructor(options: NodeCoreOptions) {
@@ -87,7 +94,11 @@ export class NodeCore {
     void storage.faults.damageFound.then((error) =>
       this.cluster.hasOthers ? fatal(error) : this.#verifier?.noteDamage(error)
     );
-    this.#preferred = options.config.preferLeader ? new PreferredLeader(logger) : undefined;
+    const onWake = (lateMs: number) => {
+      this.server?.metrics.countDelay(lateMs);
+      options.onWake?.(lateMs);
+    };
+    this.deadlines = new Deadlines({ clock: outside.clock, fatal, onWake });
     this.#guard = new DiskGuard({
       storage,
       clock: outside.clock,
@@ -107,6 +118,7 @@ export class NodeCore {
       storage,
       purger,
       outside,
+      deadlines: this.deadlines,
       fatal,
       snapshotIdleMs: options.snapshotIdleMs,
       stateVersion: options.stateVersion,
@@ -147,6 +159,8 @@ export class NodeCore {
     });
     this.#health = this.#makeHealth(loop);
     this.cluster.attach(loop.group);
+    this.#addTasks(loop);
+    this.deadlines.start();
   }
 
   /** This and the next three are undefined until the node runs. A stopped node has no server. */
@@ -181,24 +195,27 @@ export class NodeCore {
     return this.#guard.freeBytes;
   }
 
-  /** Runs the periodic work. Call it every TICK_MS. */
-  tick(): void {
-    if (this.#loop === undefined) return;
-    const { group } = this.#loop;
-    const nowMs = this.#options.outside.clock.monotonicMs();
-    this.#guard.tick(nowMs);
-    this.#loop.tick();
-    this.cluster.tick(nowMs);
-    this.#housekeeper.tick(nowMs);
-    this.services.run(BACKUPS, () => this.backup?.tick(nowMs, group.leadership));
-    if (this.services.isStopped(BACKUPS)) this.backup?.stop();
-    this.#health?.tick(nowMs);
-    this.#preferred?.tick(nowMs, group, this.cluster.view(group));
+  #addTasks({ group }: Loop): void {
+    const { deadlines, services, backup } = this;
+    const { config, logger } = this.#options;
+    deadlines.add((nowMs) => this.#housekeeper.tick(nowMs), PROMPT_CHECK_MS);
+    if (config.preferLeader) {
+      const preferred = new PreferredLeader(logger);
+      const cluster = this.cluster.view(group);
+      deadlines.add((nowMs) => preferred.tick(nowMs, group, cluster), BACKGROUND_CHECK_MS);
+    }
+    if (backup === undefined) return;
+    deadlines.add((nowMs) => {
+      services.run(BACKUPS, () => backup.tick(nowMs, group.leadership));
+      if (services.isStopped(BACKUPS)) backup.stop();
+      return Math.max(backup.dueMs, nowMs + PROMPT_CHECK_MS);
+    }, PROMPT_CHECK_MS);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#verifier?.stop();
+    this.deadlines.stop();
     this.backup?.stop();
     this.cluster.stop();
     this.#housekeeper.stop();
@@ -213,7 +230,11 @@ export class NodeCore {
       log: storage.log,
       applied: () => storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),
-      confirmedMs: () => this.group!.raft.status().confirmedMs,
+      confirmedMs: () => {
+        // A leader without peers begins its rounds only in turns.
+        this.group!.scheduleTurn();
+        return this.group!.raft.status().confirmedMs;
+      },
       snapshot: async () => {
         const reader = await this.cluster.snapshots.fresh();
         return { reader, copy: describe(storage, reader, clock.wallMs()) };
@@ -235,6 +256,7 @@ export class NodeCore {
       replicaLimit: admission.replicaLimit,
       peers: this.cluster.router,
       services: this.services,
+      deadlines: this.deadlines,
       status: () => this.cluster.view(group).status(),
       backup: () => this.backup?.status,
       onBackupIndex: (index) => this.backup?.leaderReported(index),
@@ -271,7 +293,7 @@ export class NodeCore {
     });
     const { link, router, snapshots, clientPorts } = this.cluster;
     // A long command does not count as lag, as the peers hear from this node meanwhile.
-    const onSent = (nowMs: number) => this.group?.driver.lag.running(nowMs);
+    const onSent = (nowMs: number) => this.group?.driver.lag.running(nowMs, this.deadlines.wakeMs);
     const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => {
       signs.give();
@@ -291,6 +313,7 @@ export class NodeCore {
       snapshots,
       node,
       peers: router,
+      deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,
       rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },
       repliesBytes: config.repliesBytes,

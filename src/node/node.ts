@@ -4,7 +4,7 @@ import { randomHex } from "../base/entropy.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../base/histogram.ts";
 import type { Logger } from "../base/log.ts";
 import { ConfigStore } from "../commands/config/store.ts";
-import { TICK_MS } from "../constants.ts";
+import { PROMPT_CHECK_MS } from "../constants.ts";
 import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
@@ -87,15 +87,13 @@ export class Node implements RunningServer {
   #certificates: CertificateFiles | undefined;
   /** For the server that is followed, if there are no certificates of the node. */
   #sourceTls: ReturnType<typeof readSourceTls> = {};
-  #timer: ReturnType<typeof setInterval> | undefined;
   #sessionIds = 0;
   /** Clients with long replies take turns. */
   readonly #scheduler = new OutputScheduler();
   readonly #loopDelayMs = new Histogram(TIME_BOUNDS_MS);
-  #tickedMs = Infinity;
-  /** The longest delay of a tick since the last row of the history. */
+  /** The longest delay of a timer since the last row of the history. */
   #lateMs = 0;
-  readonly #history = new History();
+  readonly #history = new History(clock);
   readonly #peerCommands: PeerCommands;
   #stopping: Promise<void> | undefined;
   /** Set while the listeners are being opened. */
@@ -164,9 +162,13 @@ export class Node implements RunningServer {
         : undefined;
     const { ops, directory } = storage;
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
-    const onWork = () => heavy.working(clock.monotonicMs() - this.#tickedMs);
+    const onWork = () => heavy.working(clock.monotonicMs() - this.#core.deadlines.nowMs);
+    const onWake = (lateMs: number) => {
+      this.#loopDelayMs.observe(lateMs);
+      this.#lateMs = Math.max(this.#lateMs, lateMs);
+    };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
-    this.#core = new NodeCore({ config, logger, storage, ...around });
+    this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
     const { services, cluster: { router: peers } } = this.#core;
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);
     const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
@@ -349,8 +351,7 @@ export class Node implements RunningServer {
       sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
       view: (loop) => this.#view(loop),
     });
-    this.#timer = setInterval(() => this.#tick(), TICK_MS);
-    this.#tick();
+    this.#addTasks(this.#core.server!, this.#core.group!);
   }
 
   async #stop(): Promise<void> {
@@ -360,6 +361,7 @@ export class Node implements RunningServer {
     const httpStopped = this.#http?.stop();
     if (group !== undefined && connections !== undefined) {
       this.#core.backup?.beginStop();
+      this.#core.deadlines.review();
       if (group.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
       group.beginStop();
       const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
@@ -372,26 +374,26 @@ export class Node implements RunningServer {
     await sleep(clock, 5);
     for (const listener of this.#respListeners) listener.closeAll(true);
     await this.#core.backup?.finish();
-    clearInterval(this.#timer);
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
   }
 
-  #tick(): void {
-    const { server, group } = this.#core;
-    if (server === undefined || group === undefined) return;
-    const nowMs = clock.monotonicMs();
-    const lateMs = Math.max(0, nowMs - this.#tickedMs - TICK_MS);
-    this.#loopDelayMs.observe(lateMs);
-    this.#lateMs = Math.max(this.#lateMs, lateMs);
-    this.#tickedMs = nowMs;
-    this.#core.tick();
-    this.#heavy.forgetIfFlushed();
-    const { services } = this.#core;
-    services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
-    services.run("Sentinel events", () => this.#sentinel?.follow(group.leadership.leader));
-    if (hasStarted(group.readiness())) this.#settleReady.resolve();
+  #addTasks(server: Server, group: RaftGroup): void {
+    const { deadlines, services } = this.#core;
+    deadlines.add((nowMs) => {
+      this.#heavy.forgetIfFlushed();
+      services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
+      return Infinity;
+    });
+    let isStarted = false;
+    deadlines.add((nowMs) => {
+      const { leader } = group.leadership;
+      const isAnnounced = services.run("Sentinel events", () => this.#sentinel?.follow(leader));
+      isStarted ||= hasStarted(group.readiness());
+      if (isStarted) this.#settleReady.resolve();
+      return isStarted && isAnnounced !== false ? Infinity : nowMs + PROMPT_CHECK_MS;
+    });
   }
 
   /** Records a row of metrics for GET /history, and sends it to the other nodes. */
@@ -415,7 +417,7 @@ export class Node implements RunningServer {
   fail(error: unknown): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    clearInterval(this.#timer);
+    this.#core.deadlines.stop();
     const reject = (): void => {
       this.#settleReady.reject(error);
       this.#settleStopped.reject(error);

@@ -46,6 +46,8 @@ const ROUND_TRIPS_PER_TRANSFER = 5;
 
 /** How long a read round waits for the prompt voters before it asks the others. */
 const PROMPT_WAIT_MS = 5;
+/** A full window admits one more append this often. */
+const WIDEN_MS = 10;
 
 /** Sends heartbeats when due, steps down without a quorum, and ends a transfer that timed out. */
 export function tickLeader(state: RaftState, leading: Leadership, isStall: boolean): void {
@@ -58,14 +60,17 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
     return;
   }
   if (leading.transferTarget !== 0) {
-    const limitMs = Math.max(baseTimeoutMs, ROUND_TRIPS_PER_TRANSFER * state.farthestMs);
+    const limitMs = transferLimitMs(state);
     if (nowMs - leading.transferStartMs >= limitMs) {
       leading.transferTarget = 0;
       // Proposals were refused for as long.
       leading.transferNotBeforeMs = nowMs + limitMs;
     }
   }
-  for (const peer of leading.peers) peer.widen();
+  if (nowMs >= leading.widenAtMs) {
+    leading.widenAtMs = nowMs + WIDEN_MS;
+    for (const peer of leading.peers) peer.widen();
+  }
   if (nowMs >= leading.askAllAtMs) askAllVoters(state, leading);
   if (nowMs - leading.heartbeatSentMs < options.heartbeatMs) return;
   leading.heartbeatSentMs = nowMs;
@@ -75,6 +80,22 @@ export function tickLeader(state: RaftState, leading: Leadership, isStall: boole
     sendHeartbeat(state, leading, peer);
   }
   roundsAnswered(state, leading);
+}
+
+/** When `tickLeader` next has work. It checks the quorum with each heartbeat. */
+export function nextLeaderTickMs(state: RaftState, leading: Leadership): number {
+  const { peers } = leading;
+  if (peers.length === 0) return Infinity;
+  let dueMs = Math.min(leading.heartbeatSentMs + state.options.heartbeatMs, leading.askAllAtMs);
+  for (let at = 0; at < peers.length; at++) {
+    if (peers[at].mayWiden) dueMs = Math.min(dueMs, leading.widenAtMs);
+  }
+  if (leading.transferTarget === 0) return dueMs;
+  return Math.min(dueMs, leading.transferStartMs + transferLimitMs(state));
+}
+
+function transferLimitMs({ baseTimeoutMs, farthestMs }: RaftState): number {
+  return Math.max(baseTimeoutMs, ROUND_TRIPS_PER_TRANSFER * farthestMs);
 }
 
 /** Queues the messages that a leader has to send: a read-index round, and appends. */

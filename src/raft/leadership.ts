@@ -22,6 +22,8 @@ export class Leadership {
   /** Size of this term's uncommitted entries, in bytes. */
   uncommittedBytes = 0;
   heartbeatSentMs: number;
+  /** When full windows are next widened. */
+  widenAtMs = -Infinity;
   /** A peer that is silent for this long counts as lost. */
   baseTimeoutMs: number;
   /** For how long voters refuse their votes after a round, at least. It never grows in a term. */

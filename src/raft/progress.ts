@@ -73,13 +73,17 @@ export class Progress {
   }
 
   /**
-   * Call it at each tick. If the window is full, one more append is allowed: a distant node gets
+   * Call it regularly. If the window is full, one more append is allowed: a distant node gets
    * entries every few milliseconds, not once a round trip. What it must hold in memory stays the
    * same.
    */
   widen(): void {
-    const isAllowed = this.inflightFull && this.#windowBytes < this.#bytesMax;
-    if (isAllowed && this.#limit < this.#window.length) this.#limit++;
+    if (this.mayWiden) this.#limit++;
+  }
+
+  get mayWiden(): boolean {
+    return this.inflightFull && this.#windowBytes < this.#bytesMax &&
+      this.#limit < this.#window.length;
   }
 
   /** Whether the leader must wait before it sends another append. */

@@ -25,6 +25,7 @@ import {
   changeOnLeader,
   fedReported,
   flushLeader,
+  nextLeaderTickMs,
   proposeOnLeader,
   snapshotReported,
   stepAppendResponse,
@@ -40,6 +41,7 @@ import { signsOfLife } from "./signs_of_life.ts";
 import { statusOf } from "./status.ts";
 import type {
   AppendRequest,
+  Configuration,
   InstallSnapshot,
   MembershipChange,
   Message,
@@ -60,6 +62,9 @@ const TERM_MAX = 2 ** 48;
 
 /** A lease is shortened only if it still lasts about this many round trips. */
 const ROUND_TRIPS_PER_SHORT_LEASE = 4;
+
+/** A follower that gets no heartbeat ticks after this many intervals: longer gaps are stalls. */
+const TICK_HEARTBEATS_MAX = 1.5;
 
 const NOT_LEADER: Proposed = Object.freeze({ ok: false, reason: "not_leader" });
 
@@ -114,6 +119,17 @@ export class Raft implements RaftCore {
     }
     if (isPromotable(state)) startElection(state);
     else state.resetTimer();
+  }
+
+  nextTickMs(): number {
+    const state = this.#state;
+    const { nowMs, role, leading, options: { heartbeatMs } } = state;
+    if (leading !== undefined) return nextLeaderTickMs(state, leading);
+    if (state.heard) return nowMs;
+    const latestMs = nowMs + TICK_HEARTBEATS_MAX * heartbeatMs;
+    if (decidesAlone(state)) return role === "candidate" ? latestMs : nowMs;
+    const askAgainMs = role === "follower" ? Infinity : state.votesAskedMs + heartbeatMs;
+    return Math.min(state.timerStartMs + state.timeoutMs, askAgainMs, latestMs);
   }
 
   step(message: Message): void {
@@ -320,6 +336,10 @@ export class Raft implements RaftCore {
     const { leading } = this.#state;
     if (leading !== undefined) flushLeader(this.#state, leading);
     return this.#ready.take();
+  }
+
+  get configuration(): Configuration {
+    return this.#state.configuration;
   }
 
   get uncommitted(): number {

@@ -326,6 +326,10 @@ export interface RaftStatus {
 export interface RaftCore {
   /** Advances the time: elections, heartbeats, check-quorum. `nowMs` is from a monotonic clock. */
   tick(nowMs: number): void;
+  /** When the next tick is due at the latest; Infinity: none is. Any other call may change it. */
+  nextTickMs(): number;
+  /** The latest configuration in the log. */
+  readonly configuration: Configuration;
   /** Handles a message from a peer. It never throws, whatever the peer sends. */
   step(message: Message): void;
   /** Appends an entry on the leader. */

@@ -1,13 +1,18 @@
 import process from "node:process";
-import { setInterval } from "node:timers";
+import { setTimeout } from "node:timers";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { callC } from "./c_library.ts";
 import { unmapCode, v8Collector } from "./give_back.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 const CHECK_MS = 25;
+/** The same while the process uses less than this share of a core. */
+const IDLE_CHECK_MS = 250;
+const IDLE_SHARE = 0.05;
 /** The young generation is collected after this much processor time, in microseconds. */
 const YOUNG_CPU_US = 50_000;
+/** The same for an idle process, whose time goes to wake-ups, which allocate little. */
+const IDLE_CPU_US = 500_000;
 /** The garbage that may gather in the old generation, as a share of the cache and at least. */
 const CACHE_SHARE = 1 / 16;
 const GARBAGE_BYTES_MIN = 6 * 1024 * 1024;
@@ -68,10 +73,17 @@ function collectRegularly(heap: Heap, garbageBytesMax: number): void {
   let liveBytes = heap.size();
   let earliestMs = 0;
   let checkedAtUs = 0;
-  setInterval(() => {
+  let seenUs = 0;
+  let delayMs = CHECK_MS;
+  const check = (): void => {
     // A process that does not work makes no garbage.
     const usedUs = process.cpuUsage().user;
-    if (usedUs - checkedAtUs < YOUNG_CPU_US) return;
+    delayMs = usedUs - seenUs < IDLE_SHARE * delayMs * 1000
+      ? Math.min(2 * delayMs, IDLE_CHECK_MS)
+      : CHECK_MS;
+    seenUs = usedUs;
+    setTimeout(check, delayMs).unref();
+    if (usedUs - checkedAtUs < (delayMs === IDLE_CHECK_MS ? IDLE_CPU_US : YOUNG_CPU_US)) return;
     checkedAtUs = usedUs;
     heap.collectYoung?.();
     const bytes = heap.size();
@@ -81,5 +93,6 @@ function collectRegularly(heap: Heap, garbageBytesMax: number): void {
     heap.collectAll();
     liveBytes = heap.size();
     earliestMs = startMs + (performance.now() - startMs) / TIME_SHARE;
-  }, CHECK_MS).unref();
+  };
+  setTimeout(check, delayMs).unref();
 }

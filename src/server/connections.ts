@@ -1,4 +1,5 @@
 import type { Notifier } from "../commands/data_context.ts";
+import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
 import { Blocking } from "./blocked_clients/blocking.ts";
@@ -31,6 +32,7 @@ export interface ConnectionsOptions extends
     | "config"
     | "limits"
     | "clock"
+    | "deadlines"
     | "logger"
     | "peers"
     | "observer"
@@ -134,6 +136,11 @@ export class Connections {
     this.events = new KeyspaceEvents({ pubsub, notifications, touches, ops, setNotifier });
     const calls = new ObservedCalls(answers, this.monitors);
     scripting.outlets = new Outlets(notifications, logger, calls);
+    options.deadlines.add((nowMs) => {
+      answers.metrics.sample(nowMs);
+      this.clientMemory.tick(nowMs);
+      return Infinity;
+    }, BACKGROUND_CHECK_MS);
   }
 
   /** Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this. */
@@ -143,12 +150,6 @@ export class Connections {
       if (!session.idle && !isStopper && session.blocked === undefined) return false;
     }
     return true;
-  }
-
-  /** Runs the periodic work. `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
-    this.answers.metrics.sample(nowMs);
-    this.clientMemory.tick(nowMs);
   }
 
   /** A snapshot has replaced the state, so any key may have changed. */

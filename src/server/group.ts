@@ -1,8 +1,11 @@
 import type { Bytes } from "../base/bytes.ts";
+import type { Deadlines, Task } from "../base/deadlines.ts";
 import { Prng } from "../base/prng.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
 import type {
+  Configuration,
   Entry,
   MembershipChange,
   Message,
@@ -90,11 +93,14 @@ export class RaftGroup {
   readonly #evictor: Evictor;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
+  readonly #deadlines: Deadlines;
+  readonly #raftTask: Task;
   readonly #digests: DigestHistory;
   readonly #timeouts: RequestTimeouts;
   readonly #machine: StateMachine;
   readonly #appliedWaiters = new AppliedWaiters();
   #leadership: Leadership;
+  #configuration: Configuration;
   #role: Role = "follower";
   #stopping = false;
   #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
@@ -204,6 +210,18 @@ export class RaftGroup {
     };
     this.driver = new RaftDriver(raft, log, events, clock, options.localDisk);
     log.onWritten = schedule;
+
+    const deadlines = this.#deadlines = options.deadlines;
+    this.#configuration = raft.configuration;
+    deadlines.add((nowMs) => disk.tick(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#checkRequests(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
+    this.#raftTask = deadlines.add(() => {
+      this.#tickRaft(clock.monotonicMs());
+      this.driver.advance();
+      return this.driver.dueMs;
+    });
   }
 
   /** Whether this node can serve writes now, and if not, why. */
@@ -219,6 +237,7 @@ export class RaftGroup {
   /** Resolves to whether this node applies an entry before a request's time is up. */
   whenApplied(index: number): Promise<boolean> {
     if (index <= this.ops.applied.index) return Promise.resolve(true);
+    this.#deadlines.noteActivity();
     return this.#appliedWaiters.wait(index, this.monotonicMs() + this.#options.requestTimeoutMs);
   }
 
@@ -277,38 +296,75 @@ export class RaftGroup {
     if (this.writes.hasUnsent) this.#scheduler.schedule();
   }
 
-  /** Runs the periodic work. `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
-    const { metadata } = this.#options;
-    this.disk.tick(nowMs);
-    const mayTick = this.#leadership.isLeader && !this.#stopping && !this.disk.isLogFull;
-    const nextMs = Math.min(this.ops.nextExpiryMs(), nextForgettingMs(metadata));
-    const isExpiring = this.expiresActively && !metadata.source.isFollowing;
-    const dueMs = isExpiring ? nextMs : Infinity;
-    if (this.time.tick(this.#leadership.isLeader, dueMs) && mayTick) this.writes.proposeTick();
-    const overdueMs = this.#timeouts.overdueMs(nowMs);
-    this.writes.abandonOverdue(overdueMs);
-    this.reads.abandonOverdue(overdueMs);
+  /** Requests a turn, in which the work of a direct call to `raft` is done. */
+  scheduleTurn(): void {
+    this.#scheduler.schedule();
+  }
+
+  #tickRaft(nowMs: number): void {
+    this.time.running(nowMs);
+    this.driver.tick(nowMs, this.#deadlines.wakeMs - PROMPT_CHECK_MS);
+  }
+
+  /** Ends the requests whose time is up, and retries those that wait. Returns the next deadline. */
+  #checkRequests(nowMs: number): number {
+    const { writes, reads, versions } = this;
+    const overdueMs = this.#timeouts.overdueMs(nowMs, this.#deadlines.wakeMs);
+    if (writes.isIdle && reads.isIdle && this.#appliedWaiters.isEmpty && !versions.isAwaited) {
+      return Infinity;
+    }
+    writes.abandonOverdue(overdueMs);
+    reads.abandonOverdue(overdueMs);
     // Without disk space, the entries that reads wait for would not come in time.
     const isStuck = this.disk.isLogFull || this.#options.snapshots?.missingSpace !== undefined;
     if (isStuck) this.reads.refuseUnapplied(nowMs);
     this.#appliedWaiters.tick(isStuck ? Infinity : nowMs);
-    this.versions.tick(nowMs);
+    versions.tick(nowMs);
+    return nowMs + PROMPT_CHECK_MS;
+  }
+
+  /** Starts the expiry, eviction and Redis replication that are due. Returns the next deadline. */
+  #checkData(nowMs: number): number {
+    const { metadata } = this.#options;
+    const { isLeader } = this.#leadership;
     this.source.tick(nowMs);
-    this.replicas.tick(nowMs);
-    this.useReports.tick(nowMs);
     this.dataLimits.peak(nowMs);
     this.#checkDataLimits();
-    this.driver.tick(nowMs);
+    const expiryMs = isLeader && this.expiresActively && !metadata.source.isFollowing
+      ? Math.min(this.ops.nextExpiryMs(), nextForgettingMs(metadata))
+      : Infinity;
+    if (!this.time.tick(isLeader, expiryMs)) {
+      const dueMs = Math.min(nowMs + expiryMs - this.time.nowMs(), this.time.dueMs);
+      // Keys that expire close together share an entry.
+      return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
+    }
+    if (isLeader && !this.#stopping && !this.disk.isLogFull) {
+      this.writes.proposeTick();
+      this.#scheduler.schedule();
+    }
+    return nowMs + PROMPT_CHECK_MS;
+  }
+
+  /** Sends what other nodes and Redis servers expect regularly. Returns the next deadline. */
+  #exchangeReports(nowMs: number): number {
+    this.source.tick(nowMs);
+    this.replicas.tick(nowMs);
+    this.useReports.send();
     if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.ops.applied);
+    return this.source.isInUse || this.replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
 
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
-  endTurn(): void {
+  endTurn(nowMs: number): void {
+    this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.start();
     if (this.#proposeOwn()) this.writes.send();
     this.driver.advance();
+    this.#deadlines.move(this.#raftTask, this.driver.dueMs);
+    if (this.raft.configuration === this.#configuration) return;
+    this.#configuration = this.raft.configuration;
+    this.#deadlines.review();
   }
 
   /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
@@ -321,6 +377,7 @@ export class RaftGroup {
   }
 
   #apply(entries: readonly Entry[]): void {
+    this.#deadlines.noteActivity();
     this.#options.clients.entriesBegin();
     let bytes = 0;
     for (const entry of entries) {
@@ -357,6 +414,7 @@ export class RaftGroup {
     this.#lateKeys.roleChanged(isLeader);
     this.#evictor.roleChanged(isLeader);
     this.#options.logger.info("role changed", { role, term, leader });
+    this.#deadlines.review();
     this.#scheduler.schedule();
   }
 
@@ -367,7 +425,16 @@ export class RaftGroup {
     if (message.type === "install_snapshot" && !this.#options.snapshots?.holds(message.snapshot)) {
       return;
     }
-    this.#scheduler.guard(() => this.raft.step(message));
+    try {
+      // Other messages do not depend on the time, and the tick at the end of the turn dates them.
+      const { type } = message;
+      if (type === "vote" || type === "vote_response" || type === "timeout_now") {
+        this.raft.tick(this.monotonicMs());
+      }
+      this.raft.step(message);
+    } catch (error) {
+      this.#options.fatal(error);
+    }
     this.#scheduler.schedule();
   }
 
@@ -382,6 +449,7 @@ export class RaftGroup {
       this.#appliedWaiters.applied(index);
       this.reads.runConfirmed();
     });
+    this.#deadlines.review();
     this.#scheduler.schedule();
   }
 
@@ -393,12 +461,14 @@ export class RaftGroup {
 
   /** Handles commands of another node's clients, for this node as the leader of `term`. */
   receiveForward(from: NodeId, term: number, segment: Uint8Array): void {
+    this.#deadlines.noteActivity();
     this.writes.receive(from, term, segment);
     this.#scheduler.schedule();
   }
 
   /** Another node asks this leader for a read point. */
   receiveReadRequest(from: NodeId, id: number): void {
+    this.#deadlines.noteActivity();
     this.reads.requested(from, id);
   }
 
@@ -445,6 +515,7 @@ export class RaftGroup {
 
   /** Changes the members, on the leader. */
   changeMembership(change: MembershipChange): Proposed {
+    this.raft.tick(this.monotonicMs());
     const proposed = this.raft.changeMembership(change);
     this.#scheduler.schedule();
     return proposed;
@@ -452,6 +523,7 @@ export class RaftGroup {
 
   /** Hands leadership to a voter (0: the most advanced one). */
   transferLeader(to: NodeId): Refusal | undefined {
+    this.raft.tick(this.monotonicMs());
     const refusal = this.raft.transferLeader(to);
     this.#scheduler.schedule();
     return refusal;

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
+import { PROMPT_CHECK_MS } from "../constants.ts";
 import { isDiskFull } from "../storage/files.ts";
 import { isShort } from "./disk/disk_guard.ts";
 import type { LogPurger, LogUsers } from "./cluster/log_purger.ts";
@@ -61,9 +62,10 @@ export class Housekeeper {
     return this.#options.storage.log.endBytes === this.#tidyBytes;
   }
 
-  /** Starts the work that is due. Call it at each tick of the loop. */
-  tick(nowMs: number): void {
-    this.#options.storage.ops.setClock(nowMs);
+  /** Starts the work that is due. Returns the next deadline. */
+  tick(nowMs: number): number {
+    const { storage: { ops }, users } = this.#options;
+    ops.setClock(nowMs);
     if (nowMs - this.#purgeCheckedMs >= PURGE_CHECK_MS) {
       this.#purgeCheckedMs = nowMs;
       this.#keepSpace(nowMs).catch((error) => {
@@ -75,7 +77,17 @@ export class Housekeeper {
     }
     this.#scan.tick();
     this.#releaseWhenIdle(nowMs);
-    if (this.#timer === undefined && this.#options.storage.ops.flushWaitMs() === 0) this.#plan(0);
+    const waitMs = this.#timer === undefined ? ops.flushWaitMs() : 0;
+    if (this.#timer === undefined && waitMs === 0) this.#plan(0);
+    const isDone = waitMs === Infinity && users.diskState() === "ample" &&
+      this.#purgeCheckedMs === nowMs;
+    // Idle times of keys count whole seconds.
+    if (isDone) return (Math.floor(nowMs / 1000) + 1) * 1000;
+    // Snapshots and exports may make a flush urgent meanwhile.
+    return Math.min(
+      nowMs + Math.max(waitMs, PROMPT_CHECK_MS),
+      this.#purgeCheckedMs + PURGE_CHECK_MS,
+    );
   }
 
   #releaseWhenIdle(ms: number): void {

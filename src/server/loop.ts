@@ -21,13 +21,12 @@ export class Loop {
   readonly server: Server;
   readonly longReads: LongReads;
   readonly #clock: LoopOptions["clock"];
-  readonly #scheduler: TurnScheduler;
 
   constructor(options: LoopOptions) {
     const { metadata, log: { identity } } = options;
     assert(identity !== undefined, "a node that runs has an identity");
     this.#clock = options.clock;
-    const scheduler = this.#scheduler = new TurnScheduler(options, () => this.#endTurn());
+    const scheduler = new TurnScheduler(options, () => this.#endTurn());
     const touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
@@ -57,18 +56,7 @@ export class Loop {
       threw: (error) => group.readThrew(error),
     });
     options.config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
-  }
-
-  /** Runs the periodic work; call it every few milliseconds. */
-  tick(): void {
-    const { answers } = this.connections;
-    this.#scheduler.guard(() => {
-      const nowMs = answers.nowMs = this.#clock.monotonicMs();
-      this.connections.tick(nowMs);
-      this.server.admission.tick(nowMs);
-      this.group.tick(nowMs);
-      answers.flush();
-    });
+    options.config.onChange(() => options.deadlines.review());
   }
 
   /** Sends everything that was gathered in a turn. */
@@ -76,11 +64,9 @@ export class Loop {
     const { answers, tracking } = this.connections;
     answers.resetTurnClock();
     const startMs = this.#clock.monotonicMs();
-    this.#scheduler.guard(() => {
-      this.group.endTurn();
-      tracking.flush();
-      answers.flush();
-    });
+    this.group.endTurn(startMs);
+    tracking.flush();
+    answers.flush();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
     // The next command may come after a long stall.
     answers.resetTurnClock();

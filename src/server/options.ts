@@ -1,3 +1,4 @@
+import type { Deadlines } from "../base/deadlines.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { Announcement } from "../commands/server/cluster_view.ts";
 import type { CommandObserver } from "./clients/answers.ts";
@@ -26,6 +27,7 @@ export interface GroupOptions {
   /** Belongs to the same state as `ops`. */
   readonly metadata: Metadata;
   readonly clock: Clock;
+  readonly deadlines: Deadlines;
   readonly time: LogClock;
   readonly logger: Logger;
   /** Seeds the random numbers of the log entries; unsigned 32 bits. */

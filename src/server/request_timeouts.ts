@@ -19,8 +19,10 @@ export class RequestTimeouts {
   /**
    * Returns the time up to which deadlines count as expired. Requests that were overdue when a
    * stall began get no extension, or repeated stalls would hold them forever. Call it at each tick.
+   * Time before `sleptUntilMs` is no stall, as the node had nothing to do.
    */
-  overdueMs(nowMs: number): number {
+  overdueMs(nowMs: number, sleptUntilMs: number = -Infinity): number {
+    this.#tickedMs = Math.max(this.#tickedMs, sleptUntilMs);
     const lateMs = nowMs - this.#tickedMs;
     const isLate = lateMs >= STALL_MS;
     // Consecutive late ticks extend the timeouts only once.

@@ -119,6 +119,7 @@ export class Server {
     const { reads } = this.#group;
     const { share } = this.admission;
     if (session.localRunning) return false;
+    this.#options.deadlines.noteActivity();
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.
@@ -186,6 +187,7 @@ export class Server {
   /** A session's output buffer has drained: runs the reads that waited for that. */
   resumeReads(session: Session): void {
     if (session.deferredReads.length === 0) return;
+    this.#options.deadlines.noteActivity();
     this.#group.reads.addAgain(session, this.monotonicMs() + this.#options.requestTimeoutMs);
     this.#options.schedule();
   }

@@ -15,11 +15,13 @@ export class TurnScheduler {
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#options.schedule(() => {
-      this.#isScheduled = false;
-      this.#work();
-    });
+    this.#options.schedule(this.#endTurn);
   }
+
+  readonly #endTurn = (): void => {
+    this.#isScheduled = false;
+    this.guard(this.#work);
+  };
 
   /** Runs work whose errors end the node. */
   guard(run: () => void): void {

@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { beforeEach, expect, test } from "bun:test";
 import type { Socket } from "node:net";
+import { Deadlines } from "../../src/base/deadlines.ts";
 import { ConfigStore } from "../../src/commands/config/store.ts";
 import type { NodeView } from "../../src/commands/local_context.ts";
 import { BatchSession } from "../../src/listeners/http/batch_session.ts";
@@ -28,6 +29,7 @@ const OPTIONS = {
   passwordRequired: () => false,
 };
 
+let deadlines: Deadlines;
 let loop: Loop;
 let server: Server;
 let turns: (() => void)[];
@@ -53,6 +55,7 @@ beforeEach(() => {
       ({ id: 1, leader: 0, term: 1, commit: 0, applied: 0, configuration: MEMBERS }) as Partial<
         RaftStatus
       > as RaftStatus,
+    nextTickMs: () => Infinity,
     ready: () => undefined,
     snapshotInstalled: () => {},
     tick: () => {},
@@ -60,7 +63,12 @@ beforeEach(() => {
   const ops = new ModelRedisOperations();
   ops.setApplied({ ...NOTHING_APPLIED });
   const config = new ConfigStore();
+  const fatal = (error: unknown) => {
+    throw error;
+  };
+  deadlines = new Deadlines({ clock, fatal });
   loop = new Loop({
+    deadlines,
     config,
     limits: new Limits(config),
     repliesBytes: Infinity,
@@ -77,13 +85,12 @@ beforeEach(() => {
     seed: 1,
     schedule: (turn) => turns.push(turn),
     link: new FakeLink(),
-    fatal: (error) => {
-      throw error;
-    },
+    fatal,
     requestTimeoutMs: 10_000,
     unwritten: () => unwritten,
     localDisk: {
       state: "ample",
+      tick: () => {},
       spareBytes: Infinity,
       loggedBytes: 0,
       takes: () => true,
@@ -118,6 +125,13 @@ beforeEach(() => {
   );
   server.sessions.set(1, session);
 });
+
+/** Runs all timed work once. */
+function runTasks(): void {
+  deadlines.start();
+  deadlines.stop();
+  run();
+}
 
 function run(): void {
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
@@ -188,7 +202,7 @@ test("a client that wrote more than state.db takes waits until it has that", () 
   run();
   expect([session.pendingLog, server.admission.throttle.heldCount]).toEqual([0, 1]);
   cache.dirtyBytes = 0;
-  loop.tick();
+  runTasks();
   run();
   expect([session.pendingLog, server.admission.throttle.heldCount]).toEqual([2, 0]);
 });
@@ -223,7 +237,7 @@ test("a snapshot that has what was given up before lets nothing overtake a wait"
   session.receive(Buffer.from("SET k v\r\n"));
   run();
   clock.nowMs += 11_000;
-  loop.tick();
+  runTasks();
   session.receive(Buffer.from("BLPOP q 0\r\n"));
   run();
   expect(session.localRunning).toBe(true);

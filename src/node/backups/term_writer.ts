@@ -114,6 +114,11 @@ export class TermWriter {
     return this.failures > 0 || (this.#state.kind === "unusable" && mustWait);
   }
 
+  /** When the next round begins; 0 while work is in progress, whose end may make more work due. */
+  get dueMs(): number {
+    return this.#isShipping || this.#isUploading ? 0 : this.#dueMs.round;
+  }
+
   /** Starts the work that is due. */
   tick(nowMs: number): void {
     const state = this.#state;

@@ -102,6 +102,11 @@ export class BackupWriter {
     this.#repeated.log("warn", "backup falls behind: it lacks the latest writes", fields, place);
   }
 
+  /** When `tick` next has work, on the monotonic clock. */
+  get dueMs(): number {
+    return this.#phase === "stopping" ? 0 : this.#term?.dueMs ?? Infinity;
+  }
+
   /** Call it before a stopping node hands over its leadership. */
   beginStop(): void {
     this.#phase = "stopping";

@@ -1,7 +1,9 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import type { Deadlines, Task } from "../../base/deadlines.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
 import type { BackupStatus, ClusterStatus } from "../../commands/server/cluster_view.ts";
-import { BALSA_VERSION } from "../../constants.ts";
+import { BACKGROUND_CHECK_MS, BALSA_VERSION } from "../../constants.ts";
+import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { hostPort } from "../../runtime/listen_error.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
@@ -21,8 +23,6 @@ import {
 } from "./report.ts";
 
 const SERVICE = "health reports";
-/** How often a node checks whether it has something new to report. */
-const CHECK_MS = 100;
 /** A member lags if it has not applied what was committed between one and two such periods ago. */
 const LAG_PERIOD_MS = 5000;
 /** Free space is low below this share of the volume or this size, whichever is less. */
@@ -46,6 +46,7 @@ export interface HealthMonitorOptions {
   >;
   readonly replicaLimit: Pick<ReplicaLimit, "isUnmet" | "min">;
   readonly peers: Pick<PeerMessages, "on" | "broadcast">;
+  readonly deadlines: Pick<Deadlines, "add" | "runSoon">;
   readonly services: OptionalServices;
   /** The status of the cluster, which `complete` has completed. */
   readonly status: () => ClusterStatus;
@@ -74,7 +75,8 @@ export class HealthMonitor {
   #space: Pick<NodeFacts, "lowSpace" | "snapshotSpace" | "blockedSnapshot"> = {};
   /** The commit index at the start of the current lag period, and of the one before. */
   #commits = { current: 0, previous: 0, sinceMs: -Infinity };
-  #checkedMs = -Infinity;
+  readonly #reporting: Task;
+  #dataProblems = "";
   #sent = { summary: "", atMs: -Infinity };
 
   constructor(options: HealthMonitorOptions) {
@@ -82,6 +84,15 @@ export class HealthMonitor {
     options.peers.on("health", (from, [, json = ""]) => {
       options.services.run(SERVICE, () => this.#receive(from, json));
     });
+    const { deadlines, services } = options;
+    this.#reporting = deadlines.add((nowMs) => {
+      services.run(SERVICE, () => this.#check(nowMs));
+      return Infinity;
+    });
+    deadlines.add(() => {
+      services.run(SERVICE, () => this.#checkData());
+      return Infinity;
+    }, BACKGROUND_CHECK_MS);
   }
 
   /**
@@ -105,17 +116,20 @@ export class HealthMonitor {
     return { ...own, problems: problemsOf(this.#facts(own)) };
   }
 
-  /** Sends a report when one is due. `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
-    if (nowMs - this.#checkedMs < CHECK_MS) return;
-    this.#checkedMs = nowMs;
-    this.#options.services.run(SERVICE, () => this.#check(nowMs));
+  /** Has a report sent if requests have caused or ended a problem. It builds no status. */
+  #checkData(): void {
+    const { group: { dataLimits, source }, deadlines } = this.#options;
+    const exceeded = dataLimits.all.map((limit) => dataLimits.refusesWrites(limit));
+    const problems = `${exceeded} ${source.table.isFollowing && source.table.state.link}`;
+    if (problems !== this.#dataProblems) deadlines.runSoon(this.#reporting);
+    this.#dataProblems = problems;
   }
 
   #check(nowMs: number): void {
     const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
     if (isDue) this.#options.group.memoryBudget.review();
+    if (memberIds(this.#options.group.raft.configuration).length === 1) return;
     const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
     if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
       this.#commits = { current: commit, previous: this.#commits.current, sinceMs: nowMs };
@@ -126,9 +140,8 @@ export class HealthMonitor {
     const verdict = leader === nodeId
       ? { term, problems: [...problems], backup: backup && { ...backup } }
       : undefined;
-    // Leaves out what changes with every write.
     const summary = JSON.stringify([
-      { ...facts, applied: 0, digest: 0 },
+      summaryOf(facts),
       connected,
       verdict && [term, problems.map(({ code, node }) => [code, node])],
     ]);
@@ -153,6 +166,10 @@ export class HealthMonitor {
     const { group } = this.#options;
     const report = parseReport(utf8Decode(json));
     if (report === undefined) return;
+    const before = this.#reports.get(from)?.facts;
+    if (group.leadership.isLeader && summaryOf(report.facts) !== (before && summaryOf(before))) {
+      this.#options.deadlines.runSoon(this.#reporting);
+    }
     this.#reports.set(from, { ...report, receivedMs: group.monotonicMs() });
     const { index, ageMs = 0 } = report.verdict?.backup ?? {};
     // A leader that has just begun reports 0 for both.
@@ -233,4 +250,9 @@ export class HealthMonitor {
       whyNotJoined: whyNotJoined(),
     };
   }
+}
+
+/** The facts without those that change with every write. */
+function summaryOf(facts: NodeFacts): string {
+  return JSON.stringify({ ...facts, applied: 0, digest: 0 });
 }

@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import type { Deadlines } from "../../base/deadlines.ts";
 import type {
   ClusterAnswer,
   ClusterRequest,
@@ -9,6 +10,7 @@ import { sleep, type Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { isReplica } from "../../raft/membership.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import { Cluster, JOINED_ID_BASE, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
 import { isUnused } from "../../server/cluster/unused.ts";
@@ -55,6 +57,7 @@ export interface ClusterNodeOptions {
   readonly storage: NodeStorage;
   readonly purger: LogPurger;
   readonly outside: Outside;
+  readonly deadlines: Deadlines;
   readonly fatal: (error: unknown) => void;
   /** How long an unused snapshot is kept. */
   readonly snapshotIdleMs?: number;
@@ -79,6 +82,7 @@ export class ClusterNode {
   readonly #repeated: RepeatedLines;
   readonly #storage: NodeStorage;
   readonly #outside: Outside;
+  readonly #deadlines: Deadlines;
   readonly #requests: PeerRequests;
   readonly snapshots: Snapshots;
   readonly #copies: Copies;
@@ -114,6 +118,7 @@ export class ClusterNode {
     this.#repeated = new RepeatedLines(logger, outside.clock);
     this.#storage = storage;
     this.#outside = outside;
+    this.#deadlines = options.deadlines;
     this.#fatal = options.fatal;
     this.#restartToJoin = options.restartToJoin;
     this.#verify = options.verify;
@@ -135,6 +140,7 @@ export class ClusterNode {
       from: config.feedFrom ?? "",
       log: storage.log,
       snapshots: this.snapshots,
+      deadlines: options.deadlines,
       peers: () => this.#peers,
       logger,
     });
@@ -168,10 +174,12 @@ export class ClusterNode {
       connected: (peer) => {
         this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
         this.clientPorts.sendTo(peer);
+        this.#deadlines.review();
       },
       disconnected: (nodeId) => {
         this.#isPeerLost = true;
         this.#times.disconnected(nodeId);
+        this.#deadlines.review();
       },
     });
   }
@@ -230,6 +238,8 @@ export class ClusterNode {
       clock: this.#outside.clock,
       logger: this.#logger,
     });
+    this.#deadlines.add((nowMs) => this.#checkMembers(nowMs), BACKGROUND_CHECK_MS);
+    this.#deadlines.add((nowMs) => this.#checkSnapshots(nowMs), PROMPT_CHECK_MS);
     this.#followMembers();
   }
 
@@ -259,20 +269,25 @@ export class ClusterNode {
     return this.#cluster;
   }
 
-  tick(nowMs: number): void {
+  /** Returns the next deadline. */
+  #checkMembers(nowMs: number): number {
     this.#followMembers();
-    this.#times.tick();
-    if (this.#group !== undefined) this.#feed.tick(nowMs, this.#group);
-    this.#search.tick(nowMs);
     this.#reportJoin(nowMs);
     if (this.#isPeerLost) {
       this.#isPeerLost = false;
       this.#remember(() => this.#memory.lost());
       for (const id of this.#others) this.#peers.send(id, FRAME.records, this.#memory.encode());
     }
-    this.#cluster?.tick(nowMs);
-    this.snapshots.tick(nowMs);
+    return Math.min(this.#times.tick(nowMs), this.#search.tick(nowMs), this.#cluster!.tick(nowMs));
+  }
+
+  /** Returns the next deadline. */
+  #checkSnapshots(nowMs: number): number {
+    const { snapshots } = this;
+    snapshots.tick(nowMs);
     this.#copies.tick(nowMs);
+    const isBusy = snapshots.hold() !== Infinity || snapshots.isReceiving;
+    return isBusy ? nowMs + PROMPT_CHECK_MS : Infinity;
   }
 
   /** Lets another voter, if there is one, take over before this leader stops. */
@@ -303,6 +318,7 @@ export class ClusterNode {
   }
 
   #openForSnapshot(node: NodeId, handler: FrameHandler): Promise<PeerConnection> {
+    this.#deadlines.noteActivity();
     const address = this.#peers.addressOf(node) ??
       this.#group?.raft.status().configuration.addresses[node];
     if (address === undefined) return Promise.reject(new Error("the node is no longer a member"));
@@ -449,6 +465,7 @@ export class ClusterNode {
     if (connection.purpose === "request") {
       return answerRequests(connection, (request) => this.#answer(request));
     }
+    this.#deadlines.noteActivity();
     return this.snapshots.accept(connection);
   }
 

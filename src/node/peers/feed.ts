@@ -1,5 +1,7 @@
 import type { Buffer } from "node:buffer";
+import type { Deadlines } from "../../base/deadlines.ts";
 import type { Logger } from "../../base/log.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import { isReplica } from "../../raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../raft/message.ts";
 import type { AppendRequest, NodeId } from "../../raft/types.ts";
@@ -14,7 +16,10 @@ import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 import type { PeerRouter } from "./router.ts";
 
-type Group = Pick<RaftGroup, "clientPorts" | "leadership" | "monotonicMs" | "ops" | "raft">;
+type Group = Pick<
+  RaftGroup,
+  "clientPorts" | "leadership" | "monotonicMs" | "ops" | "raft" | "scheduleTurn"
+>;
 
 /** The size of an answer, and how long it may wait for entries. */
 const ANSWER_BYTES = 1024 * 1024;
@@ -38,6 +43,7 @@ export interface FeedOptions {
     "feed" | "holds" | "isSendingTo" | "isReceiving" | "isInstalling"
   >;
   readonly peers: () => Peers;
+  readonly deadlines: Pick<Deadlines, "add" | "noteActivity">;
   readonly logger: Logger;
 }
 
@@ -71,8 +77,9 @@ export class Feed {
     this.#options = options;
   }
 
-  /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, group: Group): void {
+  /** Does what is due. Returns the next deadline, on the monotonic clock. */
+  #tick(nowMs: number, group: Group): number {
+    if (this.#waiting.size === 0 && this.#options.from === "") return Infinity;
     for (const [id, { after, sinceMs }] of this.#waiting) {
       const isIdle = group.ops.applied.index <= after ||
         (this.#hasPurged(after) && this.#options.snapshots.isSendingTo(id));
@@ -82,10 +89,13 @@ export class Feed {
       else this.#answerPurged(id, after, nowMs, group);
     }
     if (this.#options.from !== "") this.#follow(nowMs, group);
+    return nowMs + (this.#isAskDue ? PROMPT_CHECK_MS : BACKGROUND_CHECK_MS);
   }
 
   /** Begins to exchange frames, for a group that has started. */
   attach(router: PeerRouter, group: Group): void {
+    const { deadlines } = this.#options;
+    deadlines.add((nowMs) => this.#tick(nowMs, group), PROMPT_CHECK_MS);
     router.onFrame(FRAME.digest, (from, payload) => {
       if (from !== group.leadership.leader) return;
       this.#leaderApplied(payload.readDoubleBE(0), group.monotonicMs(), group);
@@ -96,6 +106,8 @@ export class Feed {
     });
     router.onFrame(FRAME.feed, (from, payload) => {
       this.#receive(from, payload, group.monotonicMs(), group);
+      deadlines.noteActivity();
+      group.scheduleTurn();
     });
     router.watch({
       // The leader must send nothing before the feeder is found.

@@ -7,7 +7,7 @@ import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
-type Group = Pick<RaftGroup, "driver" | "leadership" | "raft">;
+type Group = Pick<RaftGroup, "driver" | "identity" | "leadership" | "monotonicMs" | "raft">;
 
 const ASK_MS = 1000;
 /** The same while the round trip to some voter is not known, or there is a change to report. */
@@ -29,11 +29,22 @@ export class PeerDelays {
   #lagMs = 0;
   #leader: NodeId = 0;
 
-  /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, peers: Peers, group: Group): void {
+  /** Does what is due. Returns the next deadline, on the monotonic clock. */
+  tick(nowMs: number, peers: Peers, group: Group): number {
+    const pauseMs = this.#isSettled(group) ? ASK_MS : ASK_FIRST_MS;
+    if (nowMs >= this.#askedMs + pauseMs) this.#ask(nowMs, peers, group);
+    const { voters } = group.raft.configuration;
+    const isMeasuring = voters.length > 1 && voters.includes(group.identity.nodeId);
+    // The regular requests share the wake-up at which all tasks run.
+    return isMeasuring && !this.#isSettled(group) ? this.#askedMs + ASK_FIRST_MS : Infinity;
+  }
+
+  #isSettled({ driver: { lag }, leadership: { leader } }: Group): boolean {
+    return this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
+  }
+
+  #ask(nowMs: number, peers: Peers, group: Group): void {
     const { driver: { raft, lag }, leadership: { leader } } = group;
-    const isSettled = this.#isComplete && leader === this.#leader && lag.ms <= 2 * this.#lagMs;
-    if (nowMs - this.#askedMs < (isSettled ? ASK_MS : ASK_FIRST_MS)) return;
     this.#askedMs = nowMs;
     this.#lagMs = lag.ms;
     this.#leader = leader;
@@ -48,7 +59,7 @@ export class PeerDelays {
     for (const { nodeId, knows } of peers.connected()) {
       // The first release does not know these frames.
       if (knows < SINCE.peerReports || !voters.includes(nodeId)) continue;
-      peers.send(nodeId, FRAME.echo, numbers(nowMs));
+      peers.send(nodeId, FRAME.echo, numbers(group.monotonicMs()));
       peers.send(nodeId, FRAME.timing, report);
     }
     raft.farthestMs = maxOf(roundTripsMs);

@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../base/clock.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { FRAME } from "../../transport/frame.ts";
@@ -8,7 +9,10 @@ import { NUMBER_BYTES, numbers } from "./link.ts";
 import { PeerDelays } from "./peer_delays.ts";
 import type { PeerRouter } from "./router.ts";
 
-type Group = Pick<RaftGroup, "driver" | "leadership" | "raft" | "time">;
+type Group = Pick<
+  RaftGroup,
+  "driver" | "identity" | "leadership" | "monotonicMs" | "raft" | "time"
+>;
 
 const NOTHING = Buffer.alloc(0);
 
@@ -63,10 +67,13 @@ export class PeerTimes {
     this.#received.delete(peer);
   }
 
-  /** Uses a new leader's log time, and sends this node's first one, without waiting for a ping. */
-  tick(): void {
-    if (this.#group === undefined) return;
-    this.#delays.tick(this.#clock.monotonicMs(), this.#peers!, this.#group);
+  /**
+   * Uses a new leader's log time, and sends this node's first one, without waiting for a ping.
+   * Returns the next deadline.
+   */
+  tick(nowMs: number): number {
+    if (this.#group === undefined) return Infinity;
+    const dueMs = this.#delays.tick(nowMs, this.#peers!, this.#group);
     const { leader } = this.#group.leadership;
     if (leader !== this.#leader) {
       // Without a leader, the time of any peer may be used.
@@ -82,6 +89,7 @@ export class PeerTimes {
       }
     }
     this.#isKnown = isKnown;
+    return isKnown ? dueMs : nowMs + PROMPT_CHECK_MS;
   }
 
   #pass(peer: NodeId): void {

@@ -30,8 +30,8 @@ export class PreferredLeader {
     this.#logger = logger;
   }
 
-  /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number, group: Group, cluster: ClusterView): void {
+  /** Does what is due. Returns the next deadline, on the monotonic clock. */
+  tick(nowMs: number, group: Group, cluster: ClusterView): number {
     const { isLeader } = group.leadership;
     if (isLeader !== this.#isLeader) {
       this.#isLeader = isLeader;
@@ -41,10 +41,10 @@ export class PreferredLeader {
     }
     if (isLeader || this.#isAsking || !isHealthy(group)) {
       this.#sinceMs = Infinity;
-      return;
+      return Infinity;
     }
     this.#sinceMs = Math.min(this.#sinceMs, nowMs);
-    if (nowMs - this.#sinceMs < this.#calmMs) return;
+    if (nowMs - this.#sinceMs < this.#calmMs) return this.#sinceMs + this.#calmMs;
     this.#isAsking = true;
     const id = group.identity.nodeId;
     cluster.request({ kind: "prefer", id }).then((answer) => {
@@ -52,6 +52,7 @@ export class PreferredLeader {
       const outcome = answer.ok ? "it leads" : answer.error;
       this.#logger.debug("this node asked to lead", { outcome });
     });
+    return Infinity;
   }
 }
 

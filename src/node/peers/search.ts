@@ -37,8 +37,8 @@ export class MemberSearch {
     this.#options = options;
   }
 
-  /** Call it regularly. `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
+  /** Does what is due. Returns the next deadline, on the monotonic clock. */
+  tick(nowMs: number): number {
     if (this.#options.peers().missing().length === 0) {
       this.#atMs = Infinity;
       this.#pauseMs = PAUSE_MS_MIN;
@@ -49,6 +49,7 @@ export class MemberSearch {
       this.#atMs = nowMs + this.#pauseMs;
       for (const location of this.#options.locations()) void this.#ask(location);
     }
+    return this.#atMs;
   }
 
   async #ask(location: string): Promise<void> {

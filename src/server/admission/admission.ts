@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
+import type { Deadlines } from "../../base/deadlines.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { AccessControl } from "../clients/access_control.ts";
@@ -26,6 +28,7 @@ export interface AdmissionOptions {
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
   >;
   readonly clock: Clock;
+  readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
   readonly peers: Pick<PeerMessages, "watch">;
   readonly unwritten: () => UnwrittenData;
@@ -52,16 +55,18 @@ export class Admission {
   readonly #options: AdmissionOptions;
 
   constructor(options: AdmissionOptions) {
-    const { answers, group, clock, unwritten, requestTimeoutMs } = this.#options = options;
+    const { answers, group, clock, deadlines, unwritten, requestTimeoutMs } = this.#options =
+      options;
     const { raft, ops, scripting, disk, writes, dataLimits: limits } = group;
     const resume = (session: Session) => answers.touch(session);
     this.pause = new ClientPause(scripting, resume);
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
     this.memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
-    this.share = new FairShare({ clock, raft, resume });
+    this.share = new FairShare({ clock, deadlines, raft, resume });
     this.throttle = new WriteThrottle({ ops, unwritten, takesData: () => disk.takesData }, resume);
     this.#diskLimit = new DiskLimit({ disk, writes, resume });
     options.peers.watch(this.replicaLimit);
+    deadlines.add((nowMs) => this.#resumeWaiting(nowMs), PROMPT_CHECK_MS);
   }
 
   /** Whether a client's command waits for an eviction. */
@@ -86,13 +91,15 @@ export class Admission {
     this.memoryLimit.resumeWaiting();
   }
 
-  /** Resumes the sessions that may have waited long enough. `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
-    this.pause.tick(nowMs);
-    this.throttle.tick();
-    this.share.tick(nowMs);
+  /** Resumes the sessions that may have waited long enough. Returns the next deadline. */
+  #resumeWaiting(nowMs: number): number {
+    const dueMs = Math.min(this.pause.tick(nowMs), this.share.tick(nowMs));
+    const { throttle, memoryLimit } = this;
+    if (throttle.heldCount + this.#diskLimit.heldCount + memoryLimit.heldCount === 0) return dueMs;
+    throttle.tick();
     this.#diskLimit.tick();
-    this.memoryLimit.resumeWaiting();
+    memoryLimit.resumeWaiting();
+    return nowMs + PROMPT_CHECK_MS;
   }
 
   /**
@@ -103,7 +110,9 @@ export class Admission {
     const { answers, access, group: { versions, source } } = this.#options;
     const { replicaLimit, memoryLimit, pause, share, throttle } = this;
     const diskLimit = this.#diskLimit;
-    const { nowMs } = answers;
+    const { deadlines } = this.#options;
+    deadlines.noteActivity();
+    const { nowMs } = deadlines;
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
       return answers.reject(session, command, NOT_AUTHENTICATED);

@@ -33,6 +33,11 @@ export class DiskLimit {
     this.#options = options;
   }
 
+  /** The number of clients that wait for free space. */
+  get heldCount(): number {
+    return this.#held.size;
+  }
+
   /** The error for a request that does not fit on the disk; undefined if it may run or wait. */
   refusal(
     session: Session,
@@ -41,6 +46,7 @@ export class DiskLimit {
     nowMs: number,
   ): ErrorReply | undefined {
     const { disk } = this.#options;
+    disk.refresh(nowMs);
     const isOverdue = this.#held.size > 0 && (this.#held.get(session) ?? Infinity) <= nowMs;
     // With little free space, this node still accepts data if the cluster does, while it can apply
     // them.

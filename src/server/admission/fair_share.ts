@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
+import type { Deadlines } from "../../base/deadlines.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { isTooMuchMemory, NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import { SESSION_LOG_BYTES_MAX } from "../../constants.ts";
@@ -22,6 +23,8 @@ const REFUSED_PAUSE_MS_MAX = 5000;
 
 export interface FairShareOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
+  /** Has a recent reading of that clock. */
+  readonly deadlines: Pick<Deadlines, "nowMs">;
   readonly raft: { readonly hasOtherVoters: boolean };
   /** Makes a session retry its waiting command, asynchronously. */
   readonly resume: (session: Session) => void;
@@ -43,8 +46,7 @@ export class FairShare {
   /** The session of the last command; undefined if it is on another node, null before the first. */
   #latest: Session | undefined | null = null;
   #sharedUntilMs = -Infinity;
-  /** The time of the last tick, and of the start of the entries that are being applied. */
-  #nowMs = 0;
+  /** The start of the entries that are being applied. */
   #applyingSinceMs = 0;
 
   constructor(options: FairShareOptions) {
@@ -54,7 +56,7 @@ export class FairShare {
   /** A command has come or was applied. `session`: its session, if that is on this node. */
   seen(session: Session | undefined): void {
     if (session === this.#latest) return;
-    if (this.#latest !== null) this.#sharedUntilMs = this.#nowMs + ACTIVE_MS;
+    if (this.#latest !== null) this.#sharedUntilMs = this.#options.deadlines.nowMs + ACTIVE_MS;
     this.#latest = session;
   }
 
@@ -99,18 +101,22 @@ export class FairShare {
     }
   }
 
-  /** `nowMs` is monotonic time. */
-  tick(nowMs: number): void {
-    this.#nowMs = nowMs;
+  /** Resumes the sessions whose pause is over. Returns when the next one ends. */
+  tick(nowMs: number): number {
+    let dueMs = Infinity;
     for (const [session, untilMs] of this.#pausing) {
-      if (untilMs > nowMs) continue;
-      this.#pausing.delete(session);
-      this.#options.resume(session);
+      if (untilMs > nowMs) {
+        dueMs = Math.min(dueMs, untilMs);
+      } else {
+        this.#pausing.delete(session);
+        this.#options.resume(session);
+      }
     }
+    return dueMs;
   }
 
   get #isShared(): boolean {
-    return this.#nowMs < this.#sharedUntilMs;
+    return this.#options.deadlines.nowMs < this.#sharedUntilMs;
   }
 
   get #applyingMs(): number {

@@ -43,9 +43,10 @@ export class ClientPause {
     this.#held.clear();
   }
 
-  /** Ends the pause when its time is over. */
-  tick(nowMs: number): void {
+  /** Ends the pause when its time is over. Returns when that will be. */
+  tick(nowMs: number): number {
     if (this.#mode !== "none" && nowMs >= this.#untilMs) this.set(0, "none");
+    return this.#mode === "none" ? Infinity : this.#untilMs;
   }
 
   /** Whether a command must wait. CLIENT commands never do, so that a pause can be ended. */

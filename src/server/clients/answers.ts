@@ -1,5 +1,6 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { Deadlines } from "../../base/deadlines.ts";
 import type { LocalCommand, RunnableCommand } from "../../commands/command.ts";
 import { findCommand } from "../../commands/table.ts";
 import type { NodeView } from "../../commands/local_context.ts";
@@ -27,6 +28,7 @@ export interface CommandObserver {
 
 export interface AnswersOptions {
   readonly clock: Clock;
+  readonly deadlines: Pick<Deadlines, "nowMs">;
   /** Asks for another turn of the loop, in which `flush` is called. */
   readonly schedule: () => void;
   readonly fatal: (error: unknown) => void;
@@ -44,8 +46,6 @@ export class Answers {
   readonly metrics = new Metrics();
   readonly unread = new UnreadReplies();
   readonly ownMessages = new OwnMessages();
-  /** The monotonic clock at the last tick: precise enough as a command's start time. */
-  nowMs: number;
   /** Called with each command that begins; undefined while there is no listener. */
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
@@ -59,7 +59,11 @@ export class Answers {
   constructor(options: AnswersOptions) {
     this.#options = options;
     this.unread.bytesMax = options.repliesBytes;
-    this.nowMs = options.clock.monotonicMs();
+  }
+
+  /** A recent reading of the monotonic clock: precise enough as a command's start time. */
+  get nowMs(): number {
+    return this.#options.deadlines.nowMs;
   }
 
   /** Notes that a command of a session begins. */

@@ -48,15 +48,15 @@ export class SentinelNames implements SentinelView {
     return this.#status?.leader;
   }
 
-  /** Call it often: notifies subscribers of a new leader. `leader`: 0 when none is known. */
-  follow(leader: number): void {
-    if (leader === 0 || leader === this.lastLeader) return;
+  /** Notifies subscribers of a new leader (0: none). Returns false if it must be called again. */
+  follow(leader: number): boolean {
+    if (leader === 0 || leader === this.lastLeader) return true;
     const status = this.#cluster.status();
     // Its port is reported a moment after its connection.
-    if (masterOf(status, {}) === undefined) return;
+    if (masterOf(status, {}) === undefined) return false;
     const before = this.#status;
     this.#status = status;
-    if (before === undefined) return;
+    if (before === undefined) return true;
     const switchFor = (viewpoint: Viewpoint) =>
       [before, status].map((each) => masterOf(each, viewpoint) ?? masterOf(each, {})).join(" ");
     // Subscribers may be given different addresses. The first pass only collects those.
@@ -71,6 +71,7 @@ export class SentinelNames implements SentinelView {
         this.#pubsub.publishHere("channel", SWITCHED, `${name} ${addresses}`, isFor);
       }
     }
+    return true;
   }
 }
 

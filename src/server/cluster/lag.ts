@@ -21,14 +21,17 @@ export class Lag {
     return Math.max(second, this.#previous[1], Math.min(first, this.#previous[0]));
   }
 
-  /** The node can send messages now. Call it at each tick, and during long commands. */
-  running(nowMs: number): void {
+  /**
+   * The node can send messages now. Call it at each tick, and during long commands. Time before
+   * `sleptUntilMs` is no pause, as the node had nothing to do.
+   */
+  running(nowMs: number, sleptUntilMs: number = -Infinity): void {
     if (nowMs - this.#periodStartMs >= PERIOD_MS) {
       this.#periodStartMs = nowMs;
       this.#previous = this.#current;
       this.#current = [0, 0];
     }
-    this.#note(Math.min(nowMs - this.#ranMs, PAUSE_MS_MAX));
+    this.#note(Math.min(nowMs - Math.max(this.#ranMs, sleptUntilMs), PAUSE_MS_MAX));
     this.#ranMs = nowMs;
   }
 

@@ -64,7 +64,7 @@ export class LogClock {
   #ledTerm = 0;
   /** How far the wall clock is ahead of the monotonic clock. */
   #wallAheadMs = NaN;
-  /** When `tick` was last called, and when the process last ran again after a pause. */
+  /** When `running` was last called, and when the process last ran again after a pause. */
   #tickedMs = Infinity;
   #resumedMs = -Infinity;
   #uptimeCheckedMs = -Infinity;
@@ -195,16 +195,26 @@ export class LogClock {
     return isNew;
   }
 
+  /** The process runs. A node with peers must call it several times a second. */
+  running(monotonicMs: number): void {
+    if (monotonicMs - this.#tickedMs > JUMP_MS) this.#resumedMs = monotonicMs;
+    this.#tickedMs = monotonicMs;
+  }
+
+  /** When `tick` will make the log follow a changed wall clock, on the monotonic clock. */
+  get dueMs(): number {
+    return this.#differsSinceMs + DIFFERENCE_MS;
+  }
+
   /**
-   * Checks the clocks; call it every few milliseconds. Returns true if the log needs an entry with
-   * the time: `dueMs` has come, or the wall clock differs from the offset in the log.
+   * Checks the clocks. Returns true if the log needs an entry with the time: `dueMs` has come, or
+   * the wall clock differs from the offset in the log.
    */
   tick(isLeader: boolean, dueMs: number): boolean {
     const { clock, ops } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
-    if (monotonicMs - this.#tickedMs > JUMP_MS) this.#resumedMs = monotonicMs;
-    this.#tickedMs = monotonicMs;
+    this.running(monotonicMs);
     this.#findJump(wallMs - monotonicMs);
     const { version, wall } = ops.applied;
     if (version < SINCE.elapsedLogTime) return dueMs <= this.nowMs();

@@ -83,7 +83,6 @@ export const JOINED_ID_BASE = 1000;
 /** Reports the cluster's membership as this node knows it, and carries out membership changes. */
 export class Cluster implements ClusterView {
   readonly #options: ClusterOptions;
-  #promoteCheckedMs = 0;
   /** Since when each member that is not connected has been missing. */
   readonly #absentMs = new Map<NodeId, number>();
   /** The round of heartbeats at which a learner was found to have caught up. */
@@ -232,11 +231,18 @@ export class Cluster implements ClusterView {
     return addresses[identity.nodeId] === undefined && Object.keys(addresses).length > 0;
   }
 
-  /** Promotes learners that have caught up; `nowMs` on a monotonic clock. */
-  tick(nowMs: number): void {
+  /** Promotes learners, and removes replaced nodes. Returns the next deadline. */
+  tick(nowMs: number): number {
+    const { leadership, raft } = this.#options.group;
+    if (!leadership.isLeader) return Infinity;
+    this.#changeMembers(nowMs);
+    const { configuration } = raft.status();
+    const isJoining = configuration.learners.some((id) => !isReplica(configuration, id));
+    return isJoining ? nowMs + PROMOTE_CHECK_MS : Infinity;
+  }
+
+  #changeMembers(nowMs: number): void {
     const { group, logger } = this.#options;
-    if (nowMs - this.#promoteCheckedMs < PROMOTE_CHECK_MS || !group.leadership.isLeader) return;
-    this.#promoteCheckedMs = nowMs;
     const { configuration, peers, lastIndex } = group.raft.status();
     if (configuration.votersOutgoing.length > 0) return;
     if (this.#removeReplaced(configuration, peers, nowMs)) return;

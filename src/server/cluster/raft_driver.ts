@@ -102,16 +102,22 @@ export class RaftDriver {
     return this.#unwritten.length > 0;
   }
 
-  /** Runs the timers; `nowMs` on a monotonic clock. */
-  tick(nowMs: number): void {
-    this.lag.running(nowMs);
+  /** When the next tick is due. */
+  get dueMs(): number {
+    const dueMs = this.raft.nextTickMs();
+    if (this.#inProgress > 0) return Math.min(dueMs, this.#timedMs + RAFT_DEFAULTS.heartbeatMs);
+    return this.#isFull ? Math.min(dueMs, this.#retryAtMs) : dueMs;
+  }
+
+  /** Runs the timers; `nowMs` on a monotonic clock. Call `advance` after it. See `Lag.running`. */
+  tick(nowMs: number, sleptUntilMs?: number): void {
+    this.lag.running(nowMs, sleptUntilMs);
     if (this.#inProgress > 0) this.#timeWrite(nowMs);
     this.raft.tick(nowMs);
     if (this.#isFull && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + DISK_FULL_RETRY_MS;
       this.#write(true);
     }
-    this.advance();
   }
 
   /** Learns what another thread has made durable in the meantime. Call `advance` after it. */

@@ -165,6 +165,11 @@ export class StateVersions {
     );
   }
 
+  /** Whether a request waits for its version. */
+  get isAwaited(): boolean {
+    return this.#early.length > 0;
+  }
+
   /** Resumes requests whose version has come, or that have waited for too long. */
   tick(nowMs: number): void {
     if (this.#early.length === 0) return;

@@ -59,6 +59,8 @@ export interface LocalDisk {
   takes(bytes: number): boolean;
   /** Asks the node to shrink its files soon, because a command waits for space. */
   requestShrink(): void;
+  /** Measures the free space if that is due; `nowMs` on a monotonic clock. */
+  tick(nowMs: number): void;
 }
 
 export interface DiskGuardOptions {
@@ -132,7 +134,6 @@ export class DiskGuard implements LocalDisk {
     return this.#loggedSince > this.#keptFree * CHECK_SHARE;
   }
 
-  /** Checks the space when it is due; `nowMs` on a monotonic clock. */
   tick(nowMs: number): void {
     const isAmple = this.#diskState === "ample";
     const intervalMs = isAmple ? CHECK_INTERVAL_MS : CHECK_INTERVAL_MS_MIN;

@@ -1,4 +1,6 @@
+import type { Deadlines } from "../../base/deadlines.ts";
 import type { Logger } from "../../base/log.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import type { NodeId, PeerStatus, RaftCore, RaftStatus } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import { type DiskState, isShort, type LocalDisk } from "./disk_guard.ts";
@@ -12,7 +14,7 @@ const REFUSES = 2;
 /** The higher bits hold the free space. */
 const FREE_SPACE_FACTOR = 4;
 
-/** An unchanged report is repeated after this time. */
+/** An unchanged report is repeated after this time if the log has grown, which peers subtract. */
 const REPEAT_MS = 1000;
 /** A disk stays marked full for this long after space returns. */
 const SHORT_MS_MIN = 1000;
@@ -25,6 +27,7 @@ const HANDOVER_RETRY_MS = 2000;
 export interface DiskSpaceOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
+  readonly deadlines: Pick<Deadlines, "review">;
   readonly logger: Logger;
   readonly localDisk: LocalDisk;
   /** Whether the last append to the log has found no space. */
@@ -52,10 +55,12 @@ export class DiskSpace {
   #leader: NodeId = 0;
   #shortMs = -Infinity;
   #reportedMs = -Infinity;
+  #reportedAtBytes = -1;
   #blindMs = -Infinity;
   /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
   #handOverAtMs = Infinity;
   #wasLogFull = false;
+  #tickedMs = Infinity;
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options;
@@ -111,17 +116,32 @@ export class DiskSpace {
 
   received(from: NodeId, report: number): void {
     if (!this.#reports.has(from)) return;
+    // Health reports and the leader's decision depend on these flags.
+    if (this.#reports.get(from) !== report % FREE_SPACE_FACTOR) this.#options.deadlines.review();
     this.#reports.set(from, report % FREE_SPACE_FACTOR);
     this.#freeSpace.received(from, Math.floor(report / FREE_SPACE_FACTOR));
   }
 
-  /** `nowMs` on a monotonic clock. */
-  tick(nowMs: number): void {
-    const { raft, logger } = this.#options;
+  /** Call it before a request is judged: an idle node checks its disk only once a second. */
+  refresh(nowMs: number): void {
+    if (nowMs - this.#tickedMs > BACKGROUND_CHECK_MS) this.tick(nowMs);
+  }
+
+  /** Checks the disks, and acts on what it finds. Returns when to check again. */
+  tick(nowMs: number): number {
+    const { raft, localDisk } = this.#options;
+    this.#tickedMs = nowMs;
+    localDisk.tick(nowMs);
     const status = raft.status();
     this.#exchangeReports(status, nowMs);
     this.#handOverWhenFull(status.role === "leader", nowMs);
-    if (this.isLogFull === this.#wasLogFull) return;
+    if (this.isLogFull !== this.#wasLogFull) this.#logChange();
+    if (this.state === "ample" && this.#own === 0 && !this.isLogFull) return Infinity;
+    return nowMs + (this.state === "crowded" ? PROMPT_CHECK_MS : BACKGROUND_CHECK_MS);
+  }
+
+  #logChange(): void {
+    const { logger } = this.#options;
     this.#wasLogFull = this.isLogFull;
     if (this.isLogFull) logger.error("disk full: log.db cannot be written");
     else logger.info("log.db can be written again");
@@ -157,8 +177,12 @@ export class DiskSpace {
       const isToStay = this.#own !== 0 && this.#bestWithFreeSpace(peers, voters) === undefined;
       if (!isQuorumLeft || isToStay) this.#own |= REFUSES;
     }
+    if (this.#own !== before) this.#options.deadlines.review();
     const hasChanged = this.#own !== before || this.#freeSpace.hasChanged;
-    if (!hasChanged && nowMs - this.#reportedMs < REPEAT_MS) return;
+    const { loggedBytes } = this.#options.localDisk;
+    const isOld = nowMs - this.#reportedMs >= REPEAT_MS && loggedBytes !== this.#reportedAtBytes;
+    if (!hasChanged && !isOld) return;
+    this.#reportedAtBytes = loggedBytes;
     this.#reportedMs = nowMs;
     this.#freeSpace.reported();
     for (const node of this.#reports.keys()) {

@@ -3,8 +3,6 @@ import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { PeerLink, PeerRun } from "../peer_link.ts";
 
-const INTERVAL_MS = 100;
-
 /**
  * Reports to the other nodes which keys clients read here, as the leader evicts by all nodes'
  * reads. All nodes receive the reports, since any may lead next. Under load, the reads are sampled.
@@ -13,7 +11,6 @@ export class UseReports {
   readonly #ops: RedisOperations;
   readonly #link: PeerLink;
   readonly #nodes = new Set<NodeId>();
-  #reportedMs = -Infinity;
 
   constructor({ ops, link }: { readonly ops: RedisOperations; readonly link: PeerLink }) {
     this.#ops = ops;
@@ -29,11 +26,10 @@ export class UseReports {
     this.#nodes.delete(node);
   }
 
-  /** `nowMs` on a monotonic clock. */
-  tick(nowMs: number): void {
+  /** Sends the reads since the last call. */
+  send(): void {
     const use = this.#ops.usage.use;
-    if (use === undefined || nowMs - this.#reportedMs < INTERVAL_MS) return;
-    this.#reportedMs = nowMs;
+    if (use === undefined) return;
     use.isReported = use.isKept && this.#nodes.size > 0;
     const hashes = use.takeReads();
     if (hashes.length === 0) return;

@@ -1,4 +1,3 @@
-import { TICK_MS } from "../../constants.ts";
 import { RecentMax } from "../../base/recent_max.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
 import type { Command, RunnableCommand } from "../../commands/command.ts";
@@ -76,9 +75,8 @@ export class Metrics {
   bytesOutPerSecond = 0;
   sourceBytesInPerSecond = 0;
   replicaBytesOutPerSecond = 0;
-  /** The longest delay of a tick of the loop, milliseconds. */
+  /** The longest delay of a timer of the loop, milliseconds. */
   loopLateMsMax = 0;
-  #tickMs: number | undefined;
   #sampledAtMs = 0;
   #sampledCommands = 0;
   #sampledTurns = 0;
@@ -120,11 +118,12 @@ export class Metrics {
     this.#requestsAtTurn = this.requests;
   }
 
-  /** Updates the rate of commands and the delay of ticks; `nowMs` on a monotonic clock. */
-  sample(nowMs: number): void {
-    const lateMs = nowMs - (this.#tickMs ?? nowMs) - TICK_MS;
+  countDelay(lateMs: number): void {
     if (lateMs > this.loopLateMsMax) this.loopLateMsMax = lateMs;
-    this.#tickMs = nowMs;
+  }
+
+  /** Updates the rates; `nowMs` on a monotonic clock. */
+  sample(nowMs: number): void {
     const passedMs = nowMs - this.#sampledAtMs;
     if (passedMs < 1000) return;
     this.recentInputBytes.tick(nowMs);

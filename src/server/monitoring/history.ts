@@ -1,3 +1,4 @@
+import type { Clock } from "../../base/clock.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
 import type { NodeId } from "../../raft/types.ts";
 
@@ -95,9 +96,12 @@ class Rows {
 /** The metrics of the last hour, of this node and those that send it theirs. */
 export class History {
   readonly #nodes = new Map<NodeId, Rows>();
-  /** The monotonic clock at the last tick. */
-  #nowMs = 0;
+  readonly #clock: Pick<Clock, "monotonicMs">;
   #before: { readonly atMs: number; readonly source: HistorySource } | undefined;
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+  }
 
   /** Takes a row if it is time. Returns it for the other nodes. Both times are milliseconds. */
   tick(
@@ -106,7 +110,6 @@ export class History {
     wallMs: number,
     read: () => HistorySource,
   ): readonly number[] | undefined {
-    this.#nowMs = nowMs;
     const before = this.#before;
     if (before !== undefined && nowMs - before.atMs < HISTORY_STEP_MS) return undefined;
     const source = read();
@@ -128,14 +131,15 @@ export class History {
       this.#nodes.set(node, rows);
     }
     rows.add(time, row);
-    rows.receivedMs = this.#nowMs;
+    rows.receivedMs = this.#clock.monotonicMs();
   }
 
   /** The rows after a time, and the age of each node's last row, as JSON. */
   json(time: number): string {
     const nodes = Object.fromEntries([...this.#nodes].map(([id, rows]) => [id, rows.after(time)]));
+    const nowMs = this.#clock.monotonicMs();
     const agesMs = Object.fromEntries(
-      [...this.#nodes].map(([id, { receivedMs }]) => [id, Math.round(this.#nowMs - receivedMs)]),
+      [...this.#nodes].map(([id, { receivedMs }]) => [id, Math.round(nowMs - receivedMs)]),
     );
     return JSON.stringify({
       stepMs: HISTORY_STEP_MS,

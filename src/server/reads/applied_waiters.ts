@@ -8,6 +8,11 @@ interface Waiter {
 export class AppliedWaiters {
   #waiters: Waiter[] = [];
 
+  /** Whether no request waits. */
+  get isEmpty(): boolean {
+    return this.#waiters.length === 0;
+  }
+
   /** Resolves to true once `applied` is called for the index, or to false at the deadline. */
   wait(index: number, deadlineMs: number): Promise<boolean> {
     return new Promise((resolve) => this.#waiters.push({ index, deadlineMs, resolve }));

@@ -119,6 +119,12 @@ export class Reads {
     });
   }
 
+  /** Whether no read is in progress. */
+  get isIdle(): boolean {
+    return this.#gathered.length + this.#rounds.size + this.#confirmed.length === 0 &&
+      this.#waitingReads.isEmpty;
+  }
+
   add(pending: Pending): void {
     if (ageMaxMs(pending.session.consistency) !== undefined) {
       pending.deadlineMs = Math.min(pending.deadlineMs, pending.startMs + STALE_WAIT_MS);

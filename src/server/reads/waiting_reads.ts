@@ -34,6 +34,11 @@ export class WaitingReads {
     this.#options = options;
   }
 
+  /** Whether no read waits. */
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
   /** Defers a read whose reply did not fit, and with it all later reads of its session. */
   add(pending: Pending, reply: Reply): void {
     const { session } = pending;

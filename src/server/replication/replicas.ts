@@ -85,6 +85,11 @@ export class Replicas {
     };
   }
 
+  /** Whether a replica is connected. */
+  get isInUse(): boolean {
+    return this.#all.size > 0;
+  }
+
   /** The replicas that have all data. */
   get online(): readonly Replica[] {
     return [...this.#all.values()].filter(({ run }) => run > 0);

@@ -79,6 +79,11 @@ export class SourceLink {
     this.table = options.table;
   }
 
+  /** Whether this node has a connection to keep, to open or to close. */
+  get isInUse(): boolean {
+    return this.#isBusy || (this.#isLeader && this.table.isFollowing);
+  }
+
   /** For how long the source has sent nothing; 0 on a node that does not lead. */
   get silentSeconds(): number {
     const heardMs = this.#session?.heardMs;

@@ -22,7 +22,7 @@ export class InitialScan {
     this.#options = options;
   }
 
-  /** Starts the work if there is any. Call it at each tick of the loop. */
+  /** Starts the work if there is any. Call it after entries, and after flushes. */
   tick(): void {
     const { catalog, clock, mustWait, fatal } = this.#options;
     if (this.#timer !== undefined || this.#isStopped) return;

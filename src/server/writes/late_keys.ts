@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { DATABASE_COUNT, TICK_MS } from "../../constants.ts";
+import { DATABASE_COUNT, PROMPT_CHECK_MS } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
@@ -91,7 +91,7 @@ export class LateKeys {
     while (this.#db < DATABASE_COUNT && clock.monotonicMs() < endMs) {
       if (!this.#lookAtPage()) break;
     }
-    this.#timer = clock.after(TICK_MS, () => {
+    this.#timer = clock.after(PROMPT_CHECK_MS, () => {
       this.#timer = undefined;
       schedule();
     });

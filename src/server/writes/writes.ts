@@ -112,6 +112,11 @@ export class Writes {
     this.large = new LargeCommands(this.outbox, options.pieceBytes ?? PIECE_BYTES);
   }
 
+  /** Whether all commands of this node are applied. */
+  get isIdle(): boolean {
+    return this.outbox.length === 0 && this.large.isEmpty;
+  }
+
   /** Whether commands wait to be sent. */
   get hasUnsent(): boolean {
     return this.outbox.hasUnsent || !this.large.isEmpty;

@@ -1,7 +1,6 @@
 import type { Logger } from "../../base/log.ts";
 import { Prng } from "../../base/prng.ts";
 import { ConfigStore } from "../../commands/config/store.ts";
-import { TICK_MS } from "../../constants.ts";
 import { NodeCore } from "../../node/core.ts";
 import { configToRejoin, repair } from "../../node/repair/repair.ts";
 import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
@@ -315,12 +314,6 @@ export class SimNode {
       limits: new Limits(config),
       view: (loop) => watch(nodeId, loop, core, storage, world.oracle, world),
     });
-    const tick = () => {
-      if (this.#isClosing) return;
-      process.clock.after(TICK_MS, tick);
-      core.tick();
-    };
-    tick();
     world.note(`${this.name} runs as node ${nodeId}, applied ${index}`);
   }
 

@@ -14,12 +14,17 @@ function pauseMs(
 ): number {
   let nowMs = 0;
   const resume: Session[] = [];
+  const deadlines = { nowMs };
   const options = { clock: { monotonicMs: () => nowMs }, raft: { hasOtherVoters } };
-  const writes = new FairShare({ ...options, resume: (session) => resume.push(session) });
+  const writes = new FairShare({
+    ...options,
+    deadlines,
+    resume: (session) => resume.push(session),
+  });
   const [session, other] = [new FakeSession(1), new FakeSession(2)];
   writes.seen(other);
   writes.seen(session);
-  writes.tick(nowMs = agoMs);
+  deadlines.nowMs = nowMs = agoMs;
   writes.seen(session);
   writes.took({ session, argv }, reply, tookMs);
   expect(writes.holdsBack(other, { path: "write" })).toBe(false);
@@ -49,6 +54,7 @@ test("a client pauses after a command that a limit has refused, also on a single
 
 const NOW_MS = 1000;
 let share: FairShare;
+const deadlines = { nowMs: 0 };
 let clockMs = 0;
 let [many, few]: FakeSession[] = [];
 
@@ -56,9 +62,10 @@ beforeEach(() => {
   share = new FairShare({
     clock: { monotonicMs: () => clockMs },
     raft: { hasOtherVoters: false },
+    deadlines,
     resume() {},
   });
-  share.tick(NOW_MS);
+  deadlines.nowMs = NOW_MS;
   [many, few] = [new FakeSession(1), new FakeSession(2)];
   share.seen(many);
 });
@@ -91,9 +98,9 @@ test("beside others, a client has as much in the log as is applied in 5 ms", () 
   apply(1_000_000, 100);
   expect(fill(many)).toBe(50);
   // The others were active a moment ago, and then not any more.
-  share.tick(NOW_MS + 900);
+  deadlines.nowMs = NOW_MS + 900;
   expect(share.isTakenBy(many)).toBe(true);
-  share.tick(NOW_MS + 1100);
+  deadlines.nowMs = NOW_MS + 1100;
   expect(share.isTakenBy(many)).toBe(false);
 });
 

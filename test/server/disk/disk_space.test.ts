@@ -12,6 +12,7 @@ class Node {
   knows = 2;
   spareBytes = Infinity;
   loggedBytes = 0;
+  readonly tick = () => {};
   readonly takes = () => true;
   readonly requestShrink = () => {};
   readonly cluster: DiskSpace;
@@ -28,6 +29,7 @@ class Node {
     this.cluster = new DiskSpace({
       raft: { status } as unknown as RaftCore,
       link: { reportSpace } as unknown as PeerLink,
+      deadlines: { review: () => {} },
       logger: SILENT,
       isLogFull: () => false,
       transferLeader: () => {},

@@ -1,0 +1,132 @@
+import type { Clock, Timer } from "./clock.ts";
+
+/** All tasks run at least this often: no event reports a full disk or a changed wall clock. */
+const REVIEW_MS = 1000;
+/** Replacing the timer is worth its cost only if that avoids a wake-up this much too early. */
+const POSTPONE_MS_MIN = 40;
+
+/** Does the work that is due. Returns the task's next deadline; Infinity if it has none. */
+export type TaskRun = (nowMs: number) => number;
+
+/** Work that runs at a deadline. */
+export interface Task {
+  readonly run: TaskRun;
+  readonly afterActivityMs: number;
+  dueMs: number;
+}
+
+export interface DeadlinesOptions {
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
+  /** Called with the error of a task. No task runs after it. */
+  readonly fatal: (error: unknown) => void;
+  /** Called at each wake-up, with its delay. */
+  readonly onWake?: (lateMs: number) => void;
+}
+
+/**
+ * The timed work of a node, on one timer that is set to the earliest deadline. All times are on the
+ * monotonic clock. A task may run before its deadline, and must then check what is due.
+ */
+export class Deadlines {
+  /** A recent reading of the clock: after `noteActivity`, as recent as the most prompt task. */
+  nowMs: number;
+  /** The time for which the timer is set; while tasks run, for which it was. */
+  wakeMs: number = Infinity;
+  readonly #options: DeadlinesOptions;
+  readonly #tasks: Task[] = [];
+  #state: "new" | "sleeping" | "running" | "stopped" = "new";
+  #timer: Timer | undefined;
+  #reviewMs = -Infinity;
+  /** Whether all deadlines already allow for further activity. */
+  #isActive = false;
+
+  constructor(options: DeadlinesOptions) {
+    this.#options = options;
+    this.nowMs = options.clock.monotonicMs();
+  }
+
+  /** Adds a task. With `afterActivityMs`, it also runs within that time after `noteActivity`. */
+  add(run: TaskRun, afterActivityMs: number = Infinity): Task {
+    const task = { run, afterActivityMs, dueMs: Infinity };
+    this.#tasks.push(task);
+    this.runSoon(task);
+    return task;
+  }
+
+  /** Runs all tasks now, and from then on at their deadlines. */
+  start(): void {
+    if (this.#state === "new") this.#wake();
+  }
+
+  stop(): void {
+    this.#state = "stopped";
+    this.#timer?.cancel();
+  }
+
+  /** A request has come, or entries are applied. Most calls only check a flag. */
+  noteActivity(): void {
+    if (this.#isActive) return;
+    this.#isActive = true;
+    const nowMs = this.nowMs = this.#options.clock.monotonicMs();
+    for (const task of this.#tasks) task.dueMs = Math.min(task.dueMs, nowMs + task.afterActivityMs);
+    this.#setTimer();
+  }
+
+  /** Runs all tasks soon, after a rare event that may concern any of them, such as an election. */
+  review(): void {
+    for (const task of this.#tasks) task.dueMs = -Infinity;
+    this.#setTimer();
+  }
+
+  runSoon(task: Task): void {
+    this.move(task, -Infinity);
+  }
+
+  /** Replaces the deadline of a task. */
+  move(task: Task, dueMs: number): void {
+    const isLater = dueMs > task.dueMs;
+    task.dueMs = dueMs;
+    if (isLater ? !this.#isActive : dueMs < this.wakeMs) this.#setTimer();
+  }
+
+  #setTimer(): void {
+    if (this.#state !== "sleeping") return;
+    let dueMs = this.#reviewMs;
+    for (const task of this.#tasks) dueMs = Math.min(dueMs, task.dueMs);
+    if (dueMs >= this.wakeMs && dueMs < this.wakeMs + POSTPONE_MS_MIN) return;
+    const { clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    // Repeated events must not keep replacing a timer that is about to fire.
+    if (this.wakeMs <= nowMs + 1) return;
+    this.wakeMs = Math.max(dueMs, nowMs);
+    this.#timer?.cancel();
+    this.#timer = clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), this.#wake);
+  }
+
+  readonly #wake = (): void => {
+    const { clock, fatal, onWake } = this.#options;
+    this.#state = "running";
+    this.#timer = undefined;
+    const nowMs = this.nowMs = clock.monotonicMs();
+    const isReview = nowMs >= this.#reviewMs;
+    if (isReview) this.#reviewMs = nowMs + REVIEW_MS;
+    try {
+      onWake?.(Math.max(0, nowMs - this.wakeMs));
+      for (const task of this.#tasks) {
+        if (task.dueMs > nowMs && !isReview) continue;
+        if (task.afterActivityMs !== Infinity) this.#isActive = false;
+        task.dueMs = Infinity;
+        const dueMs = task.run(nowMs);
+        if (this.#state !== "running") return;
+        // The task may have caused activity or a review.
+        task.dueMs = Math.min(task.dueMs, dueMs);
+      }
+    } catch (error) {
+      this.stop();
+      return fatal(error);
+    }
+    this.#state = "sleeping";
+    this.wakeMs = Infinity;
+    this.#setTimer();
+  };
+}
