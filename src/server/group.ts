@@ -359,7 +359,7 @@ export class RaftGroup {
     this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.start();
-    if (this.#proposeOwn()) this.writes.send();
+    if (!this.#leadership.isLeader || this.#proposeOwn()) this.writes.send();
     this.driver.advance();
     this.#deadlines.move(this.#raftTask, this.driver.dueMs);
     if (this.raft.configuration === this.#configuration) return;

@@ -176,8 +176,11 @@ export class RaftDriver {
       this.#log.applied(index);
       crashPoint("apply_after");
     }
-    for (const { id, index } of ready.readStates) this.#events.readable(id, index);
-    for (const id of ready.readsFailed) this.#events.unreadable(id);
+    const { readStates, readsFailed } = ready;
+    for (let i = 0; i < readStates.length; i++) {
+      this.#events.readable(readStates[i].id, readStates[i].index);
+    }
+    for (let i = 0; i < readsFailed.length; i++) this.#events.unreadable(readsFailed[i]);
     if (ready.roleChange !== undefined) this.#events.roleChanged(ready.roleChange);
     if (ready.snapshotsNeeded.length > 0) this.#events.snapshotsNeeded(ready.snapshotsNeeded);
     if (ready.installSnapshot !== undefined) this.#events.install(ready.installSnapshot);
@@ -194,8 +197,8 @@ export class RaftDriver {
    */
   #write(isRetry = false): void {
     while (this.#unwritten.length > 0 && this.#inProgress === 0 && (!this.#isFull || isRetry)) {
-      const { count, ...gathered } = this.#gather(this.#isFull ? 1 : Infinity);
-      this.#inProgress = count;
+      const gathered = this.#gather(this.#isFull ? 1 : Infinity);
+      this.#inProgress = gathered.count;
       const startMs = this.#clock.monotonicMs();
       const isDurable = this.#append(gathered);
       this.#timedMs = this.#clock.monotonicMs();
@@ -231,20 +234,16 @@ export class RaftDriver {
       (hardState.term !== this.#durableTerm || hardState.votedFor !== this.#durableVote);
     if (entries.length === 0 && !voteChanged) return true;
     // An entry that fills the disk would leave no space to flush, and so to purge the log.
-    const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+    let bytes = 0;
+    for (let i = 0; i < entries.length; i++) bytes += entries[i].data.length;
     if (bytes > SMALL_ENTRY_BYTES && !this.#localDisk.takes(bytes)) {
       this.#foundFull();
       return false;
     }
-    const { term, votedFor } = voteChanged
-      ? hardState
-      : { term: this.#durableTerm, votedFor: this.#durableVote };
+    const term = voteChanged ? hardState.term : this.#durableTerm;
+    const votedFor = voteChanged ? hardState.votedFor : this.#durableVote;
     try {
-      const isDurable = this.#log.append(
-        entries,
-        { term, votedFor, commit },
-        (outcome) => this.#ended(outcome),
-      );
+      const isDurable = this.#log.append(entries, { term, votedFor, commit }, this.#ended);
       if (voteChanged) {
         assert(isDurable, "a vote is durable at once");
         this.#durableTerm = term;
@@ -258,11 +257,11 @@ export class RaftDriver {
     }
   }
 
-  #ended(outcome: AppendOutcome): void {
+  readonly #ended = (outcome: AppendOutcome): void => {
     if (outcome === "full") return this.#foundFull();
     this.#written();
     this.#write();
-  }
+  };
 
   /** Times a write on another thread. A pause of this thread is not a delay of the disk. */
   #timeWrite(nowMs: number): void {

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { ByteWriter } from "../../base/byte_writer.ts";
-import { type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
+import { asBuffer, type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
@@ -143,12 +143,12 @@ export function batchTime(data: Uint8Array): BatchTime {
 /** Decodes the batch in an entry's data; throws BatchFormatError. */
 export function decodeBatch(data: Uint8Array): Batch {
   const reader = new Reader(data);
-  const { segmentCount, ...header } = readHeader(reader);
+  const { timeMs, wallAheadMs, seed, segmentCount } = readHeader(reader);
   let left = segmentCount;
   const segments: Segment[] = [];
   for (; left > 0; left--) segments.push(readSegment(reader));
   reader.end();
-  return { ...header, segments };
+  return { timeMs, wallAheadMs, seed, segments };
 }
 
 function readHeader(reader: Reader): Omit<Batch, "segments"> & { readonly segmentCount: number } {
@@ -307,7 +307,7 @@ class Reader {
   #at = 0;
 
   constructor(data: Uint8Array) {
-    this.#buffer = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+    this.#buffer = asBuffer(data);
   }
 
   uint8(): number {

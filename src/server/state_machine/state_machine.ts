@@ -306,8 +306,9 @@ export class StateMachine implements Applying {
       prefetchKeys(this.#ops, commands, i);
       this.#applyCommand(segment, i, isOwn);
     }
-    const others = origins.filter((origin) => origin !== known);
-    return [...others, { node, incarnation, sequence: lastSequence }];
+    const updated = origins.filter((origin) => origin !== known);
+    updated.push({ node, incarnation, sequence: lastSequence });
+    return updated;
   }
 
   /** Applies a command of a segment. `isOwn`: it came through this run of this node. */

@@ -150,6 +150,7 @@ export class Writes {
 
   /** Sends the unsent commands: into the log on the leader, otherwise to the leader. */
   send(): void {
+    if (!this.hasUnsent && this.#foreign.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
       this.#progressMs = this.#options.clock.monotonicMs();
     }
