@@ -29,6 +29,10 @@ const SHRINKING_SHARE = 0.2;
 /** Share of the seeds with few kinds of faults. */
 const CALM_SHARE = 0.25;
 
+/** Share of the seeds with much damage. */
+const DAMAGE_SHARE = 0.25;
+const DAMAGE_INTERVAL_MS = 300;
+
 const AIMED: ReadonlySet<string> = new Set([
   "snapshot received",
   "snapshot sent",
@@ -102,6 +106,8 @@ export class Nemesis {
     if (random.next() < LEADER_SCENARIOS_SHARE) {
       this.#plan("stale leader", options.electionTimeoutMs * (5 + random.next() * 8));
     }
+    // Damage needs a moment at which all voters run, so it is tried often.
+    if (random.next() < DAMAGE_SHARE) this.#plan("damage", DAMAGE_INTERVAL_MS);
     for (const kind of kinds) {
       if (this.#random.next() >= share) continue;
       const span = INTERVAL_MS_MAX - INTERVAL_MS_MIN;

@@ -12,6 +12,7 @@ export function balsa(...args: (string | number)[]) {
 
 export function edit(data: string, file: string, statement: string): void {
   const database = new Database(join(data, file));
+  database.run("PRAGMA busy_timeout = 10000");
   if (database.run(statement).changes === 0) throw new Error(`No row for: ${statement}`);
   database.close();
 }
