@@ -478,7 +478,12 @@ export class ClusterNode {
     if (this.#group === undefined || this.#cluster === undefined || this.#donor === undefined) {
       return { ok: false, error: IN_NO_CLUSTER };
     }
-    if (request.kind === "majority") return await this.#donor.confirmMajority(request.id);
+    if (request.kind === "majority") {
+      // The damaged member may not know the leader's address.
+      const leader = this.#peers.addressOf(this.#group.leadership.leader);
+      const forwarded = leader && await this.#requests.ask(leader, request);
+      return forwarded || await this.#donor.confirmMajority(request.id);
+    }
     if (request.kind === "state") {
       return this.#donor.sendState(request.id, request.address, request.after);
     }

@@ -5,6 +5,8 @@ import { isDiskFull } from "../../storage/files.ts";
 import type { LogStore, PeerRecord } from "../../storage/log/types.ts";
 import type { PeerIdentity } from "../../transport/handshake.ts";
 
+const REMEDY = "if the other nodes have a leader without it, wipe it and let it join again";
+
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const RecordSchema = v.strictObject({ incarnation: count, run: count, term: count, match: count });
 const RecordsSchema = v.record(v.string(), RecordSchema);
@@ -41,7 +43,7 @@ export class PeerMemory {
   refusal(remote: PeerIdentity, incarnation: number): string | undefined {
     const { nodeId } = remote;
     const wipe = `node ${nodeId} has run since this copy of its data directory was made: ` +
-      "wipe it and let it join again";
+      REMEDY;
     if (remote.incarnation < incarnation) return wipe;
     const known = this.#known().get(nodeId);
     if (known === undefined) return undefined;
@@ -57,7 +59,7 @@ export class PeerMemory {
     const { term, lastIndex } = remote;
     return `node ${nodeId} stands at entry ${lastIndex} of term ${term}, but was at ` +
       `${known.match} of term ${known.term}: its data directory is an old copy; ` +
-      "wipe it and let it join again";
+      REMEDY;
   }
 
   /** Remembers the run of an accepted node, durably, before any of its messages counts. */

@@ -9,9 +9,14 @@ const APPLY_WAIT_MS = 30_000;
 /** The log is read on the loop, in steps of this size. A row counts as at least LOG_ROW_BYTES. */
 const LOG_STEP_BYTES = 128 * 1024;
 const LOG_ROW_BYTES = 1024;
+/** The files may grow by this share of the remaining free space during a scan. */
+const HELD_SHARE_MAX = 1 / 3;
 
 export interface LocalScanOptions {
-  readonly storage: Pick<NodeStorage, "scans" | "log" | "ops">;
+  readonly storage: Pick<
+    NodeStorage,
+    "scans" | "log" | "ops" | "disk" | "directory" | "stateBytes"
+  >;
   readonly clock: Clock;
   readonly index: number;
   readonly bytesPerSecond: number | undefined;
@@ -25,21 +30,23 @@ export class LocalScan {
   damage: unknown;
   readonly #options: LocalScanOptions;
   readonly #control = new ScanControl();
+  readonly #bytesBefore: number;
   /** Infinity once the scan has begun. */
   #deadlineMs: number;
   #outcome: Pick<Report, "result" | "detail" | "digest"> = { result: "running", detail: "" };
 
   constructor(options: LocalScanOptions) {
     this.#options = options;
+    this.#bytesBefore = options.storage.stateBytes();
     this.#deadlineMs = options.clock.monotonicMs() + APPLY_WAIT_MS;
   }
 
   report(): Report {
-    const { storage, clock, index } = this.#options;
-    const hasPassed = this.#deadlineMs !== Infinity && storage.ops.applied.index > index;
-    if (hasPassed || clock.monotonicMs() > this.#deadlineMs) {
+    const { index } = this.#options;
+    const detail = this.#outcome.result === "running" ? this.#obstacle() : undefined;
+    if (detail !== undefined) {
       this.stop();
-      this.#outcome = { result: "unverified", detail: "it is catching up" };
+      this.#outcome = { result: "unverified", detail };
     }
     const percent = this.#outcome.result === "running" ? this.#control.percent : 100;
     return { kind: "report", index, percent, ...this.#outcome };
@@ -62,6 +69,18 @@ export class LocalScan {
 
   stop(): void {
     this.#control.stop();
+  }
+
+  /** Why the scan must be given up. */
+  #obstacle(): string | undefined {
+    const { storage: { ops, disk, directory, stateBytes }, clock, index } = this.#options;
+    const hasPassed = this.#deadlineMs !== Infinity && ops.applied.index > index;
+    if (hasPassed || clock.monotonicMs() > this.#deadlineMs) return "it is catching up";
+    // The -wal file cannot be reused while the scan reads.
+    const heldBytes = stateBytes() - this.#bytesBefore;
+    return heldBytes > disk.freeBytes(directory.path) * HELD_SHARE_MAX
+      ? "the writes during the scan need the free space: raise verify-rate, or enlarge the volume"
+      : undefined;
   }
 
   async #scanLog(): Promise<void> {

@@ -1,6 +1,8 @@
 import { afterEach, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
+import { MEMBERSHIP } from "../../../src/storage/repair_records.ts";
 import { TURNS } from "../../machine.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, until } from "../harness.ts";
@@ -135,6 +137,17 @@ test("a node with a damaged log waits for a majority, and then joins with a new 
   await repaired(cluster, node);
   expect(await idOf(node)).not.toBe(id);
   expect(await node.command("GET", "counter")).toBe("1000");
+});
+
+test("a node with a damaged log needs only a follower's address", async () => {
+  const { cluster, followers: [node, other] } = await start();
+  await node.stop();
+  DAMAGE.log(node);
+  const known = MEMBERSHIP.read(SYSTEM_DISK, node.data)!;
+  MEMBERSHIP.write(SYSTEM_DISK, node.data, { ...known, others: [other.address] });
+  node.args = [];
+  node.start();
+  await repaired(cluster, node);
 });
 
 test.each(["state", "log"] as const)("the repair of the %s survives crashes", async (part) => {
