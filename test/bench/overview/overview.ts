@@ -56,6 +56,7 @@ async function commandTables(both: Pair<Deployment>, effort: Effort): Promise<st
       const [[balsa, redis]] = figures;
       product *= balsa / redis;
       rows.push([name, ...rateCells(figures)]);
+      console.error(`${name}, ${title}: ${format(balsa / redis, 2)}`);
     }
     rows.push(["geometric mean", "", "", format(product ** (1 / commands.length), 2), "", ""]);
     tables.push(table([title, ...RATE_HEAD], rows));

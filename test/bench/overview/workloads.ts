@@ -24,8 +24,8 @@ export interface Clients extends Omit<Sending, "requests"> {
   readonly writers?: number;
 }
 
-const ROUND_S = 0.6;
-const JOBS = 2000;
+const ROUND_S = 0.5;
+const JOBS = 1500;
 const JOB_CONCURRENCY = 10;
 const IDLE_S = 20;
 /** At ten a second, these take longer than changes stay unflushed. */
@@ -38,7 +38,7 @@ export async function measureRate(
   clients: Clients,
   { rounds, scale }: Effort,
 ): Promise<Pair<number>[]> {
-  const requestsMin = 20 * clients.clients * clients.pipeline;
+  const requestsMin = 5 * clients.clients * clients.pipeline;
   const counts = [requestsMin, requestsMin];
   const run = async (side: number): Promise<number[]> => {
     const [port, requests] = [await both[side].port(), counts[side]];
@@ -53,8 +53,8 @@ export async function measureRate(
     counts[side] = Math.max(requestsMin, Math.round(rate * ROUND_S * scale));
     return [rate, p99Ms, (processorSeconds(both[side]) - before) / requests * 1e6];
   };
-  // The first run finds the number of requests for a round, and the second one warms up.
-  await inTurns(2, run);
+  // Two runs find the number of requests for a round, and the third one warms up.
+  await inTurns(3, run);
   return await inTurns(rounds, run);
 }
 
