@@ -24,6 +24,7 @@ import type { Waiters } from "./blocked_clients/waiters.ts";
 import type { Touches } from "./clients/touches.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/leadership.ts";
+import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
 import { RaftDriver, type RaftEvents } from "./cluster/raft_driver.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
 import { StateVersions } from "./cluster/state_versions.ts";
@@ -196,6 +197,7 @@ export class RaftGroup {
       scripting: metadata.scripting,
       memoryBytes,
       incarnation: identity.incarnation,
+      admittedAt: identity.nodeId - JOINED_ID_BASE,
       readWaiting: (context, pending, command) => blocking.read(context, pending, command),
       undo: () => machine.undo,
     });

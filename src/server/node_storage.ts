@@ -7,7 +7,7 @@ import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import type { Disk } from "../storage/disk_interface.ts";
-import { DamagedStateError, LogCorruptError, UnrepairedError } from "../storage/errors.ts";
+import { DamagedStateError, UnrepairedError } from "../storage/errors.ts";
 import { StorageFaults } from "../storage/faults.ts";
 import { isDiskFull, syncFileInBackground } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
@@ -22,7 +22,9 @@ import type { LogWriter } from "../storage/log/types.ts";
 import { DAMAGE_HISTORY, MEMBERSHIP } from "../storage/repair_records.ts";
 import {
   asStateDamage,
+  verifyLogIdentity,
   verifyLogReaches,
+  verifyLogWals,
   verifyStateStructure,
   verifyStateWal,
 } from "../storage/verify/at_start.ts";
@@ -155,7 +157,8 @@ function open(
   try {
     const { pending, repairs = [] } = DAMAGE_HISTORY.read(disk, directory.path) ?? {};
     if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
-    const hadIdentity = Boolean(MEMBERSHIP.read(disk, directory.path)?.nodeId);
+    const lastStart = MEMBERSHIP.read(disk, directory.path);
+    verifyLogWals(disk, directory.logPath, lastStart);
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     log = openRaftLog(driver, directory.logPath, {
       disk,
@@ -166,9 +169,7 @@ function open(
       reserve,
     });
     const { identity } = log;
-    if (hadIdentity && identity === undefined) {
-      throw new LogCorruptError(directory.logPath, "the identity of the node", "it is missing");
-    }
+    verifyLogIdentity(identity, directory.logPath, lastStart);
     // An earlier run may have died while it renamed a snapshot to state.db. If that snapshot is
     // opened here, a power loss must not undo the renaming later.
     directory.sync();

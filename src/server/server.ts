@@ -7,6 +7,7 @@ import { PIPELINE_DEPTH_MAX } from "../constants.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
+import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
@@ -26,6 +27,7 @@ export interface ServerOptions extends Omit<AdmissionOptions, "answers" | "acces
   readonly node: () => NodeView;
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
+  readonly fatal: (error: unknown) => void;
 }
 
 /**
@@ -86,13 +88,18 @@ export class Server {
     if (command instanceof ErrorReply) return this.answers.unresolved(session, request, command);
     const prepared = command.path === "write" &&
       command.prepare?.(request, this.#options.node(), session);
-    const argv = withNodeLimits(command, prepared || request);
-    return this.admission.admit(session, command, argv);
+    return this.executeInternal(session, command, withNodeLimits(command, prepared || request));
   }
 
   /** As `execute`, for a command that is not in the table of commands. */
-  executeInternal(session: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
-    return this.admission.admit(session, command, argv);
+  executeInternal(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+    try {
+      return this.admission.admit(session, command, argv);
+    } catch (error) {
+      // Stale reads run at once, and a listener would only close their connection.
+      if (damageOf(error) !== undefined) this.#options.fatal(error);
+      throw error;
+    }
   }
 
   /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */

@@ -157,7 +157,10 @@ function prepare(real: string, path: string, needsLog: boolean): void {
     // its votes and the latest writes. A member of a cluster recovers from the others.
     const isLogMissing = needsLog && names.includes(STATE) && !names.includes(LOG);
     if (isLogMissing && !MEMBERSHIP.read(SYSTEM_DISK, real)?.others.length) {
-      throw foreign(`it holds "${STATE}" and not the "${LOG}" that belongs to it`);
+      throw foreign(
+        `it holds "${STATE}" and not the "${LOG}" that belongs to it: ` +
+          "put that back, restore a backup, or use balsa salvage",
+      );
     }
     return;
   }

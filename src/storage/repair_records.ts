@@ -6,6 +6,9 @@ export interface Membership {
   readonly clusterId: string;
   /** 0 once the node has given up its identity, until it has joined again. */
   readonly nodeId: number;
+  /** The last start of the node, and the boot of the machine in which it ran. */
+  readonly incarnation: number;
+  readonly boot: string | undefined;
   readonly isReplica: boolean;
   /** The peer addresses of the other members. */
   readonly others: readonly string[];

@@ -557,6 +557,8 @@ export class ClusterNode {
       this.#recordMembership({
         clusterId: group.identity.clusterId,
         nodeId: self,
+        incarnation: group.identity.incarnation,
+        boot: this.#outside.uptime()?.boot,
         isReplica: isReplica(configuration, self),
         others: [...new Set(members.values())].filter((address) => address !== ""),
       });

@@ -9,7 +9,7 @@ const FREE_SHARE = 2;
 
 export const STATE_FILES = /^state\.db/;
 /** With founding.json, the node would take its former place among the founders. */
-export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$)/;
+export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$|applying$)/;
 
 /** Deletes the files of the last repair. */
 export function clearAside(disk: Disk, directory: string): void {

@@ -6,7 +6,7 @@ import type { NodeStorage, StorageOutside } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { DataDirectory } from "../../storage/data_directory.ts";
-import { type Damage, LogCorruptError } from "../../storage/errors.ts";
+import { type Damage } from "../../storage/errors.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
 import {
@@ -18,6 +18,7 @@ import {
 import { DiskReserve } from "../../storage/reserve.ts";
 import { SnapshotStore } from "../../storage/snapshots/store.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
+import { verifyLogIdentity, verifyLogWals } from "../../storage/verify/at_start.ts";
 import { reachableAt } from "../../transport/address.ts";
 import type { PeerIdentity } from "../../transport/handshake.ts";
 import { Peers } from "../../transport/peers.ts";
@@ -159,13 +160,12 @@ class Repair {
 
   /** Term, vote and the entries after the snapshot stay, so the node keeps all its promises. */
   async #replaceState(): Promise<string | undefined> {
-    const { outside: { disk, clock }, directory, driver, logger } = this.#context;
+    const { outside: { disk, clock }, directory, driver, logger, membership } = this.#context;
     this.#markPending();
+    verifyLogWals(disk, directory.logPath, membership);
     const reserve = new DiskReserve(disk, directory.path);
     const log = this.#log = openRaftLog(driver, directory.logPath, { disk, reserve });
-    if (log.identity === undefined) {
-      throw new LogCorruptError(directory.logPath, "the identity of the node", "it is missing");
-    }
+    verifyLogIdentity(log.identity, directory.logPath, membership);
     const store = new SnapshotStore(directory.snapshotsPath, disk);
     store.forget();
     const fatal = (error: unknown): void => void (this.#failure ??= error);

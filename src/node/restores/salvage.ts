@@ -7,6 +7,7 @@ import { convertState } from "../../storage/conversion/convert.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
+import { MEMBERSHIP } from "../../storage/repair_records.ts";
 import { SalvagedLog } from "../../storage/salvage/log.ts";
 import { unlessDamaged } from "../../storage/salvage/rows.ts";
 import { salvageState, type StateLosses } from "../../storage/salvage/state.ts";
@@ -21,7 +22,10 @@ import { openStoppedNode } from "../verify/directory.ts";
 import { endLog, NewDirectory } from "./new_directory.ts";
 import { Replay } from "./replay.ts";
 
+const COPIED = /^((state|log(-\d+)?)\.db|members\.json$)/;
 const BLOCK_BYTES = 4096;
+/** A header that states a larger size is damaged itself. */
+const STATED_BYTES_MAX = 2 ** 40;
 
 export interface SalvageReport {
   /** The number of keys in the new directory. */
@@ -50,7 +54,7 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
     await NewDirectory.make(to, driver.name, async ({ storage }) => {
       const copies = join(to, "salvage");
       mkdirSync(copies, { mode: 0o700 });
-      for (const name of readdirSync(from).filter((name) => /^(state|log(-\d+)?)\.db/.test(name))) {
+      for (const name of readdirSync(from).filter((name) => COPIED.test(name))) {
         copyReadable(storage.disk, join(from, name), join(copies, name));
       }
       report = await fill(storage, copies, driver, logger);
@@ -72,7 +76,8 @@ async function fill(
   const statePath = join(copies, "state.db");
   // A checkpoint has copied its frames, and the log has what came later.
   if (findWalDamage(storage.disk, statePath, "normal") !== undefined) rmSync(`${statePath}-wal`);
-  const log = new SalvagedLog(driver, join(copies, "log.db"));
+  const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copies) ?? {};
+  const log = new SalvagedLog(driver, join(copies, "log.db"), incarnation);
   const state = unlessDamaged(() => driver.open(statePath, { synchronous: "normal" }));
   try {
     const stored = state && unlessDamaged(() => readAppliedState(state));
@@ -87,6 +92,7 @@ async function fill(
       );
       ops.setApplied({ ...ops.applied, index: log.lastIndex + 1, term: 1 });
     }
+    if (losses.keys.length + losses.others.length > 0) rebuildIndexes(storage);
     const replay = await Replay.start(storage, logger);
     for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
     replay.flush();
@@ -132,7 +138,20 @@ function copyState(
   }
 }
 
-/** Copies a file, with zeros in place of the blocks that the disk cannot read. */
+/** Search indexes would still list the lost keys. */
+function rebuildIndexes({ ops, metadata: { search } }: NodeStorage): void {
+  for (const index of search.all) {
+    search.drop(index);
+    search.create(index.definition, true);
+  }
+  ops.setApplied(ops.applied);
+  ops.flushAll();
+}
+
+/**
+ * Copies a file, with zeros in place of the blocks that the disk cannot read, and of the pages that
+ * a truncated database has lost: SQLite would not open it.
+ */
 function copyReadable(disk: Disk, from: string, to: string): void {
   const block = new Uint8Array(BLOCK_BYTES);
   const bytes = disk.size(from) ?? 0;
@@ -147,10 +166,20 @@ function copyReadable(disk: Disk, from: string, to: string): void {
         if (errnoOf(error) !== "EIO") throw error;
         block.fill(0);
       }
+      if (at === 0 && from.endsWith(".db")) {
+        disk.truncate(target, Math.max(bytes, statedBytes(block)));
+      }
       at += disk.write(target, block, 0, count, at);
     }
   } finally {
     disk.close(source);
     disk.close(target);
   }
+}
+
+/** The size in the header of a database: https://www.sqlite.org/fileformat.html */
+function statedBytes(header: Uint8Array): number {
+  const view = new DataView(header.buffer);
+  const bytes = view.getUint16(16) * view.getUint32(28);
+  return bytes <= STATED_BYTES_MAX ? bytes : 0;
 }

@@ -11,11 +11,17 @@ import {
 import { formatOf, STATE_FORMAT } from "../../storage/flush/schema.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
 import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
-import { DAMAGE_HISTORY } from "../../storage/repair_records.ts";
+import { DAMAGE_HISTORY, MEMBERSHIP } from "../../storage/repair_records.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { checkStructure } from "../../storage/sqlite/structure.ts";
 import { type SqliteDriver, type SqliteDriverName } from "../../storage/sqlite/types.ts";
-import { asStateDamage, verifyLogReaches, verifyStateWal } from "../../storage/verify/at_start.ts";
+import {
+  asStateDamage,
+  verifyLogIdentity,
+  verifyLogReaches,
+  verifyLogWals,
+  verifyStateWal,
+} from "../../storage/verify/at_start.ts";
 import { scanState } from "../../storage/verify/scan.ts";
 import { Backfill } from "../../storage/checksums/backfill.ts";
 
@@ -59,7 +65,10 @@ export async function verifyDirectory(
       if (!SYSTEM_DISK.size(logPath)) {
         throw new LogCorruptError(logPath, "the file", "it is missing");
       }
+      const lastStart = MEMBERSHIP.read(SYSTEM_DISK, path);
+      verifyLogWals(SYSTEM_DISK, logPath, lastStart);
       log = openRaftLog(driver, logPath);
+      verifyLogIdentity(log.identity, logPath, lastStart);
       for (let index = log.firstIndex; index <= log.lastIndex;) {
         index = log.verifyRow(index).last + 1;
       }

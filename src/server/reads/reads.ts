@@ -38,6 +38,8 @@ export interface ReadsOptions {
   readonly link: PeerLink;
   /** The run of this node's process: it must not take an answer to an earlier run for its own. */
   readonly incarnation: number;
+  /** The index of the entry that has admitted this node; at most 0 for a founder. */
+  readonly admittedAt: number;
   readonly leadership: () => Leadership;
   readonly unread: UnreadReplies;
   /** Returns false if there is no space for the reply now. */
@@ -259,7 +261,8 @@ export class Reads {
     if (session.pendingReads > 0 || session.outputBlocked) return false;
     const { raft, clock, leadership, schedule } = this.#options;
     const { consistency } = session;
-    if (consistency === "stale") return true;
+    // The state before its admission is none that this node has ever served, and may be empty.
+    if (consistency === "stale") return this.#options.ops.applied.index >= this.#options.admittedAt;
     const maxMs = ageMaxMs(consistency);
     if (maxMs !== undefined) {
       const isRecent = this.#age.isWithin(maxMs, clock.monotonicMs());

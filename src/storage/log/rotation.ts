@@ -196,10 +196,11 @@ export class LogRotation {
     // A killed process may have left a commit that is not synced. Writes to the other databases
     // will depend on it.
     if (disk.size(`${path}-wal`)) syncFile(disk, `${path}-wal`);
-    return new LogDatabase(driver, path, {
-      access: isShareable ? "shareable" : "exclusive",
-      newSalt,
-    });
+    const access = isShareable ? "shareable" : "exclusive";
+    const database = new LogDatabase(driver, path, { access, newSalt });
+    // An exclusive connection would leave this file outdated.
+    if (!isShareable) disk.remove(`${path}-shm`);
+    return database;
   }
 
   #load(): void {

@@ -5,7 +5,7 @@ import { LogMeta } from "../log/meta.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { type LogRow, LogRows } from "../log/rows.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
-import { acceptAllFrames, findWalDamage } from "../sqlite/wal_damage.ts";
+import { acceptAllFrames, findWalDamage, isWalLost } from "../sqlite/wal_damage.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import { unlessDamaged } from "./rows.ts";
 
@@ -18,10 +18,12 @@ export class SalvagedLog {
   readonly #databases: SqlDatabase[] = [];
   readonly #rows: readonly LogRows[];
 
-  constructor(driver: SqliteDriver, logPath: string) {
+  /** `incarnation`: that of the last start of the node, or 0. */
+  constructor(driver: SqliteDriver, logPath: string, incarnation: number) {
     for (let number = 0; number < DATABASES_MAX; number++) {
       const path = databasePath(logPath, number);
       if (!SYSTEM_DISK.size(path)) continue;
+      this.mayLackEnd ||= isWalLost(SYSTEM_DISK, path);
       if (findWalDamage(SYSTEM_DISK, path, "full") !== undefined) {
         const wal = readFileSync(`${path}-wal`);
         acceptAllFrames(wal);
@@ -41,6 +43,9 @@ export class SalvagedLog {
     );
     this.mayLackEnd ||= !SYSTEM_DISK.size(logPath) ||
       this.#databases.length < (format?.databases ?? 1);
+    this.mayLackEnd ||= !this.#databases.some((sql) =>
+      (unlessDamaged(() => new LogMeta(sql).read("identity"))?.incarnation ?? 0) >= incarnation
+    );
     this.#rows = this.#databases.flatMap((sql) =>
       (format && unlessDamaged(() => new LogRows(sql, format.salt))) ?? []
     );

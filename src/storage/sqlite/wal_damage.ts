@@ -57,6 +57,19 @@ export function findWalDamage(
 }
 
 /**
+ * Whether a -wal file is empty or missing although its -shm file counts commits that no checkpoint
+ * has copied. The answer holds only if the machine has not restarted since they were written.
+ */
+export function isWalLost(disk: Disk, databasePath: string): boolean {
+  if ((disk.size(`${databasePath}-wal`) ?? 0) >= HEADER_BYTES) return false;
+  return reading(
+    disk,
+    `${databasePath}-shm`,
+    (fill) => durableFrames(fill, true)?.count !== durableFrames(fill, false)?.count,
+  ) ?? false;
+}
+
+/**
  * Gives all frames of a -wal file valid checksums, so that SQLite reads past damage. Use it on a
  * copy, and only where the rows have checksums of their own.
  */

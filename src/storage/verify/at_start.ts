@@ -1,12 +1,16 @@
+import { uptime } from "../../base/uptime.ts";
 import type { Disk } from "../disk_interface.ts";
 import { DamagedStateError, LogCorruptError } from "../errors.ts";
 import { formatOf } from "../flush/schema.ts";
 import type { RaftLog } from "../log/raft_log.ts";
+import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
+import type { Identity } from "../log/types.ts";
 import type { AppliedState } from "../redis_operations.ts";
+import type { Membership } from "../repair_records.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
-import { findWalDamage } from "../sqlite/wal_damage.ts";
+import { findWalDamage, isWalLost } from "../sqlite/wal_damage.ts";
 
 /** The structure of a larger state.db is not checked at a start, which would take seconds. */
 const CHECKED_BYTES_MAX = 32 * 1024 * 1024;
@@ -25,6 +29,25 @@ export function verifyStateWal(disk: Disk, statePath: string): void {
 export function verifyStateStructure(sql: SqlDatabase): void {
   const bytes = Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
   if (formatOf(sql) !== 0 && bytes <= CHECKED_BYTES_MAX) checkStructure(sql, "integrity_check");
+}
+
+/** Throws LogCorruptError for a lost -wal file of the log. Call it before the log is opened. */
+export function verifyLogWals(disk: Disk, logPath: string, last: Membership | undefined): void {
+  for (let number = 0; number < DATABASES_MAX && last?.boot !== undefined; number++) {
+    const path = databasePath(logPath, number);
+    if (!isWalLost(disk, path) || last.boot !== uptime()?.boot) continue;
+    throw new LogCorruptError(`${path}-wal`, "the file", "it is empty or missing");
+  }
+}
+
+/** Throws LogCorruptError if the log has lost the commit of the node's last start. */
+export function verifyLogIdentity(
+  identity: Pick<Identity, "incarnation"> | undefined,
+  logPath: string,
+  last: Membership | undefined,
+): void {
+  if (!last?.nodeId || (identity?.incarnation ?? -1) >= last.incarnation) return;
+  throw new LogCorruptError(logPath, "the writes since the last start", "they are missing");
 }
 
 /** Throws LogCorruptError unless the log has the last entry that was applied from it. */

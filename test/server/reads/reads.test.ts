@@ -49,6 +49,7 @@ beforeEach(() => {
   Object.defineProperty(ops, "applied", { value: applied });
   time = fakeTime(clock, ops);
   reads = new Reads({
+    admittedAt: 0,
     memoryBytes: () => Infinity,
     raft: { readIndex } as Partial<RaftCore> as RaftCore,
     ops,

@@ -5,7 +5,7 @@ import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { MEMBERSHIP } from "../../../src/storage/repair_records.ts";
 import { TURNS } from "../../machine.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
-import { cleanupAll, until } from "../harness.ts";
+import { cleanupAll, sleep, until } from "../harness.ts";
 import { balsa, edit, makeStale, problemsAt, repairsOf, whole } from "./support.ts";
 
 afterEach(cleanupAll);
@@ -148,6 +148,24 @@ test("a node with a damaged log needs only a follower's address", async () => {
   node.args = [];
   node.start();
   await repaired(cluster, node);
+});
+
+test("a replica repairs what a stale read meets, and never answers from an empty state", async () => {
+  const { cluster } = await start();
+  const replica = await cluster.add(["--replica"]);
+  const firstValue = async () => {
+    for (;; await sleep(1)) {
+      const reply = await replica.command("GET", "counter").catch(() => undefined);
+      if (reply === null || typeof reply === "string" || !replica.isRunning) return reply;
+    }
+  };
+  expect(await firstValue()).toBe("1000");
+  for (const [before, damage] of [DAMAGE.state, DAMAGE.log].entries()) {
+    await replica.stop();
+    damage(replica);
+    replica.start();
+    expect([await firstValue(), repairsOf(replica)]).toEqual(["1000", before + 1]);
+  }
 });
 
 test.each(["state", "log"] as const)("the repair of the %s survives crashes", async (part) => {

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, startBalsa, until } from "../harness.ts";
@@ -75,4 +75,48 @@ test("damage in the last commit of the log stops the start, and salvage names th
   expect(output).toMatch(/^lost: .*writes after/m);
   expect(await client.pipeline([["GET", "a"], ["LLEN", "list"]])).toEqual(["before", 2000]);
   expect(readFileSync(wal)).toEqual(before);
+});
+
+test.each([["-wal"], ["-wal -shm"]])("the loss of the log's %s stops the start", async (files) => {
+  const node = await start();
+  await node.stop();
+  node.start();
+  await node.ready();
+  // A checkpoint then has the record of this start.
+  if (files === "-wal") { for (let n = 0; n < 300; n++) await node.command("INCR", "a"); }
+  await node.command("INCR", "a");
+  await node.kill9();
+  for (const suffix of files.split(" ")) rmSync(join(node.data, `log.db${suffix}`));
+  expect(await balsa("verify", "--data", node.data)).toMatchObject({ code: 1 });
+  node.start();
+  await until(() => !node.isRunning, "the refusal");
+  expect(node.output).toMatch(/log\.db.*balsa salvage/);
+  expect((await salvage(node.data)).output).toMatch(/^lost: any writes after/m);
+});
+
+test("a killed node starts after verify has checked its files", async () => {
+  const node = await start();
+  await node.command("INCR", "a");
+  await node.kill9();
+  expect(await balsa("verify", "--data", node.data)).toMatchObject({ code: 0 });
+  node.start();
+  await node.ready();
+  expect(await node.command("GET", "a")).toBe("2");
+});
+
+test("salvage reads a truncated file, and rebuilds the indexes of lost keys", async () => {
+  const node = await start();
+  await node.command("FT.CREATE", "i", "SCHEMA", "t", "TEXT");
+  for (const key of ["d1", "d2"]) await node.command("HSET", key, "t", "hello");
+  await node.command("RAFT.SNAPSHOT");
+  await node.command("SET", "last", "x".repeat(50_000));
+  await node.command("RAFT.SNAPSHOT");
+  await node.stop();
+  edit(node.data, "log.db", "DELETE FROM log WHERE first = 1");
+  edit(node.data, "state.db", "UPDATE keys SET version = 0 WHERE key = 'd2'");
+  const state = join(node.data, "state.db");
+  truncateSync(state, statSync(state).size - 4096);
+  const { output, client } = await salvage(node.data);
+  expect(output.match(/(?<=^lost: key )\S+/gm)).toEqual(['"d2"', '"last"']);
+  expect(await client.command("FT.SEARCH", "i", "hello")).toEqual([1, "d1", ["t", "hello"]]);
 });
