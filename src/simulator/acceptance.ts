@@ -101,9 +101,10 @@ export class Acceptance {
     const [voters, leader] = [this.#voters, this.#leader];
     // An even number of voters has one to spare.
     if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
-    // So has a cluster in which a learner becomes a voter meanwhile.
+    // So has a cluster in which a learner or a node that still joins becomes a voter meanwhile.
     const { learners, replicas = [] } = world.oracle.configuration!;
     if (learners.some((id) => !replicas.includes(id))) return true;
+    if (world.nodes.some(({ id }) => id === 0)) return true;
     const down = voters.filter((id) => id !== leader.id).slice(0, (voters.length - 1) / 2);
     const live = voters.filter((id) => !down.includes(id));
     const id = live[random.below(live.length)];

@@ -73,6 +73,7 @@ const FOUND = [
   { seed: 243424011, ticks: 8000, what: "keys expire early by a node that missed a guess" },
   { seed: 800611266, ticks: 20_000, what: "stalls in turn hold a request for ever" },
   { seed: 128860715, ticks: 20_000, what: "log time is taken from a peer that heard it late" },
+  { seed: 5159, ticks: 4000, what: "a node joins while a removal is expected to be refused" },
 ];
 
 let failed = 0;
