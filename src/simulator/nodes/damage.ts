@@ -59,7 +59,8 @@ export function damageRecord({ disk }: MemoryMachine, random: Prng): string | un
   const files = [...disk.names].filter(([path]) => /\/(members|verify|founding)\.json$/.test(path));
   if (files.length === 0) return undefined;
   const [, inode] = pick(files, random);
-  inode.bytes = inode.durable = withBitChanged(inode.bytes, random) as Uint8Array;
+  inode.bytes = new Uint8Array(withBitChanged(inode.bytes, random) as Uint8Array);
+  inode.durable = inode.bytes.slice();
   return "changed bit in a small file";
 }
 

@@ -120,10 +120,15 @@ export class SimDisk implements Disk {
     const inode = this.#inode(fd);
     this.#faults.before("write");
     if (this.#faults.isFull) throw systemError("ENOSPC", "write");
-    const grown = new Uint8Array(Math.max(inode.bytes.length, position + length));
-    grown.set(inode.bytes);
-    grown.set(from.subarray(offset, offset + length), position);
-    inode.bytes = grown;
+    const size = Math.max(inode.bytes.length, position + length);
+    // The buffer has spare capacity, so that a write does not copy the file.
+    if (size > inode.bytes.buffer.byteLength) {
+      const grown = new Uint8Array(2 * size);
+      grown.set(inode.bytes);
+      inode.bytes = grown;
+    }
+    inode.bytes = new Uint8Array(inode.bytes.buffer, 0, size);
+    inode.bytes.set(from.subarray(offset, offset + length), position);
     this.#faults.after("write");
     return length;
   }
