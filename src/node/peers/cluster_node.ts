@@ -110,6 +110,8 @@ export class ClusterNode {
   readonly clientPorts: ClientPorts;
   #cluster: Cluster | undefined;
   #configuration: Configuration | undefined;
+  /** The leader, if that configuration does not have it; otherwise 0. */
+  #leavingLeader: NodeId = 0;
 
   constructor(options: ClusterNodeOptions) {
     const { config, logger, storage, outside } = options;
@@ -536,8 +538,11 @@ export class ClusterNode {
   #followMembers(): void {
     const group = this.#group;
     if (group === undefined) return;
-    const { configuration, id: self, lastIndex } = group.raft.status();
-    if (configuration === this.#configuration) return;
+    const { configuration, id: self, lastIndex, leader } = group.raft.status();
+    // A leader that removes itself still needs its connections, to commit that and to hand over.
+    const leaving = leader in configuration.addresses ? 0 : leader;
+    if (configuration === this.#configuration && leaving === this.#leavingLeader) return;
+    this.#leavingLeader = leaving;
     this.#configuration = configuration;
     const { voters, votersOutgoing, learners, addresses } = configuration;
     const members = new Map<number, string>();
@@ -550,7 +555,7 @@ export class ClusterNode {
     }
     // A node whose admission this node's log does not have yet; it may be this node.
     const isAwaited = (id: number) => id > JOINED_ID_BASE + lastIndex;
-    this.#peers.setMembers(members, isAwaited);
+    this.#peers.setMembers(members, (id) => isAwaited(id) || id === leaving);
     this.#others = new Set(members.keys());
     this.#remember(() => this.#memory.keep(this.#others));
     if (self in addresses) {

@@ -134,3 +134,23 @@ test("a wiped node joins as a new one", async () => {
   await cluster.converged();
   await cluster.stop();
 }, LONG);
+
+test(
+  "voters stay connected to a leader that removes itself, until it has handed over",
+  async () => {
+    const cluster = await TestCluster.start();
+    await cluster.converged();
+    const [leader, followers] = [await cluster.leader(), await cluster.followers()];
+    const lengths = followers.map(({ output }) => output.length);
+    const logs = () => followers.map(({ output }, i) => output.slice(lengths[i]));
+    expect(await leader.command("RAFT.NODE", "REMOVE", await idOf(leader))).toBe("OK");
+    await until(() => logs().every((log) => log.includes("no longer a member")), "it is dropped");
+    for (const log of logs()) {
+      expect(log).toMatch(
+        /role changed[^]*disconnected.*no longer a member/,
+      );
+    }
+    await cluster.stop();
+  },
+  LONG,
+);
