@@ -110,7 +110,7 @@ export class Acceptance {
     const id = live[random.below(live.length)];
     const asked = this.#nodeOf(live[random.below(live.length)]);
     // Their connections stay open, so the leader has not noticed anything.
-    for (const lost of down.flatMap((each) => this.#nodeOf(each) ?? [])) {
+    for (const lost of world.nodes.filter(({ ids }) => down.includes(ids[ids.length - 1]))) {
       for (const { name } of world.nodes) {
         world.network.cut(lost.name, name);
         world.network.cut(name, lost.name);

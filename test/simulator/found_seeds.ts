@@ -74,6 +74,7 @@ const FOUND = [
   { seed: 800611266, ticks: 20_000, what: "stalls in turn hold a request for ever" },
   { seed: 128860715, ticks: 20_000, what: "log time is taken from a peer that heard it late" },
   { seed: 5159, ticks: 4000, what: "a node joins while a removal is expected to be refused" },
+  { seed: 25, ticks: 8000, what: "a voter that restarts is not cut off before a refused removal" },
 ];
 
 let failed = 0;
