@@ -209,10 +209,10 @@ export class CacheRecord {
   }
 
   /** How often SCAN had to restart because an element changed its position. */
-  get turns(): number {
+  get cursorEpoch(): number {
     return this.segment.view.getFloat64(this.detailsAt + 24, true);
   }
-  set turns(value: number) {
+  set cursorEpoch(value: number) {
     this.segment.view.setFloat64(this.detailsAt + 24, value, true);
   }
 

@@ -75,7 +75,7 @@ export function noteAdded(value: PagedValue, key: number, name: Bytes, insertion
   const record = value.edit();
   const { removed } = value.context;
   if (removed.get(record.owner)?.has(name)) {
-    record.turns++;
+    record.cursorEpoch++;
     removed.delete(record.owner);
   }
   const order = record.attachment?.value as InsertionOrder | undefined;

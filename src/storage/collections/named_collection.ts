@@ -50,9 +50,9 @@ export abstract class NamedCollection extends PagedValue {
 
   /** Changes when another collection takes the key, and when the order of the elements changes. */
   get lineage(): number {
-    const { owner, turns } = this.record ?? { owner: 0, turns: 0 };
+    const { owner, cursorEpoch } = this.record ?? { owner: 0, cursorEpoch: 0 };
     const mixed = Math.imul((owner % 2 ** 32) ^ Math.floor(owner / 2 ** 32), 0x9e3779b1);
-    return (mixed >>> 8) + turns + (this.#isByInsertion ? 0 : 1);
+    return (mixed >>> 8) + cursorEpoch + (this.#isByInsertion ? 0 : 1);
   }
 
   protected seekName(name: Bytes): boolean {

@@ -15,7 +15,7 @@ export interface StoredDetails {
   readonly owner: number;
   readonly size: number;
   readonly nextExpiryMs: number;
-  readonly turns: number;
+  readonly cursorEpoch: number;
   readonly elementBytes: number;
   readonly lastInsertion: number;
 }
@@ -26,7 +26,7 @@ export const NO_DETAILS: StoredDetails = {
   owner: 0,
   size: 0,
   nextExpiryMs: NO_EXPIRY,
-  turns: 0,
+  cursorEpoch: 0,
   elementBytes: 0,
   lastInsertion: 0,
 };
@@ -36,7 +36,7 @@ export function setDetails(record: CacheRecord, details: StoredDetails): void {
   record.owner = details.owner;
   record.size = details.size;
   record.nextExpiryMs = details.nextExpiryMs;
-  record.turns = details.turns;
+  record.cursorEpoch = details.cursorEpoch;
   record.elementBytes = details.elementBytes;
   record.lastInsertion = details.lastInsertion;
 }
@@ -46,10 +46,11 @@ export function detailsToSql(record: CacheRecord): string | null {
   const { encoding } = record;
   // Encodings are plain words. JSON.stringify would take five times as long.
   if (!record.has(TREE)) return encoding === undefined ? null : `{"encoding":"${encoding}"}`;
-  const { size, nextExpiryMs, turns, elementBytes, lastInsertion } = record;
+  const { size, nextExpiryMs, cursorEpoch, elementBytes, lastInsertion } = record;
   const dueMs = timeToSql(nextExpiryMs);
   return `{"encoding":"${encoding}","size":${size}` +
-    (dueMs === null ? "" : `,"elements_due_ms":${dueMs}`) + (turns ? `,"turns":${turns}` : "") +
+    (dueMs === null ? "" : `,"elements_due_ms":${dueMs}`) +
+    (cursorEpoch ? `,"turns":${cursorEpoch}` : "") +
     `,"data_bytes":${elementBytes},"last_place":${lastInsertion}}`;
 }
 
@@ -67,7 +68,7 @@ export function detailsFromSql(row: SqlRow): StoredDetails {
     owner: Number(row.owner),
     size: stored.size ?? 0,
     nextExpiryMs: stored.elements_due_ms ?? NO_EXPIRY,
-    turns: stored.turns ?? 0,
+    cursorEpoch: stored.turns ?? 0,
     elementBytes: stored.data_bytes ?? 0,
     lastInsertion: stored.last_place ?? 0,
   };

@@ -31,6 +31,7 @@ export const SLOT_COUNT = 2 ** 53 / SLOT_STRIDE;
  * `keys` has a row for each key. Its value is a string, or the root of a tree if it has an `owner`.
  * The other pages of the tree are in `page`: see ../pages/page.ts.
  * `due_at_ms` is the earliest expiry of the key and its elements.
+ * `turns` is the `cursorEpoch` of a database or value.
  *
  * A logical database refers to the slot with its keys, so FLUSHDB and SWAPDB change only
  * `database`. Rows of the slots in `purge` and pages of the owners in `purge_owner` are deleted

@@ -40,7 +40,7 @@ export interface StoredDatabase {
   /** The latest id of a key in this slot. */
   lastId: number;
   /** How often all keys of the database were replaced at once. */
-  turns: number;
+  cursorEpoch: number;
   /** The size of all keys, as maxmemory counts it. */
   dataBytes: number;
   /** The number of hashes with a field that expires. */
@@ -53,7 +53,7 @@ export const EMPTY_DATABASE: Readonly<Omit<StoredDatabase, "slot">> = {
   expiring: 0,
   due: 0,
   lastId: 0,
-  turns: 0,
+  cursorEpoch: 0,
   dataBytes: 0,
   expiringHashes: 0,
 };
@@ -234,15 +234,25 @@ export class StateTables {
       expiring: Number(row.expiring),
       due: Number(row.due),
       lastId: Number(row.last_id),
-      turns: Number(row.turns),
+      cursorEpoch: Number(row.turns),
       dataBytes: Number(row.data_bytes),
       expiringHashes: Number(row.expiring_hashes),
     }));
   }
 
   setDatabase(db: number, row: Readonly<StoredDatabase>): void {
-    const { slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes } = row;
-    this.#databases.put(db, slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes);
+    const { slot, keys, expiring, due, lastId, cursorEpoch, dataBytes, expiringHashes } = row;
+    this.#databases.put(
+      db,
+      slot,
+      keys,
+      expiring,
+      due,
+      lastId,
+      cursorEpoch,
+      dataBytes,
+      expiringHashes,
+    );
   }
 
   /** The applied state, and the latest version given to a change. */

@@ -58,7 +58,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** The number of hashes with a field that expires. */
   expiringHashes: number;
   /** How often all keys of the database were replaced at once. */
-  turns: number;
+  cursorEpoch: number;
   /** The size of all keys, as maxmemory counts it. */
   dataBytes: number;
   /** The number of existing keys with a record. If it equals `keys`, no lookup needs SQL. */
@@ -91,7 +91,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.expiring = row.expiring;
     this.due = row.due;
     this.expiringHashes = row.expiringHashes;
-    this.turns = row.turns;
+    this.cursorEpoch = row.cursorEpoch;
     this.dataBytes = row.dataBytes;
     this.hasRows = row.lastId > 0;
     this.created = new CreatedKeys(row.lastId, this.#findById);
@@ -111,9 +111,9 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** The keyspace's row in `database`. */
   get row(): StoredDatabase {
-    const { slot, keys, expiring, due, turns, dataBytes, expiringHashes } = this;
+    const { slot, keys, expiring, due, cursorEpoch, dataBytes, expiringHashes } = this;
     const { lastId } = this.created;
-    return { slot, keys, expiring, due, lastId, turns, dataBytes, expiringHashes };
+    return { slot, keys, expiring, due, lastId, cursorEpoch, dataBytes, expiringHashes };
   }
 
   // --- lookups -------------------------------------------------------------------------------

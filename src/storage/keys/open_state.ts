@@ -126,15 +126,20 @@ export class OpenState implements KeyspaceContext {
     if (old.hasRows) this.#pendingPurges.push(old.slot);
     const used = new Set([...this.flusher.garbageSlots, ...this.#pendingPurges]);
     for (const { slot } of this.#spaces.values()) used.add(slot);
-    const turns = old.turns + (this.stateVersion >= SINCE.stableCursors && old.keys > 0 ? 1 : 0);
-    this.keyspaces[db] = this.#makeKeyspace({ ...EMPTY_DATABASE, slot: freeSlot(used), turns }, db);
+    const cursorEpoch = old.cursorEpoch +
+      (this.stateVersion >= SINCE.stableCursors && old.keys > 0 ? 1 : 0);
+    this.keyspaces[db] = this.#makeKeyspace({
+      ...EMPTY_DATABASE,
+      slot: freeSlot(used),
+      cursorEpoch,
+    }, db);
   }
 
-  /** Exchanges two databases. Since version 2 this counts as a turn of each. */
+  /** Exchanges two databases. Since version 2 this ends the cursors of both. */
   swapDatabases(dbA: number, dbB: number): void {
     const [a, b] = [this.keyspaces[dbA], this.keyspaces[dbB]];
     const more = this.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
-    [a.turns, b.turns] = [b.turns + more, a.turns + more];
+    [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + more, a.cursorEpoch + more];
     [a.db, b.db] = [dbB, dbA];
     [this.keyspaces[dbA], this.keyspaces[dbB]] = [b, a];
   }

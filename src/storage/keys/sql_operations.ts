@@ -332,7 +332,7 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   lineage(db: number): number {
-    return this.#state.keyspaces[db].turns;
+    return this.#state.keyspaces[db].cursorEpoch;
   }
 
   randomKey(db: number, random: number): Bytes | undefined {

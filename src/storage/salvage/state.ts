@@ -105,8 +105,8 @@ class StateCopy {
   /** Returns the number of copied keys. */
   #copyDatabase(db: number, slot: number, stored: SqlRow | undefined): number {
     const base = slot * SLOT_STRIDE;
-    const [lastId, turns] = [Number(stored?.last_id ?? 0), Number(stored?.turns ?? 0)];
-    const sums = { ...EMPTY_DATABASE, slot, lastId, turns };
+    const [lastId, cursorEpoch] = [Number(stored?.last_id ?? 0), Number(stored?.turns ?? 0)];
+    const sums = { ...EMPTY_DATABASE, slot, lastId, cursorEpoch };
     for (const row of this.#intactRows(this.#keys[0], [base, base + SLOT_STRIDE - 1])) {
       if (row !== undefined) this.#copyKey(row, sums);
     }

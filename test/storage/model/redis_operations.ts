@@ -54,7 +54,7 @@ class ModelDatabase {
   readonly keys = new Map<Bytes, ModelKey>();
   lastId = 0;
   /** How often all keys of the database were replaced at once. */
-  turns = 0;
+  cursorEpoch = 0;
   /** The IDs of keys that the current entry has deleted. */
   readonly left = new Map<Bytes, number>();
 
@@ -270,7 +270,7 @@ export class ModelRedisOperations implements RedisOperations {
   }
 
   lineage(db: number): number {
-    return this.#databases[db].turns;
+    return this.#databases[db].cursorEpoch;
   }
 
   randomKey(db: number, random: number): Bytes | undefined {
@@ -278,16 +278,16 @@ export class ModelRedisOperations implements RedisOperations {
   }
 
   deleteAll(db: number): void {
-    const { turns, keys } = this.#databases[db];
+    const { cursorEpoch, keys } = this.#databases[db];
     this.#databases[db] = new ModelDatabase();
     const isCounted = this.#applied.version >= 2 && keys.size > 0;
-    this.#databases[db].turns = turns + (isCounted ? 1 : 0);
+    this.#databases[db].cursorEpoch = cursorEpoch + (isCounted ? 1 : 0);
   }
 
   swap(dbA: number, dbB: number): void {
     const [a, b] = [this.#databases[dbA], this.#databases[dbB]];
     const more = this.#applied.version >= 2 && a !== b ? 1 : 0;
-    [a.turns, b.turns] = [b.turns + more, a.turns + more];
+    [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + more, a.cursorEpoch + more];
     [this.#databases[dbA], this.#databases[dbB]] = [b, a];
   }
 
