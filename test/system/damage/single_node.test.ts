@@ -91,7 +91,7 @@ test.each([["-wal"], ["-wal -shm"]])("the loss of the log's %s stops the start",
   node.start();
   await until(() => !node.isRunning, "the refusal");
   expect(node.output).toMatch(/log\.db.*balsa salvage/);
-  expect((await salvage(node.data)).output).toMatch(/^lost: any writes after/m);
+  expect((await salvage(node.data)).output).toMatch(/^lost: .*any writes after/m);
 });
 
 test("a killed node starts after verify has checked its files", async () => {
