@@ -61,8 +61,11 @@ const OF_THE_NODE = [
 ];
 
 /** All of Balsa's own files. Other files in the directory are left alone. */
-const OURS =
-  /^((state|log(-\d+)?|lock)\.db|(founding|settings)\.json|snapshots$|backups$|reserve$|format$)/;
+const OURS = [
+  /^(state|log(-\d+)?|lock)\.db/,
+  /^(founding|settings|members|verify|damage)\.json/,
+  /^(snapshots|backups|damaged|reserve|format)$/,
+];
 
 /** Deletes all files that a node wrote, so the directory is like new. No process may use it. */
 export function clearDataDirectory(path: string): void {
@@ -232,7 +235,7 @@ function removeLeftovers(real: string): void {
 
 /** Restricts files to their owner. Older releases or another umask may have opened them to all. */
 function closeToOthers(real: string): void {
-  const names = readdirSync(real).filter((name) => OURS.test(name));
+  const names = readdirSync(real).filter((name) => OURS.some((pattern) => pattern.test(name)));
   const snapshots = join(real, "snapshots");
   const inside = names.includes("snapshots") ? readdirSync(snapshots) : [];
   const paths = [
