@@ -81,13 +81,15 @@ export class LogClock {
     this.#options = options;
     const { ops, log } = options;
     const { version, logTimeMs } = ops.applied;
-    if (version < SINCE.elapsedLogTime) return;
     const uptime = options.uptime();
     const known = log.clockRecord;
     // A container may report its own uptime, by which the entries of the log would be in the
     // future.
     this.#isSure = uptime !== undefined && uptime.boot === known?.boot &&
       uptime.ms + known.aheadMs > logTimeMs - JUMP_MS;
+    // Before its first flush, state.db has version 1 although the log and the record are newer.
+    const isElapsed = version >= SINCE.elapsedLogTime;
+    if (!isElapsed && !this.#isSure) return;
     // If the machine was rebooted since the last entry, at least its uptime has passed since then.
     // If the data came from another machine, they may be younger than this one's boot.
     const passedMs = options.clock.wallMs() - ops.applied.wall.offsetMs - logTimeMs;
@@ -96,7 +98,7 @@ export class LogClock {
       : logTimeMs + Math.min(uptime?.ms ?? 0, passedMs);
     this.#setTo(Math.max(nowMs, logTimeMs));
     // This also finds a clock that was set while no process ran.
-    if (this.#isSure) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
+    if (this.#isSure && isElapsed) this.#wallAheadMs = this.#aheadMs + ops.applied.wall.offsetMs;
     if (this.#isSure) this.#guessedIn = known!.guessedIn ?? 0;
   }
 

@@ -215,3 +215,15 @@ test("a ping that waited while the machine slept does not set log time back", ()
   time.heard(told, true, true);
   expect(time.nowMs()).toBe(told.logTimeMs);
 });
+
+test("a process that was killed before its first flush continues by the uptime", () => {
+  const beforeMs = machine.start().nowMs();
+  const logged = machine.applied;
+  machine.applied = { ...NOTHING_APPLIED };
+  machine.pass(500);
+  machine.wallAheadMs += HOUR_MS;
+  const time = machine.create();
+  Object.assign(machine.applied, logged);
+  time.applied({ isLeader: true, term: 1, leader: 1 });
+  expect(time.nowMs()).toBe(beforeMs + 500);
+});
