@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { SLOT_STRIDE } from "../../../src/storage/flush/schema.ts";
 import {
   balsaCommand,
   DEFAULT_RUNTIME,
@@ -404,11 +405,16 @@ function rowsOf(database: Database, table: string): (readonly unknown[])[] {
   const select = (name: string, columns = "*") =>
     database.query(`SELECT ${columns} FROM "${name}"`).values();
   if (table === "applied") return select(table, "version, configuration");
+  // The slot that FLUSHDB takes depends on the times of a node's flushes.
+  if (table === "database") {
+    return select(table, "db, keys, expiring, due, last_id, turns, data_bytes, expiring_hashes");
+  }
   if (table === "keys") {
     const value = "iif(owner IS NULL, value, NULL)";
     return select(
       table,
-      `id, slot, key, type, version, expire_at_ms, ${value}, due_at_ms, owner, details`,
+      `id % ${SLOT_STRIDE}, (SELECT db FROM database WHERE slot = keys.slot), ` +
+        `key, type, version, expire_at_ms, ${value}, due_at_ms, owner, details`,
     );
   }
   if (table !== "page") return select(table);

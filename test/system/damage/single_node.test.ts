@@ -1,6 +1,9 @@
 import { afterEach, expect, test } from "bun:test";
-import { readFileSync, rmSync, statSync, truncateSync } from "node:fs";
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { decodeCopyHeader, encodeCopyHeader } from "../../../src/node/backups/copy_file.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
@@ -119,4 +122,20 @@ test("salvage reads a truncated file, and rebuilds the indexes of lost keys", as
   const { output, client } = await salvage(node.data);
   expect(output.match(/(?<=^lost: key )\S+/gm)).toEqual(['"d2"', '"last"']);
   expect(await client.command("FT.SEARCH", "i", "hello")).toEqual([1, "d1", ["t", "hello"]]);
+});
+
+test("backup-check finds a damaged row in a backup whose hash is right", async () => {
+  const node = await start();
+  const file = join(scratchDirectory(), "backup");
+  expect(await balsa("backup", "-p", node.port, file)).toMatchObject({ code: 0 });
+  const whole = readFileSync(file);
+  const { info, bytes } = decodeCopyHeader(whole)!;
+  const state = Buffer.from(
+    whole.subarray(bytes).toString("latin1").replaceAll("item100", "item999"),
+    "latin1",
+  );
+  const sha256 = createHash("sha256").update(state).digest("hex");
+  writeFileSync(file, Buffer.concat([encodeCopyHeader({ ...info, sha256 }), state]));
+  const { code, output } = await balsa("backup-check", file);
+  expect([code, output]).toEqual([1, expect.stringContaining("wrong checksum")]);
 });
