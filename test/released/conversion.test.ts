@@ -103,15 +103,16 @@ testWithRelease.each(FAULTS.flatMap((fault) => [[fault, 1], [fault, 4]] as const
     expect(linesOf(path, "SELECT 1 FROM purge UNION SELECT 2 FROM purge_owner")).toHaveLength(2);
     const expected = await viewOf(await release(), path, version);
     const random = new Prng(version);
-    let faults = 0;
+    let [faults, endings] = [0, 0];
     for (let isDone = false; !isDone;) {
       const sql = openFile(path);
       // Then all of the -wal file is unsynced, and a power loss may leave any part of it.
       sql.exec("PRAGMA wal_checkpoint(TRUNCATE); PRAGMA wal_autocheckpoint = 0");
-      // The first and the last transaction have their own turns.
+      // Faults advance through the first transaction, and through the last two.
       let left = faults < 8 ? 5 * faults : random.below(random.below(2) === 0 ? 60 : 1200);
+      let isEnding = false;
       const fail = (text: string): void => {
-        if (text.startsWith("DROP TABLE IF")) left = Math.min(left, random.below(250));
+        if (text.startsWith("DROP TABLE IF") && !isEnding) [left, isEnding] = [3 * endings++, true];
         if (left-- !== 0) return;
         if (fault !== "full disk") path = crashImage(path, newPath());
         const wal = `${path}-wal`;

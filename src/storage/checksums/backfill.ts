@@ -5,7 +5,7 @@ import { CheckedTable, type TableName, tablesIn } from "./checked_table.ts";
 const STEP_ROWS = 64;
 const STEP_BYTES = 256 * 1024;
 /** The steps that `addChecksums` takes at once. They complete a new file. */
-const FIRST_STEPS = 6;
+const FIRST_STEPS = 2;
 
 /**
  * Adds the column `checksum` to all tables, within the caller's transaction. It takes the same time
@@ -15,7 +15,7 @@ export function addChecksums(sql: SqlDatabase): void {
   sql.exec("CREATE TABLE backfill(name TEXT NOT NULL, last_row INTEGER NOT NULL)");
   for (const name of tablesIn(sql)) {
     sql.exec(`ALTER TABLE ${name} ADD COLUMN checksum INTEGER`);
-    sql.exec(`INSERT INTO backfill VALUES ('${name}', -1)`);
+    sql.exec(`INSERT INTO backfill SELECT '${name}', -1 FROM ${name} LIMIT 1`);
   }
   const backfill = new Backfill(sql);
   for (let step = 0; step < FIRST_STEPS && backfill.isPending; step++) backfill.step();
