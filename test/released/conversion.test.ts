@@ -146,7 +146,7 @@ testWithRelease("the release refuses the file from the first commit on", async (
   sql.close();
   const [before, ...after] = [...images, path];
   await new State(code, before, 4).ops.close();
-  expect(after).toHaveLength(3);
+  expect(after).toHaveLength(4);
   for (const image of after) expect(() => new State(code, image, 4)).toThrow(/its format is/);
 });
 
