@@ -52,10 +52,10 @@ async function commandTables(both: Pair<Deployment>, effort: Effort): Promise<st
     const rows: string[][] = [];
     let product = 1;
     for (const name of commands) {
-      const figures = await measureRate(both, LOADS[name], clients, effort);
-      const [[balsa, redis]] = figures;
+      const rates = await measureRate(both, LOADS[name], clients, effort);
+      const [[balsa, redis]] = rates;
       product *= balsa / redis;
-      rows.push([name, ...rateCells(figures)]);
+      rows.push([name, ...rateCells(rates)]);
       console.error(`${name}, ${title}: ${format(balsa / redis, 2)}`);
     }
     rows.push(["geometric mean", "", "", format(product ** (1 / commands.length), 2), "", ""]);
@@ -76,12 +76,12 @@ async function slowDiskTable(both: Pair<Deployment>, effort: Effort): Promise<st
 async function jobsTable(effort: Effort): Promise<string> {
   const rows: string[][] = [];
   for (const [nodes, title] of SIZES) {
-    const figures = await withBoth(
+    const rates = await withBoth(
       nodes,
       {},
       (both) => inTurns(effort.rounds, (side) => measureJobs(both[side], effort)),
     );
-    rows.push([title.toLowerCase(), ...rateCells(figures)]);
+    rows.push([title.toLowerCase(), ...rateCells(rates)]);
   }
   return table(["BullMQ jobs", "Balsa/s", "Redis/s", "ratio", CPU_HEAD], rows);
 }
