@@ -9,14 +9,12 @@ export const REDIS_VERSION = "8.8.0";
 export const REDIS_VERSION_BEFORE = "7.2.0";
 export const BALSA_VERSION = "0.3.0";
 
+/** The databases of a tenant. `databases` can give the default tenant more, up to the second. */
 export const DATABASE_COUNT = 16;
-/**
- * Database n + DATABASE_COUNT is a hidden staging area for database n: a full sync is loaded there,
- * and then the two are swapped.
- */
-export const STORED_DATABASE_COUNT = 2 * DATABASE_COUNT;
-/** One more database holds the search indexes. */
-export const INDEX_DATABASE = STORED_DATABASE_COUNT;
+export const DATABASES_MAX = 16_384;
+export const TENANTS_MAX = 5000;
+/** One tenant may use this share of the memory for function libraries and for idempotency keys. */
+export const TENANT_SHARE = 1 / 8;
 
 // --- requests ----------------------------------------------------------------------------------
 /** A bulk string of this many bytes, or more, is refused (proto-max-bulk-len). */

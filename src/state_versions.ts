@@ -145,4 +145,6 @@ export const SINCE = {
   rowChecksums: 7,
   /** The running digest covers doubles, maps, sets, wide integers and the texts of errors. */
   wholeDigests: 7,
+  /** Tenants, and more than 16 databases. */
+  tenants: 7,
 } as const;

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { DATABASE_COUNT } from "../../src/constants.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
+import { isInternal } from "../../src/storage/databases.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
@@ -84,7 +84,7 @@ async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): 
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
   let keys = 0;
   const look = ({ storage: { ops, scans } }: NewDirectory) => {
-    for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
+    for (const db of ops.databases()) if (!isInternal(db)) keys += ops.size(db);
     return scans.check();
   };
   try {

@@ -52,7 +52,10 @@ export interface ClientView {
   name: Bytes;
   libName: Bytes;
   libVersion: Bytes;
+  /** The id of the selected database. */
   db: number;
+  /** Undefined for a client of the default tenant. */
+  readonly login: { readonly name: Bytes } | undefined;
   protocol: 2 | 3;
   authenticated: boolean;
   /** The user name that the client authenticated with, or "default". */

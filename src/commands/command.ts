@@ -137,6 +137,8 @@ export interface ContainerCommand extends CommandBase {
   readonly subcommands: ReadonlyMap<string, DataCommand | LocalCommand>;
   /** Runs when the request has no subcommand, where that is allowed (COMMAND). */
   readonly alone?: LocalCommand;
+  /** The version of the state machine from which scripts and ACL rules know it. */
+  readonly since?: number;
 }
 
 export type Command = DataCommand | LocalCommand | ContainerCommand;

@@ -1,9 +1,11 @@
 import type { Bytes } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
-import { REPLY_STRING_BYTES } from "../constants.ts";
-import { type ErrorReply, WRONG_TYPE } from "../resp/reply.ts";
+import { DATABASE_COUNT, REPLY_STRING_BYTES } from "../constants.ts";
+import { type ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
+import { DEFAULT_TENANT, siblingOf, type TenantId, tenantOf } from "../storage/databases.ts";
+import type { Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
 import {
   dueMs,
   expiryAt,
@@ -25,6 +27,8 @@ import type { SourceTable } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
 import type { AppliedState, KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
 import type { KeyType, ModuleTypeName } from "../storage/types.ts";
+import { TENANT_REMOVED } from "./tenants/limits.ts";
+import { TenantWork } from "./tenants/work.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -45,6 +49,9 @@ export interface Notifier {
   readonly wantsOverwritten?: boolean;
 }
 
+/** What INFO counts of the keys of a tenant. */
+export type CountedEvent = "hits" | "misses" | "expired" | "evicted";
+
 /** Thrown when the reply of a read on this node grows too long. */
 export class ReplyTooLong extends Error {}
 
@@ -64,7 +71,7 @@ export class DataContext {
   readonly scripting: ScriptSurroundings | undefined;
   /** The ACL users. Set in writes only. */
   readonly users: UsersTable | undefined;
-  /** The settings that CONFIG SET changed for all nodes. Set in writes only. */
+  /** The settings that CONFIG SET changed for all nodes. */
   readonly settings: SettingsTable | undefined;
   /** The server that the cluster follows. Set in writes only. */
   readonly source: SourceTable | undefined;
@@ -72,6 +79,9 @@ export class DataContext {
   readonly stream: StreamTable | undefined;
   /** The search indexes. Set in writes only. */
   readonly search: SearchCatalog | undefined;
+  readonly tenants: TenantsTable | undefined;
+  /** The work of tenants' reads since `beginEntry`. */
+  readonly #readWork = new TenantWork();
   /** The random numbers of reads, which run on one node only. */
   readonly #readPrng: Prng;
 
@@ -84,6 +94,8 @@ export class DataContext {
   countExpired: () => void = () => {};
   /** How many key lookups by reads on this node found a key, and how many did not. */
   readonly lookups = { hits: 0, misses: 0 };
+  /** Counts an event in a database of a tenant other than the default one. */
+  countForTenant: (tenant: TenantId, event: CountedEvent) => void = () => {};
   /** How many keys were deleted to make space. */
   evictedKeys = 0;
 
@@ -116,7 +128,7 @@ export class DataContext {
   memoryBytes = Infinity;
 
   // --- the command: beginCommand sets each of them -----------------------------------------------
-  /** The connection's selected database. */
+  /** The id of the connection's selected database. */
   db = 0;
   /** The reply goes to one client only, so it may contain facts that only this node knows. */
   isLocal = false;
@@ -171,6 +183,7 @@ export class DataContext {
       readonly source?: SourceTable;
       readonly stream?: StreamTable;
       readonly search?: SearchCatalog;
+      readonly tenants?: TenantsTable;
       readonly readPrng?: Prng;
     } = {},
   ) {
@@ -184,6 +197,35 @@ export class DataContext {
     this.source = metadata.source;
     this.stream = metadata.stream;
     this.search = metadata.search;
+    this.tenants = metadata.tenants;
+  }
+
+  get tenantId(): TenantId {
+    return tenantOf(this.db);
+  }
+
+  /** The tenant of the selected database; undefined for the default tenant, and a removed one. */
+  get tenant(): Tenant | undefined {
+    const id = tenantOf(this.db);
+    return id === DEFAULT_TENANT ? undefined : this.tenants?.withId(id);
+  }
+
+  /** How many databases the default tenant has. */
+  get databaseCount(): number {
+    return this.settings?.databaseCount ?? DATABASE_COUNT;
+  }
+
+  /** The id of the tenant's database with this number; undefined if there is none. */
+  database(number: number): number | undefined {
+    return siblingOf(this.db, number, this.databaseCount);
+  }
+
+  /** Runs a read for a client of this node, within the limits of its tenant. */
+  runRead(command: DataCommand, argv: readonly Bytes[]): Reply {
+    if (this.tenantId === DEFAULT_TENANT) return command.run(this, argv);
+    const { tenant } = this;
+    if (tenant === undefined) return TENANT_REMOVED;
+    return this.#readWork.read(tenant, this.ops.work, () => command.run(this, argv));
   }
 
   /** Random numbers. Other nodes leave out reads, so these do not draw from those of the entry. */
@@ -200,6 +242,7 @@ export class DataContext {
     this.logTimeMs = logTimeMs;
     this.nowMs = nowMs;
     this.wall = wall;
+    this.#readWork.beginBatch();
   }
 
   /**
@@ -233,6 +276,11 @@ export class DataContext {
    */
   notify(eventClass: EventClass, event: Bytes, key: Bytes, db = this.db): void {
     if (this.notifier !== undefined) this.notifier(eventClass, event, key, db);
+  }
+
+  countEvent(db: number, event: CountedEvent): void {
+    const tenant = tenantOf(db);
+    if (tenant !== DEFAULT_TENANT) this.countForTenant(tenant, event);
   }
 
   /** Sends the keyspace event of a change to these fields of a hash, if there are any. */
@@ -366,6 +414,7 @@ export class DataContext {
   #counted(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     const found = this.#living(record);
     if (!this.isLocal) return found;
+    this.countEvent(db, found === undefined ? "misses" : "hits");
     if (found !== undefined) {
       this.lookups.hits++;
     } else {

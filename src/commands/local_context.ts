@@ -11,6 +11,7 @@ import type { MigrateRequest } from "./keys/migrate_request.ts";
 import type { TrackingOptions } from "./connection/tracking_view.ts";
 import type { SearchView } from "./search/view.ts";
 import type { PubSubView } from "./pubsub/view.ts";
+import type { TenantsView } from "./tenants/view.ts";
 
 /** One entry of SLOWLOG or COMMANDLOG. */
 export interface SlowLogEntry {
@@ -62,7 +63,7 @@ export type RoleView =
     readonly offset: number;
   };
 
-/** What a command may read and do on this node. */
+/** What a command may read and do on this node. Each tenant has its own view. */
 export interface NodeView {
   /** Unix time in microseconds. */
   nowUs(): number;
@@ -74,6 +75,9 @@ export interface NodeView {
   /** Whether commands need AUTH on this node. */
   readonly passwordRequired: boolean;
   readonly acl: AclView;
+  readonly tenants: TenantsView;
+  /** How many databases the client can select. */
+  readonly databaseCount: number;
   /**
    * Authenticates a client as a user; false when the password is wrong. `word`: the command it
    * used.

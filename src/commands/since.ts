@@ -38,8 +38,7 @@ export function since(
 
 /** Whether releases that know only this version do not have the command. */
 export function isUnknownAt(version: number, command: Command): boolean {
-  return command.path !== "local" && command.path !== "container" &&
-    (command.since ?? STATE_VERSION_FIRST) > version;
+  return command.path !== "local" && (command.since ?? STATE_VERSION_FIRST) > version;
 }
 
 /** The error for a request that some nodes of the cluster would not understand. */

@@ -21,6 +21,7 @@ import { hashGetSetCommands } from "./hashes/get_and_expire.ts";
 import { hashImportCommands } from "./hashes/import.ts";
 import { hashIterateCommands } from "./hashes/iterate.ts";
 import { hyperloglogCommands } from "./hyperloglogs/count.ts";
+import { tenantCommand } from "./tenant_admin/tenant.ts";
 import { idempotentCommand } from "./transactions/idempotent.ts";
 import { introspectionCommands } from "./server/command.ts";
 import { keyspaceCommands } from "./keys/delete_rename_copy.ts";
@@ -80,6 +81,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   functionCommands(SCRIPT_TABLE),
   serverCommands,
   raftCommands,
+  [tenantCommand],
   [sentinelCommand],
   clusterCommands,
   pubsubCommands,

@@ -163,7 +163,7 @@ export class NodeCore {
     this.deadlines.start();
   }
 
-  /** This and the next three are undefined until the node runs. A stopped node has no server. */
+  /** This and the next four are undefined until the node runs. A stopped node has no server. */
   get server(): Loop["server"] | undefined {
     return this.#isStopped ? undefined : this.#loop?.server;
   }
@@ -174,6 +174,10 @@ export class NodeCore {
 
   get connections(): Loop["connections"] | undefined {
     return this.#loop?.connections;
+  }
+
+  get tenants(): Loop["tenants"] | undefined {
+    return this.#loop?.tenants;
   }
 
   get clusterView(): ClusterView | undefined {

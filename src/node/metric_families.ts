@@ -1,7 +1,7 @@
 import process from "node:process";
 import type { Histogram } from "../base/histogram.ts";
 import type { ClusterStatus } from "../commands/server/cluster_view.ts";
-import { BALSA_VERSION, DATABASE_COUNT } from "../constants.ts";
+import { BALSA_VERSION } from "../constants.ts";
 import type { HttpCounts } from "../listeners/http/counts.ts";
 import type { RaftStatus } from "../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
@@ -9,6 +9,7 @@ import type { RaftGroup } from "../server/group.ts";
 import type { CommandMetrics } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 
 export interface MetricSources {
@@ -258,7 +259,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
     ({ storage }) => storage.ops.durable.index,
   ),
   gauge("keys", "Keys, by database.", ({ group: { ops } }) => {
-    const databases = Array.from({ length: DATABASE_COUNT }, (_, db) => db);
+    const databases = ops.databases(DEFAULT_TENANT);
     return databases.filter((db) => db === 0 || ops.size(db) > 0)
       .map((db) => ({ labels: { db }, value: ops.size(db) }));
   }),
@@ -279,7 +280,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
     "data_bytes",
     "Size of the data as maxmemory counts it, by database.",
     ({ group }) =>
-      Array.from({ length: DATABASE_COUNT }, (_, db) => ({
+      group.ops.databases(DEFAULT_TENANT).map((db) => ({
         labels: { db },
         value: group.ops.usage.bytes(db),
       })).filter(({ value }) => value > 0),

@@ -456,13 +456,14 @@ export class Node implements RunningServer {
     connections.access.listeners.add(() => this.#http?.usersChanged());
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);
-    const sentinel = this.#sentinel = new SentinelNames(name, connections.pubsub, cluster);
+    const sentinel = this.#sentinel = new SentinelNames(name, connections.channels, cluster);
     return new ServerNodeView({
       group,
       connections,
       metrics,
       pause: admission.pause,
       search: loop.longReads,
+      tenants: loop.tenants,
       config: this.#parameters,
       settings: this.#settings,
       aclFile: this.#declareUsers(loop)?.file,

@@ -18,6 +18,8 @@ export interface ScriptOutcome {
    */
   readonly kind: "done" | "failed" | "error" | "exhausted" | "uncompiled";
   readonly bytes: Bytes;
+  /** The work that it took. Absent if it used up its limit, or Lua could not count. */
+  readonly units?: number;
 }
 
 /** A script, or a library of functions. */
@@ -69,7 +71,7 @@ export class LuaEngine {
       const { length } = source.text;
       const { lua } = instance;
       const status = source.kind === "script" ? lua.load(length) : lua.load_library(length);
-      const outcome = outcomeOf(instance, status);
+      const outcome = outcomeOf(instance, status, this.#unitsMax);
       if (status === 0) this.#keep(imageName(source.id, source), instance.image());
       return outcome;
     });
@@ -100,7 +102,7 @@ export class LuaEngine {
       const status = functionName === undefined
         ? lua.run(keys.length, args.length)
         : lua.run_function(keys.length, args.length);
-      return outcomeOf(instance, status);
+      return outcomeOf(instance, status, host.unitsMax);
     });
   }
 
@@ -181,12 +183,14 @@ function imageName(name: string, { hasOldApi }: LuaSource): string {
   return hasOldApi ? `${name} old` : name;
 }
 
-function outcomeOf(instance: LuaInstance, status: number): ScriptOutcome {
+function outcomeOf(instance: LuaInstance, status: number, unitsMax: number): ScriptOutcome {
   const bytes = instance.read();
-  if (status === 0) return { kind: "done", bytes };
-  if (instance.lua.is_exhausted() !== 0) return { kind: "exhausted", bytes };
-  if (status === 2) return { kind: "uncompiled", bytes };
-  return { kind: status === 1 ? "failed" : "error", bytes };
+  const isExhausted = instance.lua.is_exhausted() !== 0;
+  const units = isExhausted ? undefined : unitsMax - instance.lua.budget_left();
+  if (status === 0) return { kind: "done", bytes, units };
+  if (isExhausted) return { kind: "exhausted", bytes };
+  if (status === 2) return { kind: "uncompiled", bytes, units };
+  return { kind: status === 1 ? "failed" : "error", bytes, units };
 }
 
 /** Returns a string preceded by its length in 32 bits, little-endian. */

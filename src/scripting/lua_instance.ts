@@ -38,6 +38,7 @@ interface LuaExports {
   exchange(): number;
   exchange_used(): number;
   set_budget(units: number, countsAll: number): void;
+  budget_left(): number;
   is_exhausted(): number;
   boot(isForFunctions: number, versionNumber: number, hasApi8: number): number;
   load(length: number): number;

@@ -5,13 +5,13 @@ import type { Identity } from "../storage/log/types.ts";
 import { Blocking } from "./blocked_clients/blocking.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import { AccessControl } from "./clients/access_control.ts";
-import { Answers } from "./clients/answers.ts";
+import { Answers, type AnswersOptions } from "./clients/answers.ts";
+import { Channels } from "./clients/channels.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
 import { KeyspaceEvents } from "./clients/keyspace_events.ts";
 import { ClientNotifications } from "./clients/notifications.ts";
-import { PubSub, type Subscription } from "./clients/pubsub.ts";
-import { PubSubPeers } from "./clients/pubsub_peers.ts";
+import { type Subscription } from "./clients/pubsub.ts";
 import { RestTokens } from "./clients/rest_tokens.ts";
 import { Outlets } from "./clients/script_outlets.ts";
 import type { Pending, Session } from "./clients/session.ts";
@@ -38,12 +38,13 @@ export interface ConnectionsOptions extends
     | "observer"
     | "repliesBytes"
     | "requestTimeoutMs"
-    | "node"
     | "fatal"
     | "ops"
     | "metadata"
   > {
   readonly identity: Identity;
+  readonly node: AnswersOptions["node"];
+  readonly tenants: AnswersOptions["tenants"];
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
 
@@ -75,7 +76,7 @@ export class Connections {
   readonly transactions: Transactions;
   readonly blocking: Blocking;
   readonly tracking: Tracking;
-  readonly pubsub: PubSub;
+  readonly channels: Channels;
   readonly events: KeyspaceEvents;
   readonly notifications: ClientNotifications;
   readonly monitors: Monitors;
@@ -85,7 +86,7 @@ export class Connections {
   constructor(options: ConnectionsOptions) {
     const { config, limits, identity, clock, logger, peers, node, schedule, fatal } = options;
     const { ops, versions, touches, submit, runStep } = options;
-    const { users, settings, scripting } = options.metadata;
+    const { users, tenants, settings, scripting } = options.metadata;
     const { sessions } = this;
     const revoked = (pending: Pending) => this.access.revoked(pending);
     const answers = this.answers = new Answers({ ...options, revoked });
@@ -94,10 +95,12 @@ export class Connections {
     config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     this.migrations = new Migrations({ clock, submit });
     this.monitors = new Monitors(() => clock.wallUs(), (isUsed) => this.#feedMonitors(isUsed));
-    const pubsub = this.pubsub = new PubSub((hub) => new PubSubPeers(hub, peers, clock));
+    const channels = this.channels = new Channels(peers, clock);
 
     const access = this.access = new AccessControl({
       users,
+      tenants,
+      settings,
       limits,
       answers,
       clock,
@@ -110,6 +113,7 @@ export class Connections {
       answers,
       touches,
       node,
+      settings,
       submit,
       fatal,
       memoryBytes: options.memoryBytes,
@@ -130,10 +134,23 @@ export class Connections {
     });
 
     const tracking = this.tracking = new Tracking({ config, answers, touches, sessions, schedule });
-    const notifications = new ClientNotifications({ pubsub, touches, tracking, watchers, access });
+    const notifications = new ClientNotifications({
+      channels,
+      touches,
+      tracking,
+      watchers,
+      access,
+    });
     this.notifications = notifications;
     const { setNotifier } = options;
-    this.events = new KeyspaceEvents({ pubsub, notifications, touches, ops, setNotifier });
+    this.events = new KeyspaceEvents({
+      channels,
+      tenants,
+      notifications,
+      touches,
+      ops,
+      setNotifier,
+    });
     const calls = new ObservedCalls(answers, this.monitors);
     scripting.outlets = new Outlets(notifications, logger, calls);
     options.deadlines.add((nowMs) => {
@@ -162,7 +179,7 @@ export class Connections {
   /** MONITOR: reports all commands to a session until it is released. */
   monitor(session: Session): void {
     if (session.monitor !== undefined) return;
-    const close = this.monitors.watch((line) => {
+    const close = this.monitors.watch(session.tenant, (line) => {
       this.answers.touch(session);
       session.deliver(new Status(line));
     });
@@ -171,7 +188,7 @@ export class Connections {
 
   /** Returns the subscriptions of a session. The first call creates them. */
   subscriptionOf(session: Session): Subscription {
-    session.subscription ??= this.pubsub.open({
+    session.subscription ??= this.channels.of(session.tenant).open({
       isSecure: session.isSecure,
       localAddress: session.localAddress,
       receive: (message) => {

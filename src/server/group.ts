@@ -22,6 +22,7 @@ import type { Identity } from "../storage/log/types.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import type { Touches } from "./clients/touches.ts";
+import { DatabaseCount } from "./cluster/database_count.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/leadership.ts";
 import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
@@ -90,6 +91,7 @@ export class RaftGroup {
   /** DEBUG SET-ACTIVE-EXPIRE: whether the leader deletes expired keys that no client reads. */
   expiresActively = true;
   readonly #drops: WaiterDrops;
+  readonly #databaseCount: DatabaseCount;
   readonly #lateKeys: LateKeys;
   readonly #evictor: Evictor;
   readonly #options: RaftGroupOptions;
@@ -155,9 +157,10 @@ export class RaftGroup {
       self: identity.nodeId,
       ownBytes: options.commandMemoryBytes,
     });
+    this.#databaseCount = new DatabaseCount({ ...proposing, settings: metadata.settings });
     this.#lateKeys = new LateKeys(proposing);
     this.#drops = new WaiterDrops(proposing, waiters);
-    this.dataLimits = new DataLimits(ops, options.config);
+    this.dataLimits = new DataLimits(ops, options.config, metadata.tenants);
     this.useReports = new UseReports(common);
     this.#evictor = new Evictor({
       ...proposing,
@@ -170,6 +173,7 @@ export class RaftGroup {
       table: metadata.source,
       received: clients.countSourceBytes,
       limitBytes: memoryBytes,
+      databaseCount: () => metadata.settings.databaseCount,
       mustWait: () => unwritten().isMuch && disk.takesData,
     });
     this.replicas = new Replicas({ ...proposing, logTimeMs: () => ops.applied.logTimeMs });
@@ -184,6 +188,7 @@ export class RaftGroup {
       node: identity.nodeId,
       incarnation: identity.incarnation,
       effects,
+      tenantWrites: (tenant) => this.dataLimits.watch(tenant),
       settle: (sequence) => writes.settle(sequence),
       applied: (session) => {
         writes.large.otherApplied();
@@ -372,7 +377,7 @@ export class RaftGroup {
   /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
   #proposeOwn(): boolean {
     if (!this.#drops.propose() || !this.versions.propose()) return false;
-    if (!this.memoryBudget.propose()) return false;
+    if (!this.memoryBudget.propose() || !this.#databaseCount.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
     return true;
@@ -398,7 +403,7 @@ export class RaftGroup {
 
   /** The size of the data may have changed: evicts keys if it exceeds a limit. */
   #checkDataLimits(): void {
-    if (this.dataLimits.all.length > 0) this.#evictor.checkLimits();
+    if (this.dataLimits.watched.size > 0) this.#evictor.checkLimits();
   }
 
   #roleChanged(change: RoleChange): void {
@@ -411,6 +416,7 @@ export class RaftGroup {
     this.#drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
+    this.#databaseCount.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);

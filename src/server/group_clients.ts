@@ -5,10 +5,12 @@ import type { ReadsOptions } from "./reads/reads.ts";
 import type { LocalReplies } from "./state_machine/state_machine.ts";
 
 /** All that a Raft group knows of this node's clients. */
-export interface GroupClients
-  extends
-    Pick<LocalReplies, "notifications" | "ownMessages" | "reply" | "expired" | "applied">,
-    Pick<ReadsOptions, "unread" | "complete" | "giveUp" | "toLog"> {
+export interface GroupClients extends
+  Pick<
+    LocalReplies,
+    "notifications" | "ownMessages" | "reply" | "expired" | "applied" | "tenantWorked"
+  >,
+  Pick<ReadsOptions, "unread" | "complete" | "giveUp" | "toLog" | "countForTenant"> {
   readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot">;
   /** Runs a command of the group itself as that of a client. */
   readonly runStep: RunStep;

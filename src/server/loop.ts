@@ -1,6 +1,8 @@
 import { assert } from "../base/assert.ts";
+import type { NodeView } from "../commands/local_context.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
+import type { Session } from "./clients/session.ts";
 import { Touches } from "./clients/touches.ts";
 import { Connections } from "./connections.ts";
 import { RaftGroup } from "./group.ts";
@@ -8,6 +10,7 @@ import type { GroupClients } from "./group_clients.ts";
 import type { LoopOptions } from "./options.ts";
 import { LongReads } from "./search/long_reads.ts";
 import { Server } from "./server.ts";
+import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
 
 /**
@@ -18,6 +21,7 @@ import { TurnScheduler } from "./turn_scheduler.ts";
 export class Loop {
   readonly connections: Connections;
   readonly group: RaftGroup;
+  readonly tenants: Tenants;
   readonly server: Server;
   readonly longReads: LongReads;
   readonly #clock: LoopOptions["clock"];
@@ -34,19 +38,24 @@ export class Loop {
     const submit: Submit = (session, command, argv) => this.server.submit(session, command, argv);
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
+    const node = (session: Session): NodeView =>
+      session.login === undefined ? options.node() : this.tenants.viewOf(session, options.node());
 
     const connections = this.connections = new Connections({
       ...common,
       submit,
       runStep,
       memoryBytes,
+      node,
+      tenants: () => this.tenants,
       versions: () => this.group.versions,
       enqueue: (pending) => this.group.writes.enqueue(pending),
       setNotifier: (notifier) => this.group.setNotifier(notifier),
     });
     const clients = this.#groupClients(runStep);
     const group = this.group = new RaftGroup({ ...common, scheduler, clients });
-    this.server = new Server({ ...common, connections, group });
+    const tenants = this.tenants = new Tenants({ ...common, connections, group, submit });
+    this.server = new Server({ ...common, connections, group, tenants });
     this.longReads = new LongReads({
       ...options,
       catalog: metadata.search,
@@ -66,6 +75,7 @@ export class Loop {
     const startMs = this.#clock.monotonicMs();
     this.group.endTurn(startMs);
     tracking.flush();
+    this.tenants.endTurn();
     answers.flush();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
     // The next command may come after a long stall.
@@ -90,6 +100,8 @@ export class Loop {
       toLog: (pending) => this.server.toLog(pending),
       expired: (durationMs) => answers.expired(durationMs),
       countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
+      countForTenant: (tenant, event) => this.tenants.count(tenant, event),
+      tenantWorked: (tenant, units) => this.tenants.worked(tenant, units),
       isEvictionAwaited: () => this.server.admission.isEvictionAwaited,
       entriesBegin: () => this.server.admission.entriesBegin(),
       applied: (session) => this.server.admission.commandApplied(session),

@@ -7,8 +7,10 @@ import { RowsTable } from "../storage/metadata/rows_table.ts";
 import { ScriptsTable } from "../storage/metadata/scripts.ts";
 import { PiecesTable } from "../storage/metadata/pieces.ts";
 import { SettingsTable } from "../storage/metadata/settings.ts";
+import type { SideTable } from "../storage/metadata/side_table.ts";
 import { SourceTable } from "../storage/metadata/source.ts";
 import { StreamTable } from "../storage/metadata/stream_position.ts";
+import { TenantsTable } from "../storage/metadata/tenants.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
 
@@ -25,6 +27,7 @@ export interface Metadata {
   readonly scripting: ScriptSurroundings;
   readonly pieces: PiecesTable;
   readonly users: UsersTable;
+  readonly tenants: TenantsTable;
   readonly settings: SettingsTable;
   readonly source: SourceTable;
   readonly stream: StreamTable;
@@ -45,11 +48,19 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     scripting: new ScriptSurroundings(scripts, libraries),
     pieces: new PiecesTable(),
     users: new UsersTable(),
+    tenants: new TenantsTable(),
     settings,
     source: new SourceTable(settings),
     stream: new StreamTable(settings),
     search: new SearchCatalog(),
   };
+}
+
+/** The tables that state.db has for them. */
+export function sideTablesOf(metadata: Metadata): SideTable[] {
+  const { idempotency, changes, waiters, scripts, libraries, pieces } = metadata;
+  const { users, tenants, settings } = metadata;
+  return [idempotency, changes, waiters, scripts, libraries, pieces, users, tenants, settings];
 }
 
 /** When an idle cluster should forget the next of its remembered replies; Infinity: never. */

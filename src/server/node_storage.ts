@@ -41,7 +41,7 @@ import {
 } from "../storage/snapshots/state_file.ts";
 import { SnapshotStore } from "../storage/snapshots/store.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
-import { makeMetadata, type Metadata } from "./metadata.ts";
+import { makeMetadata, type Metadata, sideTablesOf } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb_export/rdb_files.ts";
 import { type RdbFile, type RdbTask, writeRdbInWorker } from "./rdb_export/task.ts";
@@ -190,7 +190,6 @@ function open(
       DAMAGE_HISTORY.write(disk, directory.path, { repairs });
     }
     const metadata = makeMetadata(options.changesBytes);
-    const { idempotency, changes, waiters, scripts, libraries, pieces, users, settings } = metadata;
     const ops = new SqlRedisOperations(state, {
       cacheBytes: options.cacheBytes,
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
@@ -199,8 +198,8 @@ function open(
       checkpointer: outside.checkpointer(state, driver, disk),
       now: () => clock.monotonicMs(),
       hashSeed: randomUint32(outside.entropy),
-      sideTables: [idempotency, changes, waiters, scripts, libraries, pieces, users, settings],
-      changes: changes.recorder,
+      sideTables: sideTablesOf(metadata),
+      changes: metadata.changes.recorder,
     });
     ops.retry.reserve = reserve;
     metadata.search.onDefect = (index, error) =>

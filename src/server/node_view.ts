@@ -14,7 +14,9 @@ import type { MigrateRequest } from "../commands/keys/migrate_request.ts";
 import type { TrackingOptions } from "../commands/connection/tracking_view.ts";
 import type { SearchView } from "../commands/search/view.ts";
 import type { PubSubView } from "../commands/pubsub/view.ts";
+import type { TenantsView } from "../commands/tenants/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { ClientPause } from "./admission/pause.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { Connections } from "./connections.ts";
@@ -38,6 +40,7 @@ export interface NodeViewOptions {
   readonly pause: Pick<ClientPause, "set">;
   readonly metrics: Metrics;
   readonly search: SearchView;
+  readonly tenants: TenantsView;
   readonly config: ConfigStore;
   readonly settings: Settings;
   readonly aclFile: AclView["file"];
@@ -63,6 +66,7 @@ export class ServerNodeView implements NodeView {
   readonly pubsub: PubSubView;
   readonly dumps: DumpsView;
   readonly search: SearchView;
+  readonly tenants: TenantsView;
   readonly #options: NodeViewOptions;
 
   constructor(options: NodeViewOptions) {
@@ -75,14 +79,16 @@ export class ServerNodeView implements NodeView {
     this.dumps = options.dumps;
     this.largeCommands = diagnostics.largeCommands;
     this.search = options.search;
+    this.tenants = options.tenants;
+    const pubsub = connections.channels.of(DEFAULT_TENANT);
     this.pubsub = {
       subscription: (client) => connections.subscriptionOf(client as Session),
       publish: (...message) => {
         group.replicas.publish(...message);
-        return connections.pubsub.publish(...message);
+        return pubsub.publish(...message);
       },
-      names: (space) => connections.pubsub.names(space),
-      count: (...name) => connections.pubsub.count(...name),
+      names: (space) => pubsub.names(space),
+      count: (...name) => pubsub.count(...name),
     };
   }
 
@@ -96,6 +102,10 @@ export class ServerNodeView implements NodeView {
 
   get passwordRequired(): boolean {
     return this.#access.passwordRequired;
+  }
+
+  get databaseCount(): number {
+    return this.#access.databaseCount;
   }
 
   get #access(): AccessControl {

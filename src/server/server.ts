@@ -114,7 +114,7 @@ export class Server {
     if (session.transaction !== undefined) {
       return this.#connections.transactions.take(session, command, argv);
     }
-    const read = asReadOfScript(this.#group.scripting, command, argv);
+    const read = asReadOfScript(this.#group.scripting, session.tenant, command, argv);
     if (read !== undefined) return this.submit(session, ...read);
     if (command.path !== "local") return this.submit(session, asReader(command, argv), argv);
     if (command.name === "watch") return this.#connections.transactions.watch(session, argv);
@@ -178,7 +178,7 @@ export class Server {
   #withUser(pending: Pending): Pending {
     const { session, command, argv } = pending;
     const isNamed = this.#group.versions.current >= SINCE.blockedUserCheck &&
-      command.path === "write" &&
+      command.path === "write" && session.login === undefined &&
       command.waiting?.mayWait(argv);
     return isNamed ? { ...pending, argv: withUser(session.user, argv) } : pending;
   }

@@ -5,6 +5,7 @@ import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
 import { tooEarly } from "../commands/since.ts";
+import { DATABASE_COUNT } from "../constants.ts";
 import {
   err,
   ErrorReply,
@@ -116,6 +117,7 @@ export class Settings {
   get(pattern: Bytes): readonly (readonly [Bytes, Bytes])[] {
     return this.#options.config.get(pattern).map(([name, value]) => {
       const lower = name.toLowerCase();
+      if (lower === "databases") return [name, this.#databasesText(Number(value))];
       if (lower === PASSWORD) return [name, this.#passwordOf(value)];
       return [name, lower === "replicaof" || lower === "slaveof" ? this.#sourceText : value];
     });
@@ -240,6 +242,12 @@ export class Settings {
     const { config, storage: { metadata: { settings } } } = this.#options;
     for (const name of settings.names) if (!config.isOfNode(name)) this.#adopted.add(name);
     for (const name of this.#adopted) config.adopt(name, settings.find(name));
+  }
+
+  /** A number up to 16 is shown as it was given. */
+  #databasesText(given: number): Bytes {
+    const count = this.#options.storage.metadata.settings.databaseCount;
+    return String(count > DATABASE_COUNT ? count : Math.min(given, count));
   }
 
   /** The server that the cluster follows, as `host port`. */

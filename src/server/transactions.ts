@@ -1,5 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
+import { isTenantPassword } from "../commands/tenants/passwords.ts";
+import type { SettingsTable } from "../storage/metadata/settings.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import {
   type DataCommand,
@@ -53,7 +55,8 @@ export interface TransactionsOptions {
   readonly memoryBytes: () => number;
   readonly touches: Touches;
   readonly answers: Answers;
-  readonly node: () => NodeView;
+  readonly node: (session: Session) => NodeView;
+  readonly settings: Pick<SettingsTable, "databaseCount">;
   /** Submits a data command of a session. Returns false if its commands in progress come first. */
   readonly submit: (session: Session, command: DataCommand, argv: readonly Bytes[]) => boolean;
   readonly fatal: (error: unknown) => void;
@@ -102,7 +105,7 @@ export class Transactions {
       if (command.name === "exec") return this.#exec(session, command, argv);
       if (command.inMulti === "immediate") return answers.runLocal(session, command, argv);
     }
-    if (command.inMulti === "refused") {
+    if (command.inMulti === "refused" || mayChangeTenant(session, command, argv)) {
       return answers.reject(session, command, NOT_IN_TRANSACTION);
     }
     const { transaction } = session;
@@ -122,7 +125,7 @@ export class Transactions {
     if (transaction.writes && transaction.searchBudget !== undefined) {
       return answers.reject(session, command, SEARCH_AND_WRITE);
     }
-    transaction.push({ command: queued, argv, db: session.db }, bytes);
+    transaction.push({ command: queued, argv, db: session.db }, bytes, this.#options.settings);
     answers.give(session, QUEUED);
     return true;
   }
@@ -132,7 +135,7 @@ export class Transactions {
     const isFirst = transaction.searchBudget === undefined;
     const budget = transaction.searchBudget ??= { spent: 0 };
     const run = (context: DataContext, argv: readonly Bytes[]) => {
-      const node = this.#options.node();
+      const node = this.#options.node(client);
       // An EXEC that has met an expired key runs again, in the log.
       if (isFirst) budget.spent = 0;
       return node.search.inOneStep(
@@ -203,7 +206,7 @@ export class Transactions {
       let each = selected === undefined ? queued : { ...queued, db: selected };
       if (session.restriction !== undefined) each = this.#checked(session, each);
       // A refused SELECT does not change the database of the commands after it.
-      selected = selectedBy(each) ?? selected;
+      selected = selectedBy(each, this.#options.settings) ?? selected;
       return each;
     });
   }
@@ -375,7 +378,7 @@ class TransactionRun {
     if (this.#isGivenUp || this.#session.closed) return OK;
     const { answers, node, monitor } = this.#options;
     const startMs = answers.monotonicMs();
-    const reply = command.run({ client: this.#session, node: node() }, argv);
+    const reply = command.run({ client: this.#session, node: node(this.#session) }, argv);
     monitor(this.#session, command, argv);
     if (!(reply instanceof Promise)) answers.ran(this.#session, command, argv, startMs, reply);
     return reply;
@@ -419,6 +422,16 @@ class TransactionRun {
     this.#readBytes += bytes;
     return reply;
   }
+}
+
+/** The commands after it would be queued for one tenant, and run for another. */
+function mayChangeTenant(
+  { login }: Session,
+  { name }: RunnableCommand,
+  argv: readonly Bytes[],
+): boolean {
+  const authenticates = name === "auth" || (name === "hello" && argv.length > 4);
+  return authenticates && (login !== undefined || argv.some(isTenantPassword));
 }
 
 /** Whether the outcome of EXEC may depend on commands of the client that are in progress. */

@@ -1,6 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { STATE_VERSION_FIRST } from "../state_versions.ts";
 import type { Collections, CollectionType, LongString } from "./collections/types.ts";
+import type { TenantId } from "./databases.ts";
 import type { KeyUsage } from "./keys/key_usage.ts";
 import type { WorkMeter } from "./meters/work_meter.ts";
 import type {
@@ -103,7 +104,7 @@ export interface KeyName {
 }
 
 /**
- * The data of the state machine, which commands read and change: the databases 0 to 15.
+ * The data of the state machine, which commands read and change. `db` is an id: see databases.ts.
  *
  * It is synchronous and uses no clock and no random numbers, so the same calls give the same state
  * on every node. A key stays until it is deleted: the caller decides by log time whether it has
@@ -168,6 +169,11 @@ export interface RedisOperations {
   edit<T extends CollectionType>(db: number, key: Bytes, type: T): Collections[T];
 
   // --- a database ----------------------------------------------------------------------------
+  /**
+   * The ids of the databases that may have keys, ascending: those of a tenant, or else all, with
+   * the internal ones. Which empty databases it lists differs between nodes.
+   */
+  databases(tenant?: TenantId): readonly number[];
   /** The number of stored keys, including expired ones that are not deleted yet. */
   size(db: number): number;
   /** The number of stored keys with an expiry. */
@@ -197,6 +203,8 @@ export interface RedisOperations {
   randomKey(db: number, random: number): Bytes | undefined;
   /** Deletes all keys of a database. The time does not depend on their number. */
   deleteAll(db: number): void;
+  /** Deletes the databases of a removed tenant, in the same way. */
+  deleteTenant(tenant: TenantId): void;
   /** Exchanges two databases. */
   swap(dbA: number, dbB: number): void;
 

@@ -2,7 +2,6 @@ import { CheckedTable } from "../../src/storage/checksums/checked_table.ts";
 import { StateTables } from "../../src/storage/flush/tables.ts";
 import { startBalsa } from "../system/harness.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { SLOT_STRIDE } from "../../src/storage/flush/schema.ts";
 import { join } from "node:path";
 
 const KEYS_PER_COMMIT = 50_000;
@@ -22,14 +21,14 @@ export async function seedState(data: string, from: number, to: number, value: s
   const driver = await loadSqlite();
   const sql = driver.open(join(data, "state.db"), { synchronous: "normal" });
   const tables = new StateTables(sql);
-  const [database] = tables.databases();
+  const database = tables.databases().get(0)!;
   const { slot } = database;
   const keys = new CheckedTable(sql, "keys");
   for (let n = from + 1; n <= to;) {
     sql.exec("BEGIN IMMEDIATE");
     for (const end = Math.min(to, n + KEYS_PER_COMMIT - 1); n <= end; n++) {
       keys.put(
-        slot * SLOT_STRIDE + n,
+        n,
         slot,
         `key:${n}`,
         "string",

@@ -176,7 +176,7 @@ test("what cannot be used is refused with its line", () => {
   expect(refusal("loadmodule ./modules/rejson/rejson.so")).not.toThrow();
   expect(refusal("include nosuch.conf")).toThrow("cannot read");
   expect(refusal("include redis.conf")).toThrow("too many files include each other");
-  expect(refusal("databases 99")).toThrow("there are 16 databases");
+  expect(refusal("databases 99999")).toThrow("between 1 and 16384");
 });
 
 test("a redis.conf is distinguished from JSON", () => {

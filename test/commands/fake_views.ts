@@ -38,6 +38,7 @@ export const NOW_US = 1_700_000_000_123_456;
 
 /** A connection without a socket. */
 export class FakeClient implements ClientView {
+  login = undefined;
   readonly id: number;
   readonly remoteAddress: string;
   readonly localAddress = "127.0.0.1:6379";
@@ -249,8 +250,12 @@ export class FakeNode implements NodeView {
   configSet(pairs: readonly (readonly [Bytes, Bytes])[]): ErrorReply | undefined {
     return this.config.set(pairs);
   }
+  readonly databaseCount = 16;
+  get tenants(): never {
+    throw new Error("Tenants are tested on a real node");
+  }
   readonly sentinel = {
-    isMaster: (name: Bytes) => name !== "other",
+    isMaster: (_client: ClientView, name: Bytes) => name !== "other",
     names: () => ["mymaster"],
     infoSection: () => "",
   };

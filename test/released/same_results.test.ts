@@ -1,7 +1,7 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { convertState } from "../../src/storage/conversion/convert.ts";
-import { SLOT_STRIDE } from "../../src/storage/flush/schema.ts";
+import { SLOT_STRIDE } from "../../src/storage/row_ids.ts";
 import { scanState } from "../../src/storage/verify/scan.ts";
 import { type Argv, Generator, GROUPS } from "../compat/generator.ts";
 import { MAKERS } from "../compat/makers.ts";

@@ -32,7 +32,7 @@ function filled(name: string, keys: number) {
 }
 
 test("the stored checksums never change", () => {
-  const head = keyHead(1, "k", "string", null, 0.5);
+  const head = keyHead(0, 1, "k", "string", null, 0.5);
   expect(keyChecksum(head, 2, new Uint8Array(3), null, "x".repeat(40))).toBe(3930048626203226);
 });
 

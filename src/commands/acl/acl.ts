@@ -142,7 +142,8 @@ export function aclCommand(table: () => Table, resolve: Resolve): Command {
       const isWrongArity = command.text.startsWith("ERR wrong number");
       return isWrongArity ? command : errQuoting(`Command '${quoted(argv[3])}' not found`);
     }
-    const denial = denialOf(await loadCatalog(table()), user, command, request, client.db);
+    const catalog = await loadCatalog(table());
+    const denial = denialOf(catalog, user, command, request, client.db, node.databaseCount);
     return denial === undefined ? OK : dryRunText(denial, argv[2]);
   };
 

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { DATABASES_MAX } from "../../constants.ts";
 import type { Selector, User } from "../../storage/metadata/users.ts";
 import { type Catalog, commandsOf } from "./catalog.ts";
 import { databaseDenial } from "./databases.ts";
@@ -25,10 +26,11 @@ export function denialOf(
   command: RunnableCommand,
   argv: readonly Bytes[],
   db: number,
+  databaseCount: number,
 ): Denial | undefined {
   let worst: Denial | undefined;
   for (const selector of user.selectors) {
-    const denial = denialBy(catalog, selector, command, argv, db);
+    const denial = denialBy(catalog, selector, command, argv, db, databaseCount);
     if (denial === undefined) return undefined;
     if (worst === undefined || isMoreSpecific(denial, worst)) worst = denial;
   }
@@ -50,7 +52,7 @@ export function readsAllKeys(
 ): boolean {
   return user.selectors.some((selector) =>
     (selector.allKeys || selector.keys.some(({ pattern, read }) => pattern === "*" && read)) &&
-    denialBy(catalog, selector, command, argv, db) === undefined
+    denialBy(catalog, selector, command, argv, db, DATABASES_MAX) === undefined
   );
 }
 
@@ -94,9 +96,11 @@ function denialBy(
   command: RunnableCommand,
   argv: readonly Bytes[],
   db: number,
+  databaseCount: number,
 ): Denial | undefined {
   if (selector.databases !== undefined) {
-    const denial = databaseDenial(selector.databases, catalog.get(command.name)!, argv, db);
+    const known = catalog.get(command.name)!;
+    const denial = databaseDenial(selector.databases, known, argv, db, databaseCount);
     if (denial !== undefined) return denial;
   }
   if (!allowsCommand(catalog, selector, command, argv)) {

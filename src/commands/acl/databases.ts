@@ -1,17 +1,16 @@
 /** The ACL rules `db=`, `alldbs` and `resetdbs`, as Valkey 9.1 has them. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import type { Selector, User } from "../../storage/metadata/users.ts";
 import { mayHaveKeys } from "../command_keys.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import type { CatalogCommand } from "./catalog.ts";
 import type { Denial } from "./denial.ts";
 
-export const ALL_DATABASES: readonly number[] = Array.from(
-  { length: DATABASE_COUNT },
-  (_, db) => db,
-);
+/** The numbers of `count` databases. */
+export function allDatabases(count: number): number[] {
+  return Array.from({ length: count }, (_, db) => db);
+}
 
 /** These change or reveal the data of all databases. Valkey restricts only FLUSHALL so. */
 const ON_ALL_DATABASES: ReadonlySet<Bytes> = new Set([
@@ -28,22 +27,23 @@ const ON_ALL_DATABASES: ReadonlySet<Bytes> = new Set([
 const DATA_CATEGORIES = ["keyspace", "read", "write"];
 const SLOT_READS: readonly Bytes[] = ["cluster|countkeysinslot", "cluster|getkeysinslot"];
 
-/** Why a selector with `databases` does not allow a request in database `db`. */
+/** Why a selector with `databases` does not allow a request in database `db`, one of `count`. */
 export function databaseDenial(
   databases: readonly number[],
   command: CatalogCommand,
   argv: readonly Bytes[],
   db: number,
+  count: number,
 ): Denial | undefined {
   for (const at of databaseArguments(command.name, argv)) {
     // The command itself refuses an invalid database number.
     const named = parseOffset(argv[at]) ?? -1;
-    if (ALL_DATABASES.includes(named) && !databases.includes(named)) {
+    if (named >= 0 && named < count && !databases.includes(named)) {
       return { reason: "database", object: argv[at], at };
     }
   }
-  const isAllowed = ON_ALL_DATABASES.has(command.name)
-    ? ALL_DATABASES.every((each) => databases.includes(each))
+  const isAllowed = ON_ALL_DATABASES.has(command.name) || command.name.startsWith("tenant|")
+    ? allDatabases(count).every((each) => databases.includes(each))
     : databases.includes(db) || !usesSelectedDatabase(command);
   return isAllowed ? undefined : { reason: "database", object: command.name, at: 0 };
 }
@@ -70,9 +70,9 @@ function usesSelectedDatabase({ name, categories, metadata }: CatalogCommand): b
 }
 
 /** The databases of a user. Selectors without commands do not count. */
-export function databasesOf({ selectors }: User): readonly number[] {
+export function databasesOf({ selectors }: User, count: number): readonly number[] {
   const effective = selectors.filter(({ commands }) => commands.some((rule) => rule[0] === "+"));
-  return ALL_DATABASES.filter((db) =>
+  return allDatabases(count).filter((db) =>
     effective.some(({ databases }) => databases?.includes(db) ?? true)
   );
 }

@@ -20,6 +20,14 @@ const ADDRESS = { name: "address", type: "string" };
 const MASTER = { name: "master-name", type: "string" };
 const OPTIONAL = { flags: { "~+": ["optional"] } };
 const FORCE = { name: "force", type: "pure-token", token: "FORCE", ...OPTIONAL };
+const TENANT = { name: "name", type: "string" };
+const PARAMETERS = {
+  name: "data",
+  type: "block",
+  flags: { "~+": ["multiple"] },
+  arguments: [{ name: "parameter", type: "string" }, { name: "value", type: "string" }],
+};
+const READONLY = { name: "readonly", type: "pure-token", token: "READONLY" };
 const CONTAINER = { flags: [], categories: ["@slow"] };
 const HELP = {
   flags: ["loading", "stale"],
@@ -65,6 +73,40 @@ export const ownCommands: Descriptions = {
       { name: "arg", type: "string", flags: { "~+": ["optional", "multiple"] } },
     ],
   }),
+  "tenant": own({ ...CONTAINER, summary: "A container for commands on tenants" }),
+  "tenant|add": own({
+    summary: "Create a tenant, and return its password",
+    arguments: [TENANT, { ...PARAMETERS, flags: { "~+": ["optional", "multiple"] } }],
+  }),
+  "tenant|list": own({
+    summary: "Get the limits and the usage of tenants",
+    complexity: "O(N) where N is the number of tenants",
+    arguments: [{ ...TENANT, ...OPTIONAL }],
+  }),
+  "tenant|set": own({ summary: "Set the limits of a tenant", arguments: [TENANT, PARAMETERS] }),
+  "tenant|rotate": own({
+    summary: "Give a tenant a new password",
+    arguments: [
+      TENANT,
+      { ...READONLY, ...OPTIONAL },
+      { name: "keep", type: "pure-token", token: "KEEP", ...OPTIONAL },
+    ],
+  }),
+  "tenant|revoke": own({
+    summary: "Revoke the old or the read-only passwords of a tenant",
+    arguments: [TENANT, {
+      name: "which",
+      type: "oneof",
+      arguments: [{ name: "old", type: "pure-token", token: "OLD" }, READONLY],
+    }],
+  }),
+  "tenant|remove": own({ summary: "Delete a tenant with its data", arguments: [TENANT] }),
+  "tenant|replace": own({
+    summary: "Replace the data of a tenant by those of another, which is removed",
+    arguments: [TENANT, { name: "source", type: "string" }],
+  }),
+  "tenant|use": own({ summary: "Make the connection one of a tenant", arguments: [TENANT] }),
+  "tenant|help": own(HELP),
   "raft.cluster": own({
     ...CONTAINER,
     summary: "A container for commands on the cluster as a whole",

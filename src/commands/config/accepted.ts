@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import {
   choice,
   type ConfigParameter,
@@ -144,9 +143,6 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("lists are not compressed", [
     ["list-compress-depth", "0", integer(0n, INT_MAX)],
   ]),
-  ...because("there are always 16 databases", [
-    ["databases", `${DATABASE_COUNT}`, databases(), FIXED],
-  ]),
   ...because("strings are compared by their bytes", [
     ["locale-collate", "", text()],
   ]),
@@ -234,16 +230,6 @@ function because(reason: string, table: readonly Row[]): ConfigParameter[] {
     const whyNoEffect = (given: Bytes) => honored.includes(given) ? undefined : reason;
     return { name, value, type, ...more, whyNoEffect };
   });
-}
-
-/** Redis's databases are numbered from 0 on: with fewer, the first ones are the same. */
-function databases(): ConfigType {
-  return {
-    parse: (text) =>
-      /^[1-9]\d?$/.test(text) && Number(text) <= DATABASE_COUNT
-        ? { value: text }
-        : { error: `there are ${DATABASE_COUNT} databases, 0 to ${DATABASE_COUNT - 1}` },
-  };
 }
 
 /** Pairs of seconds and changes, as "3600 1 300 100". */

@@ -2,6 +2,7 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import { defaultUser } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -28,6 +29,7 @@ function change(context: DataContext, argv: readonly Bytes[]): Reply {
   const { settings } = context;
   assert(settings !== undefined, "it runs where the state is changed");
   for (let i = 1; i < argv.length; i += 2) {
+    if (argv[i] === DATABASES_IN_EFFECT && Number(argv[i + 1]) < settings.databaseCount) continue;
     if (argv[i] === PASSWORD) setPassword(context, argv[i + 1]);
     else settings.set(argv[i], argv[i + 1]);
   }

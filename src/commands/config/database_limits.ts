@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { DATABASES_MAX } from "../../constants.ts";
 import type { ConfigType } from "./types.ts";
 
 /** What the parameter `db` says of one database. */
@@ -41,8 +41,8 @@ export function databaseLimits(bytes: ConfigType, policy: ConfigType): ConfigTyp
         if (rest === undefined) {
           return { error: "argument must be like 1:maxmemory=100mb,policy=allkeys-lru" };
         }
-        if (Number(number) >= DATABASE_COUNT) {
-          return { error: `databases are numbered from 0 to ${DATABASE_COUNT - 1}` };
+        if (Number(number) >= DATABASES_MAX) {
+          return { error: `databases are numbered from 0 to ${DATABASES_MAX - 1}` };
         }
         const fields = new Map<string, Bytes>();
         for (const field of rest.split(",")) {

@@ -1,4 +1,9 @@
-import { ACL_LOG_DEFAULT, MAXCLIENTS_DEFAULT } from "../../constants.ts";
+import {
+  ACL_LOG_DEFAULT,
+  DATABASE_COUNT,
+  DATABASES_MAX,
+  MAXCLIENTS_DEFAULT,
+} from "../../constants.ts";
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { ACCEPTED_PARAMETERS } from "./accepted.ts";
 import { databaseLimits } from "./database_limits.ts";
@@ -56,6 +61,14 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: `${MAXCLIENTS_DEFAULT}`,
     type: integer(1n, UINT_MAX),
     isOfNode: true,
+  },
+  {
+    name: "databases",
+    value: `${DATABASE_COUNT}`,
+    type: integer(1n, BigInt(DATABASES_MAX)),
+    immutable: "after start",
+    whyNoEffect: (value) =>
+      Number(value) < DATABASE_COUNT ? `there are at least ${DATABASE_COUNT} databases` : undefined,
   },
   { name: "timeout", value: "0", type: integer(0n, INT_MAX) },
   { name: "tcp-keepalive", value: "300", type: integer(0n, INT_MAX) },

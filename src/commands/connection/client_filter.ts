@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { err, ErrorReply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import type { ClientView } from "../client_view.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
@@ -31,11 +31,11 @@ const PROPERTIES: ReadonlyMap<string, Parse> = new Map<string, Parse>([
     if (node.acl.user(value) === undefined) return errQuoting(`No such user '${quoted(value)}'`);
     return (client) => client.user === value;
   }],
-  ["db", (value, _context, title) => {
+  ["db", (value, { node }, title) => {
     const db = parseOffset(value);
     if (db === undefined) return err(`${title} is not an integer or out of range`);
-    if (db >= 0 && db < DATABASE_COUNT) return (client) => client.db === db;
-    return err(`${title} number should be between 0 and ${DATABASE_COUNT - 1}`);
+    if (db >= 0 && db < node.databaseCount) return (client) => databaseNumber(client.db) === db;
+    return err(`${title} number should be between 0 and ${node.databaseCount - 1}`);
   }],
   ["flags", letters("flags", /^[OSMPxbtRBdcuAUreTIiEN]*$/, flagsOf)],
   ["capa", letters("capa", /^r*$/, (client) => client.acceptsRedirects ? "r" : "")],

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { ClientView } from "../client_view.ts";
 import { fieldsetsBytes } from "../hashes/import.ts";
@@ -88,7 +89,7 @@ export function clientInfoLine(client: ClientView, nowMs: number, request?: Requ
   const omem = client.outputBufferBytes;
   return `id=${client.id} addr=${client.remoteAddress} laddr=${client.localAddress} fd=-1` +
     ` name=${client.name} age=${ageSeconds} idle=${idleSeconds} flags=${flagsOf(client)}` +
-    ` db=${client.db} sub=${client.subscription?.count("channel") ?? 0}` +
+    ` db=${databaseNumber(client.db)} sub=${client.subscription?.count("channel") ?? 0}` +
     ` psub=${client.subscription?.count("pattern") ?? 0}` +
     ` ssub=${client.subscription?.count("shard") ?? 0} multi=${
       client.transaction?.commands.length ?? -1
@@ -105,5 +106,6 @@ export function clientInfoLine(client: ClientView, nowMs: number, request?: Requ
     ` lib-name=${client.libName} lib-ver=${client.libVersion} io-thread=0` +
     ` tot-net-in=${traffic.bytesIn} tot-net-out=${traffic.bytesOut} tot-cmds=${traffic.commands}` +
     ` read-events=${traffic.reads} avg-pipeline-len-sum=${traffic.requests}` +
-    ` avg-pipeline-len-cnt=${traffic.readsWithRequests}`;
+    ` avg-pipeline-len-cnt=${traffic.readsWithRequests}` +
+    (client.login === undefined ? "" : ` tenant=${client.login.name}`);
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT, REDIS_VERSION } from "../../constants.ts";
+import { REDIS_VERSION } from "../../constants.ts";
 import {
   DB_OUT_OF_RANGE,
   err,
@@ -12,6 +12,8 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
+import { siblingOf } from "../../storage/databases.ts";
+import { isTenantPassword } from "../tenants/passwords.ts";
 import { clientCommand, INVALID_CLIENT_NAME, isClientAttribute } from "./client.ts";
 import type { Command } from "../command.ts";
 import { localCommand } from "../define_local.ts";
@@ -21,7 +23,7 @@ import { optionName, parseInt32, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
 import { MODULE_LIST } from "../server/module.ts";
 
-const WRONG_PASSWORD = new ErrorReply(
+export const WRONG_PASSWORD: ErrorReply = new ErrorReply(
   "WRONGPASS invalid username-password pair or user is disabled.",
 );
 const NO_PASSWORD_CONFIGURED = err(
@@ -50,24 +52,33 @@ function echo(_context: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 /** AUTH [username] password */
-function auth(context: LocalContext, argv: readonly Bytes[]): Reply {
+function auth(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   if (argv.length > 3) return SYNTAX_ERROR;
-  if (argv.length === 3) return authenticate(context, argv[1], argv[2], argv[0]) ?? OK;
-  if (context.node.acl.user("default")!.noPass) return NO_PASSWORD_CONFIGURED;
-  return authenticate(context, "default", argv[1], argv[0]) ?? OK;
+  if (argv.length === 3) return authenticate(context, [argv[1], argv[2]], argv[0], () => OK);
+  if (context.node.acl.user("default")!.noPass && !isTenantPassword(argv[1])) {
+    return NO_PASSWORD_CONFIGURED;
+  }
+  return authenticate(context, ["default", argv[1]], argv[0], () => OK);
 }
 
+type Login = readonly [user: Bytes, password: Bytes];
+
+/** Returns the error, or else the reply of `proceed`. */
 function authenticate(
   { client, node }: LocalContext,
-  user: Bytes,
-  password: Bytes,
+  [user, password]: Login,
   word: Bytes,
-): ErrorReply | undefined {
-  return node.authenticate(client, user, password, word) ? undefined : WRONG_PASSWORD;
+  proceed: () => Reply,
+): Reply | Promise<Reply> {
+  if (!isTenantPassword(password)) {
+    return node.authenticate(client, user, password, word) ? proceed() : WRONG_PASSWORD;
+  }
+  const done = node.tenants.login(client, user, password);
+  return done instanceof Promise ? done.then((error) => error ?? proceed()) : done ?? proceed();
 }
 
 /** HELLO [protover [AUTH username password] [SETNAME clientname]] */
-function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
+function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   let version: 2 | 3 | undefined;
   if (argv.length > 1) {
     const parsed = parseOffset(argv[1]);
@@ -75,10 +86,19 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
     if (parsed !== 2 && parsed !== 3) return UNSUPPORTED_PROTOCOL;
     version = parsed;
   }
-  const error = applyHelloOptions(context, argv);
-  if (error !== undefined) return error;
-  const { client, node } = context;
-  if (version !== undefined) client.protocol = version;
+  const options = parseHelloOptions(argv);
+  if (options instanceof ErrorReply) return options;
+  const proceed = () => {
+    const { client } = context;
+    if (!client.authenticated) return HELLO_NEEDS_AUTH;
+    client.name = options.name ?? client.name;
+    client.protocol = version ?? client.protocol;
+    return greeting(context);
+  };
+  return options.login ? authenticate(context, options.login, argv[0], proceed) : proceed();
+}
+
+function greeting({ client, node }: LocalContext): Reply {
   const zone = node.configGet("availability-zone")[0][1];
   return new MapReply([
     ["server", "redis"],
@@ -92,12 +112,8 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply {
   ]);
 }
 
-/** Applies AUTH and SETNAME, once all options are known to be valid. */
-function applyHelloOptions(
-  context: LocalContext,
-  argv: readonly Bytes[],
-): ErrorReply | undefined {
-  let login: readonly [user: Bytes, password: Bytes] | undefined;
+function parseHelloOptions(argv: readonly Bytes[]): { login?: Login; name?: Bytes } | ErrorReply {
+  let login: Login | undefined;
   let name: Bytes | undefined;
   for (let i = 2; i < argv.length; i++) {
     const option = optionName(argv[i]);
@@ -111,11 +127,7 @@ function applyHelloOptions(
       return errQuoting(`Syntax error in HELLO option '${quoted(argv[i])}'`);
     }
   }
-  const error = login && authenticate(context, ...login, argv[0]);
-  if (error !== undefined) return error;
-  if (!context.client.authenticated) return HELLO_NEEDS_AUTH;
-  if (name !== undefined) context.client.name = name;
-  return undefined;
+  return { login, name };
 }
 
 /** QUIT: replies OK, then closes the connection. */
@@ -136,11 +148,12 @@ function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
 }
 
 /** SELECT index */
-function select({ client }: LocalContext, argv: readonly Bytes[]): Reply {
+function select({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
   const index = parseInt32(argv[1]);
   if (index instanceof ErrorReply) return index;
-  if (index < 0 || index >= DATABASE_COUNT) return DB_OUT_OF_RANGE;
-  client.db = index;
+  const db = siblingOf(client.db, index, node.databaseCount);
+  if (db === undefined) return DB_OUT_OF_RANGE;
+  client.db = db;
   return OK;
 }
 

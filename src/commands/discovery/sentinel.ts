@@ -30,7 +30,7 @@ function forMaster(
   run: (context: LocalContext, endpoints: readonly Endpoint[]) => ReturnType<LocalRun>,
 ) {
   return (context: LocalContext, argv: readonly Bytes[]): ReturnType<LocalRun> => {
-    if (!context.node.sentinel.isMaster(argv[2])) return NO_SUCH_MASTER;
+    if (!context.node.sentinel.isMaster(context.client, argv[2])) return NO_SUCH_MASTER;
     return run(context, endpointsFor(context, "sentinel"));
   };
 }
@@ -40,7 +40,8 @@ function forMaster(
  */
 function masterAddress(context: LocalContext, argv: readonly Bytes[]): Reply {
   const [leader] = endpointsFor(context, "sentinel");
-  const isKnown = leader?.member.isLeader === true && context.node.sentinel.isMaster(argv[2]);
+  const isKnown = leader?.member.isLeader === true &&
+    context.node.sentinel.isMaster(context.client, argv[2]);
   return isKnown ? [leader.host, String(leader.port)] : null;
 }
 
@@ -164,11 +165,13 @@ function majorityOf(endpoints: readonly Endpoint[]): number {
 }
 
 function masters(context: LocalContext): Reply {
-  return context.node.sentinel.names().map((name) => masterReply(name, context));
+  return context.node.sentinel.names(context.client).map((name) => masterReply(name, context));
 }
 
 function master(context: LocalContext, argv: readonly Bytes[]): Reply {
-  return context.node.sentinel.isMaster(argv[2]) ? masterReply(argv[2], context) : NO_SUCH_MASTER;
+  return context.node.sentinel.isMaster(context.client, argv[2])
+    ? masterReply(argv[2], context)
+    : NO_SUCH_MASTER;
 }
 
 function myId({ node }: LocalContext): Reply {
@@ -176,8 +179,8 @@ function myId({ node }: LocalContext): Reply {
 }
 
 /** SENTINEL RESET pattern: returns the number of matching masters. There is no state to reset. */
-function reset({ node }: LocalContext, argv: readonly Bytes[]): Reply {
-  return node.sentinel.names().filter((name) => globMatches(argv[2], name)).length;
+function reset({ node, client }: LocalContext, argv: readonly Bytes[]): Reply {
+  return node.sentinel.names(client).filter((name) => globMatches(argv[2], name)).length;
 }
 
 const HELP = [

@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import {
   DB_OUT_OF_RANGE,
   err,
@@ -98,7 +97,7 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
     if (option === "replace") {
       replace = true;
     } else if (option === "db" && index + 1 < argv.length) {
-      const parsed = parseDb(argv[++index]);
+      const parsed = parseDb(context, argv[++index]);
       if (parsed instanceof ErrorReply) return parsed;
       toDb = parsed;
     } else {
@@ -117,7 +116,7 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** MOVE key db */
 function move(context: DataContext, argv: readonly Bytes[]): Reply {
-  const toDb = parseDb(argv[2]);
+  const toDb = parseDb(context, argv[2]);
   if (toDb instanceof ErrorReply) return toDb;
   if (toDb === context.db) return SAME_OBJECT;
   if (context.find(argv[1]) === undefined) return 0;
@@ -129,10 +128,10 @@ function move(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Parses a database number, or returns the error for a database that does not exist. */
-function parseDb(text: Bytes): number | ErrorReply {
+function parseDb(context: DataContext, text: Bytes): number | ErrorReply {
   const db = parseInt32(text);
   if (db instanceof ErrorReply) return db;
-  return db >= 0 && db < DATABASE_COUNT ? db : DB_OUT_OF_RANGE;
+  return context.database(db) ?? DB_OUT_OF_RANGE;
 }
 
 /** RANDOMKEY */
@@ -179,7 +178,9 @@ function flushdb(context: DataContext, argv: readonly Bytes[]): Reply {
 /** FLUSHALL [ASYNC|SYNC] */
 function flushall(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!isFlushSyntax(argv)) return SYNTAX_ERROR;
-  for (let db = 0; db < DATABASE_COUNT; db++) context.ops.deleteAll(db);
+  for (let number = 0, db; (db = context.database(number)) !== undefined; number++) {
+    context.ops.deleteAll(db);
+  }
   context.onFlush();
   return OK;
 }
@@ -196,10 +197,9 @@ function swapdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (first instanceof ErrorReply) return err("invalid first DB index");
   const second = parseInt32(argv[2]);
   if (second instanceof ErrorReply) return err("invalid second DB index");
-  if (Math.min(first, second) < 0 || Math.max(first, second) >= DATABASE_COUNT) {
-    return DB_OUT_OF_RANGE;
-  }
-  if (first !== second) context.ops.swap(first, second);
+  const [dbA, dbB] = [context.database(first), context.database(second)];
+  if (dbA === undefined || dbB === undefined) return DB_OUT_OF_RANGE;
+  if (dbA !== dbB) context.ops.swap(dbA, dbB);
   return OK;
 }
 

@@ -51,14 +51,14 @@ function encoding(context: DataContext, argv: readonly Bytes[]): Reply {
 function freq(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
   const { ops, db } = context;
-  if (!context.isLocal || !ops.usage.use.counting.includes(db)) return NO_LFU;
+  if (!context.isLocal || !ops.usage.use.isCountedIn(db)) return NO_LFU;
   return ops.usage.frequency(db, argv[2]);
 }
 
 /** OBJECT IDLETIME key: by the reads on this node. 0 in scripts, where all nodes must agree. */
 function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.findSilently(argv[2]) === undefined) return null;
-  if (context.isLocal && context.ops.usage.use.counting.includes(context.db)) return NO_LRU;
+  if (context.isLocal && context.ops.usage.use.isCountedIn(context.db)) return NO_LRU;
   return context.isLocal ? context.ops.idleSeconds(context.db, argv[2]) : 0;
 }
 

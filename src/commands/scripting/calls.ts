@@ -1,15 +1,10 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import {
-  DATABASE_COUNT,
-  SCRIPT_HEAP_BYTES_MAX,
-  SCRIPT_HEAP_BYTES_MAX_BEFORE,
-  SCRIPT_UNITS_MAX,
-  SCRIPT_UNITS_MAX_BEFORE,
-} from "../../constants.ts";
+import { SCRIPT_HEAP_BYTES_MAX, SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../../constants.ts";
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import { catalogNow } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
@@ -28,6 +23,7 @@ import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
 import { isUnknownAt } from "../since.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
+import { scriptUnitsMax } from "./work.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -107,9 +103,7 @@ export class ScriptCalls implements ScriptHost {
     this.#memory = context.ops.work.memory;
     this.version = context.version;
     this.countsAll = context.version >= SINCE.workLimits;
-    this.unitsMax = context.version >= SINCE.workLimits
-      ? SCRIPT_UNITS_MAX
-      : SCRIPT_UNITS_MAX_BEFORE;
+    this.unitsMax = scriptUnitsMax(context);
   }
 
   call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {
@@ -162,7 +156,8 @@ export class ScriptCalls implements ScriptHost {
     if (scriptUser === undefined) return undefined;
     const catalog = catalogNow();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");
-    return denialOf(catalog, scriptUser.user, command, argv, this.#context.db);
+    const { db, databaseCount } = this.#context;
+    return denialOf(catalog, scriptUser.user, command, argv, db, databaseCount);
   }
 
   log(level: number, text: Bytes): void {
@@ -180,9 +175,10 @@ export class ScriptCalls implements ScriptHost {
 
   /** SELECT: lasts until the script ends. */
   select(index: Bytes): Reply {
-    const db = parseInt32(index);
-    if (db instanceof ErrorReply) return db;
-    if (db < 0 || db >= DATABASE_COUNT) return DB_OUT_OF_RANGE;
+    const number = parseInt32(index);
+    if (number instanceof ErrorReply) return number;
+    const db = this.#context.database(number);
+    if (db === undefined) return DB_OUT_OF_RANGE;
     this.#context.db = db;
     return OK;
   }
@@ -191,8 +187,8 @@ export class ScriptCalls implements ScriptHost {
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
     // The message waits until the script has ended.
     this.#memory.keep(ITEM_BYTES + lengthOf(argv));
-    this.#surroundings.outlets.publish(space, argv[1], argv[2]);
-    this.#context.effects?.add(argv);
+    this.#surroundings.outlets.publish(this.#context.tenantId, space, argv[1], argv[2]);
+    if (this.#context.tenantId === DEFAULT_TENANT) this.#context.effects?.add(argv);
     return 0;
   }
 

@@ -1,5 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { SCRIPT_UNITS_MAX } from "../../constants.ts";
 import {
   CalledErrorReply,
   err,
@@ -11,17 +12,20 @@ import {
 import type { LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
 import { SINCE } from "../../state_versions.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
 import { atVersion, parseHead, type ScriptHead } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
 import { since } from "../since.ts";
+import { chargeRun } from "./work.ts";
 
 const NO_SCRIPT = new ErrorReply("NOSCRIPT No matching script. Please use EVAL.");
 export const NOT_BUSY = new ErrorReply("NOTBUSY No scripts in execution right now.");
@@ -52,6 +56,7 @@ function replyOf(
   outcome: ScriptOutcome,
   name: Bytes,
   { observedErrors: calledErrors, unitsMax, version }: ScriptCalls,
+  tenant: Tenant | undefined,
 ): Reply {
   const { kind, bytes } = outcome;
   if (kind === "done") return decodeFromScript(bytes, calledErrors, version);
@@ -62,7 +67,10 @@ function replyOf(
   const [, message, source, line] = decodeStrings(bytes);
   const where = source && line ? ` script: ${name}, on ${source}:${line}.` : "";
   if (kind === "exhausted") {
-    return err(`Script stopped after ${unitsMax} units of work.${where}`);
+    const limit = tenant && unitsMax < SCRIPT_UNITS_MAX
+      ? `: ${describeLimit(tenant, "max-work")}`
+      : "";
+    return err(`Script stopped after ${unitsMax} units of work${limit}.${where}`);
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
@@ -98,19 +106,24 @@ function ofText(context: DataContext, text: Bytes, isRead: boolean): Found | Err
   const head = parseHead(text);
   if (head instanceof ErrorReply) return head;
   const source = sourceOf(sha1, text, head);
-  if ((isRead ? surroundings.findToRead(sha1) : surroundings.table.find(sha1)) === undefined) {
+  if (textOf(context, sha1, isRead) === undefined) {
     const error = compileError(surroundings, atVersion(source, context.version));
     if (error !== undefined) return error;
-    if (isRead) surroundings.keepToRead(sha1, text);
-    else surroundings.table.add(sha1, text);
+    if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);
+    else surroundings.table.add(context.tenantId, sha1, text);
   }
   return { sha1, source, head };
 }
 
-function ofSha1(context: DataContext, name: Bytes, isRead: boolean): Found | ErrorReply {
+function textOf(context: DataContext, sha1: Bytes, isRead: boolean): Bytes | undefined {
   const surroundings = surroundingsOf(context);
+  const { tenantId } = context;
+  return isRead ? surroundings.findToRead(tenantId, sha1) : surroundings.table.find(tenantId, sha1);
+}
+
+function ofSha1(context: DataContext, name: Bytes, isRead: boolean): Found | ErrorReply {
   const sha1 = name.toLowerCase();
-  const text = isRead ? surroundings.findToRead(sha1) : surroundings.table.find(sha1);
+  const text = textOf(context, sha1, isRead);
   if (text === undefined) return NO_SCRIPT;
   const head = parseHead(text);
   assert(!(head instanceof ErrorReply), "what is known was looked at");
@@ -154,7 +167,8 @@ export function runLua(
   context.isInScript = false;
   context.db = db;
   calls.ended(outcome.bytes.length);
-  return replyOf(outcome, name, calls);
+  chargeRun(context, outcome);
+  return replyOf(outcome, name, calls, context.tenant);
 }
 
 /** Runs a script with the keys and arguments of `argv`. */
@@ -198,13 +212,14 @@ function load(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** SCRIPT EXISTS sha1 [sha1 …] */
 function exists(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { table } = surroundingsOf(context);
-  return argv.slice(2).map((sha1) => table.find(sha1.toLowerCase()) === undefined ? 0 : 1);
+  return argv.slice(2).map((sha1) =>
+    textOf(context, sha1.toLowerCase(), false) === undefined ? 0 : 1
+  );
 }
 
 /** SCRIPT SHOW sha1, of Valkey */
 function show(context: DataContext, argv: readonly Bytes[]): Reply {
-  return surroundingsOf(context).findToRead(argv[2].toLowerCase()) ?? NO_SCRIPT;
+  return textOf(context, argv[2].toLowerCase(), true) ?? NO_SCRIPT;
 }
 
 /** SCRIPT FLUSH [ASYNC|SYNC] */
@@ -213,7 +228,7 @@ function flush(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3 || (mode !== "sync" && mode !== "async")) {
     return err("SCRIPT FLUSH only support SYNC|ASYNC option");
   }
-  surroundingsOf(context).clear();
+  surroundingsOf(context).clear(context.tenantId);
   return OK;
 }
 

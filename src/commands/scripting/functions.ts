@@ -6,7 +6,7 @@ import { type DataRun, readCommand, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { hasRightFooter, WRONG_FOOTER } from "../keys/dump.ts";
 import { FOOTER_BYTES, withFooter } from "../rdb/footer.ts";
-import type { Library } from "./library.ts";
+import type { Libraries, Library } from "./library.ts";
 import { globMatches } from "../glob.ts";
 import { errQuoting, helpReply, unknownSubcommandOrArity } from "../help.ts";
 import { optionName } from "../parse.ts";
@@ -15,9 +15,14 @@ import { writeString } from "../rdb/writer.ts";
 import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
+import { chargeLoad } from "./work.ts";
 
 /** The marker before each library in the payload of FUNCTION DUMP. */
 const DUMPED_LIBRARY = 245;
+
+function librariesOf(context: DataContext): Libraries {
+  return surroundingsOf(context).librariesOf(context.tenantId);
+}
 
 /** FUNCTION LOAD [REPLACE] function-code */
 function load(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -26,12 +31,17 @@ function load(context: DataContext, argv: readonly Bytes[]): Reply {
     if (optionName(option) !== "replace") return errQuoting(`Unknown option given: ${option}`);
     replaces = true;
   }
-  return surroundingsOf(context).libraries.load(argv[argv.length - 1], replaces, context.version);
+  return librariesOf(context).load(
+    argv[argv.length - 1],
+    replaces,
+    context.version,
+    (outcome) => chargeLoad(context, outcome),
+  );
 }
 
 /** FUNCTION DELETE library-name */
 function remove(context: DataContext, argv: readonly Bytes[]): Reply {
-  return surroundingsOf(context).libraries.delete(argv[2]) ? OK : err("Library not found");
+  return librariesOf(context).delete(argv[2]) ? OK : err("Library not found");
 }
 
 /** FUNCTION FLUSH [ASYNC|SYNC] */
@@ -41,7 +51,7 @@ function flush(context: DataContext, argv: readonly Bytes[]): Reply {
   if (mode !== "sync" && mode !== "async") {
     return err("FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
-  surroundingsOf(context).libraries.clear();
+  librariesOf(context).clear();
   return OK;
 }
 
@@ -57,7 +67,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
       pattern = argv[++i].toLowerCase();
     } else return errQuoting(`Unknown argument ${argv[i]}`);
   }
-  return surroundingsOf(context).libraries.all
+  return librariesOf(context).all
     .filter(({ name }) => pattern === undefined || globMatches(pattern, name.toLowerCase()))
     .map((library) => describe(library, withCode));
 }
@@ -81,7 +91,7 @@ function describe({ name, code, functions }: Library, withCode: boolean): Reply 
 
 /** FUNCTION STATS: `running_script` is always nil, as functions block other commands. */
 function stats(context: DataContext): Reply {
-  const { libraries } = surroundingsOf(context);
+  const libraries = librariesOf(context);
   const lua = new MapReply([
     ["libraries_count", libraries.all.length],
     ["functions_count", libraries.functionCount],
@@ -92,7 +102,7 @@ function stats(context: DataContext): Reply {
 /** FUNCTION DUMP */
 function dump(context: DataContext): Reply {
   let payload = "";
-  for (const { code } of surroundingsOf(context).libraries.all) {
+  for (const { code } of librariesOf(context).all) {
     payload += String.fromCharCode(DUMPED_LIBRARY) + writeString(code);
   }
   return withFooter(payload);
@@ -108,7 +118,12 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!hasRightFooter(context, argv[2])) return WRONG_FOOTER;
   const codes = readCodes(argv[2].slice(0, -FOOTER_BYTES));
   if (codes instanceof ErrorReply) return codes;
-  return surroundingsOf(context).libraries.restore(codes, policy, context.version) ?? OK;
+  return librariesOf(context).restore(
+    codes,
+    policy,
+    context.version,
+    (outcome) => chargeLoad(context, outcome),
+  ) ?? OK;
 }
 
 function readCodes(payload: Bytes): Bytes[] | ErrorReply {
@@ -129,7 +144,7 @@ function readCodes(payload: Bytes): Bytes[] | ErrorReply {
 /** FCALL function numkeys [key …] [arg …] */
 function call(isRead: boolean, commands: CommandTable): DataRun {
   return (context, argv) => {
-    const found = surroundingsOf(context).libraries.find(argv[1]);
+    const found = librariesOf(context).find(argv[1]);
     if (found === undefined) return err("Function not found");
     const keyCount = keyCountOf(argv, err("Bad number of keys provided"));
     if (keyCount instanceof ErrorReply) return keyCount;

@@ -1,11 +1,12 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { LIBRARIES_BYTES_MAX } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX, TENANT_SHARE } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { errQuoting } from "../help.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
@@ -32,6 +33,10 @@ const BAD_NAME = err(
     "character long",
 );
 const FULL = new ErrorReply("OOM the libraries of functions take too much memory");
+const TENANT_BYTES_MAX = LIBRARIES_BYTES_MAX * TENANT_SHARE;
+const TENANT_FULL = new ErrorReply(
+  `OOM the function libraries of a tenant may have ${TENANT_BYTES_MAX} bytes: delete one first`,
+);
 
 /** The order in which FUNCTION LIST shows flags. */
 const FLAGS: readonly Bytes[] = [
@@ -98,12 +103,16 @@ function registered(bytes: Bytes): LibraryFunction[] | ErrorReply {
   return functions;
 }
 
+/** Counts the work of loading a library. */
+type OnCompiled = (outcome: ScriptOutcome) => void;
+
 /** Runs the code and returns its library, or Redis's error if it is invalid. */
 function readLibrary(
   engine: LuaEngine,
   code: Bytes,
   isTaken: (name: Bytes) => boolean,
   version: number,
+  onCompiled?: OnCompiled,
 ): Library | ErrorReply {
   const head = parseHead(code);
   if (head instanceof ErrorReply) return head;
@@ -111,7 +120,9 @@ function readLibrary(
   if (isTaken(name)) return err(`Library '${name}' already exists`);
   const id = `library ${sha1Hex(code)}`;
   const source: LuaSource = { id, kind: "library", text: code.slice(length) };
-  const functions = functionsOf(engine.compile(atVersion(source, version)));
+  const outcome = engine.compile(atVersion(source, version));
+  onCompiled?.(outcome);
+  const functions = functionsOf(outcome);
   return functions instanceof ErrorReply ? functions : { name, code, source, functions };
 }
 
@@ -156,21 +167,21 @@ class LibrarySet {
 }
 
 /**
- * The libraries of functions, a part of the replicated state. Only their code is stored. After
+ * The function libraries of a tenant, a part of the state. Only their code is stored. After
  * another state.db is loaded, the code runs again to register the functions.
  */
 export class Libraries {
+  readonly #tenant: TenantId;
   readonly #table: RowsTable;
   readonly #engine: () => LuaEngine;
-  #set: LibrarySet | undefined = new LibrarySet();
-  #positions = new Map<Library, number>();
-  #last = 0;
+  #set: LibrarySet | undefined;
+  readonly #positions = new Map<Library, number>();
   #bytes = 0;
 
-  constructor(table: RowsTable, engine: () => LuaEngine) {
+  constructor(tenant: TenantId, table: RowsTable, engine: () => LuaEngine) {
+    this.#tenant = tenant;
     this.#table = table;
     this.#engine = engine;
-    table.loaded = () => this.#set = undefined;
   }
 
   /** In loading order. */
@@ -193,13 +204,19 @@ export class Libraries {
   }
 
   /** Adds the library in this code. Returns its name, or Redis's error. */
-  load(code: Bytes, replaces: boolean, version: number): Bytes | ErrorReply {
+  load(
+    code: Bytes,
+    replaces: boolean,
+    version: number,
+    onCompiled?: OnCompiled,
+  ): Bytes | ErrorReply {
     const set = this.#libraries;
     const library = readLibrary(
       this.#engine(),
       code,
       (name) => !replaces && set.byName.has(name),
       version,
+      onCompiled,
     );
     if (library instanceof ErrorReply) return library;
     const old = set.byName.get(library.name);
@@ -215,10 +232,12 @@ export class Libraries {
     codes: readonly Bytes[],
     policy: "flush" | "append" | "replace",
     version: number,
+    onCompiled?: OnCompiled,
   ): ErrorReply | undefined {
     const added = new LibrarySet();
     for (const code of codes) {
-      const library = readLibrary(this.#engine(), code, (name) => added.byName.has(name), version);
+      const isTaken = (name: Bytes) => added.byName.has(name);
+      const library = readLibrary(this.#engine(), code, isTaken, version, onCompiled);
       if (library instanceof ErrorReply) return library;
       const error = added.collision(library);
       if (error !== undefined) return error;
@@ -255,8 +274,11 @@ export class Libraries {
   #refused(added: readonly Library[], gone: readonly Library[] = []): ErrorReply | undefined {
     const bytesOf = (libraries: readonly Library[]) =>
       libraries.reduce((sum, { code }) => sum + code.length, 0);
-    const bytes = this.#bytes + bytesOf(added) - bytesOf(gone);
-    return bytes > LIBRARIES_BYTES_MAX ? FULL : undefined;
+    const more = bytesOf(added) - bytesOf(gone);
+    if (this.#tenant !== DEFAULT_TENANT && this.#bytes + more > TENANT_BYTES_MAX) {
+      return TENANT_FULL;
+    }
+    return this.#table.dataBytes + more > LIBRARIES_BYTES_MAX ? FULL : undefined;
   }
 
   get #libraries(): LibrarySet {
@@ -266,24 +288,21 @@ export class Libraries {
 
   #read(): LibrarySet {
     const set = new LibrarySet();
-    this.#positions = new Map();
-    this.#last = this.#bytes = 0;
-    for (const [position, code] of this.#table.rows) {
+    for (const [position, code, tenant] of this.#table.rows) {
+      if (tenant !== this.#tenant) continue;
       const library = readLibrary(this.#engine(), code, () => false, STATE_VERSION_NEWEST);
       assert(!(library instanceof ErrorReply), "a library that was loaded can be loaded again");
       set.add(library);
       this.#positions.set(library, position);
       this.#bytes += code.length;
-      this.#last = position;
     }
     return set;
   }
 
   #add(library: Library): void {
     this.#libraries.add(library);
-    this.#positions.set(library, ++this.#last);
+    this.#positions.set(library, this.#table.append(library.code, this.#tenant));
     this.#bytes += library.code.length;
-    this.#table.set(this.#last, library.code);
   }
 
   #remove(library: Library): void {

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import { scopedName, splitScopedName, type TenantId } from "../../storage/databases.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { Libraries } from "./library.ts";
 import { LuaEngine } from "../../scripting/lua_engine.ts";
@@ -40,7 +41,7 @@ export interface ScriptOutlets {
    * Sends a message to the subscribers on this node. Each node runs the script and serves its own
    * subscribers.
    */
-  publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void;
+  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void;
   /** redis.log; `level` is Redis's, 0 (debug) to 3 (warning). */
   log(level: number, text: Bytes): void;
   /** Undefined when nobody observes the calls. */
@@ -55,18 +56,29 @@ let engine: LuaEngine | undefined;
 /** What scripts need besides the data. */
 export class ScriptSurroundings {
   readonly table: ScriptsTable;
-  readonly libraries: Libraries;
+  readonly #libraryTable: RowsTable;
+  readonly #libraries = new Map<TenantId, Libraries>();
   outlets: ScriptOutlets = NOWHERE;
   /**
    * The texts of scripts that ran on this node by EVAL_RO. They are not in the log, so other nodes
-   * don't know them.
+   * don't know them. By scoped SHA-1.
    */
   readonly #readHere = new Map<Bytes, Bytes>();
   #readHereBytes = 0;
 
   constructor(table: ScriptsTable, libraryTable: RowsTable) {
     this.table = table;
-    this.libraries = new Libraries(libraryTable, () => this.engine);
+    this.#libraryTable = libraryTable;
+    libraryTable.loaded = () => this.#libraries.clear();
+  }
+
+  librariesOf(tenant: TenantId): Libraries {
+    let libraries = this.#libraries.get(tenant);
+    if (libraries === undefined) {
+      libraries = new Libraries(tenant, this.#libraryTable, () => this.engine);
+      this.#libraries.set(tenant, libraries);
+    }
+    return libraries;
   }
 
   /** The memory that Lua takes. */
@@ -81,14 +93,14 @@ export class ScriptSurroundings {
   }
 
   /** Returns the text of a script that the cluster knows, or that ran on this node by EVAL_RO. */
-  findToRead(sha1: Bytes): Bytes | undefined {
-    return this.table.find(sha1) ?? this.#readHere.get(sha1);
+  findToRead(tenant: TenantId, sha1: Bytes): Bytes | undefined {
+    return this.table.find(tenant, sha1) ?? this.#readHere.get(scopedName(tenant, sha1));
   }
 
   /** Stores a script that ran by EVAL_RO. */
-  keepToRead(sha1: Bytes, text: Bytes): void {
-    if (this.findToRead(sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX) return;
-    this.#readHere.set(sha1, text);
+  keepToRead(tenant: TenantId, sha1: Bytes, text: Bytes): void {
+    if (this.findToRead(tenant, sha1) !== undefined || text.length > SCRIPT_TEXTS_BYTES_MAX) return;
+    this.#readHere.set(scopedName(tenant, sha1), text);
     this.#readHereBytes += text.length;
     for (const [oldest, { length }] of this.#readHere) {
       if (this.#readHereBytes <= SCRIPT_TEXTS_BYTES_MAX) break;
@@ -97,10 +109,20 @@ export class ScriptSurroundings {
     }
   }
 
-  /** Removes all scripts, for SCRIPT FLUSH. */
-  clear(): void {
-    this.table.clear();
-    this.#readHere.clear();
-    this.#readHereBytes = 0;
+  /** Removes all scripts of a tenant, for SCRIPT FLUSH. */
+  clear(tenant: TenantId): void {
+    this.table.clear(tenant);
+    for (const [name, { length }] of this.#readHere) {
+      if (splitScopedName(name)[0] !== tenant) continue;
+      this.#readHere.delete(name);
+      this.#readHereBytes -= length;
+    }
+  }
+
+  /** Removes the scripts and libraries of a removed tenant. */
+  deleteTenant(tenant: TenantId): void {
+    this.clear(tenant);
+    this.librariesOf(tenant).clear();
+    this.#libraries.delete(tenant);
   }
 }

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import type { DataContext } from "../data_context.ts";
 import { JSON_TYPE } from "../json/documents.ts";
+import { limitError } from "../tenants/limits.ts";
 import { Arguments, SearchError } from "./arguments.ts";
 import type { SearchCatalog } from "./index/catalog.ts";
 import { parseDefinition, withFields } from "./index/parse_schema.ts";
@@ -39,7 +40,12 @@ function checked(definition: Definition): Definition {
 export function createIndex(context: DataContext, definition: Definition): void {
   const catalog = catalogOf(context);
   if (catalog.find(definition.db, definition.name)) throw new SearchError(INDEX_EXISTS);
-  if (catalog.all.length >= INDEXES_MAX) {
+  const { tenant } = context;
+  const count = catalog.countOf(context.tenantId);
+  if (tenant !== undefined && count >= tenant.limits["max-indexes"]) {
+    throw new SearchError(limitError("ERR Too many indexes", tenant, "max-indexes"));
+  }
+  if (count >= INDEXES_MAX) {
     throw new SearchError(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
   }
   catalog.create(checked(definition), !definition.flags.includes("SKIPINITIALSCAN"));

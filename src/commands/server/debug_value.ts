@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NO_SUCH_KEY, type Reply, Status } from "../../resp/reply.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
@@ -73,13 +73,13 @@ function digestValue(context: DataContext, argv: readonly Bytes[]): Reply {
 function digest(context: DataContext): Reply {
   const { db } = context;
   const all = new Digest();
-  for (context.db = 0; context.db < DATABASE_COUNT; context.db++) {
+  for (context.db of context.ops.databases(context.tenantId)) {
     for (const key of context.ops.keys(context.db)) {
       const record = context.findSilently(key);
       if (record === undefined) continue;
       const expiry = record.expireAtMs === NO_EXPIRY ? "" : "!!expire!!";
       const value = digestOf(valueOf(context, key, record));
-      all.add(`${context.db} ${key.length} ${key}${value}${expiry}`);
+      all.add(`${databaseNumber(context.db)} ${key.length} ${key}${value}${expiry}`);
     }
   }
   context.db = db;

@@ -55,21 +55,22 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const ttlMs = parseOffset(ttl);
   const refused = refusedRequest(key, ttlMs) ?? refusedCommand(resolve, inner);
   if (refused !== undefined) return refused;
-  const { db, logTimeMs } = context;
+  const { db, logTimeMs, tenantId } = context;
   const print = fingerprint(db, inner);
-  const known = idempotency.find(key, logTimeMs);
+  const known = idempotency.find(key, logTimeMs, tenantId);
   if (known !== undefined) {
     if (known.fingerprint !== print) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
   if (idempotency.isFull) return FULL;
+  if (idempotency.isFullFor(tenantId)) return TENANT_FULL;
   const command = resolve(inner);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at above");
   const reply = runNoted(context, command, inner);
   const packed = packReply(reply);
   const kept = packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
-  idempotency.add(key, print, logTimeMs + ttlMs!, kept);
+  idempotency.add(key, print, logTimeMs + ttlMs!, kept, tenantId);
   return reply;
 }
 
@@ -94,6 +95,9 @@ function refusedCommand(resolve: Resolve, inner: readonly Bytes[]): ErrorReply |
 const OTHER_COMMAND = err("this idempotency key was used with another command");
 const FULL = new ErrorReply(
   "BUSY Too many replies are remembered by idempotency key, the command was not carried out",
+);
+const TENANT_FULL = new ErrorReply(
+  "BUSY This tenant has too many idempotency keys, the command was not carried out",
 );
 const NOT_KEPT_TEXT = "the command was carried out before, its reply was too long to remember";
 /** What is stored in place of such a reply. */

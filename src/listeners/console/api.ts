@@ -2,10 +2,11 @@ import { Hono } from "hono";
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
-import { ALL_DATABASES } from "../../commands/acl/databases.ts";
+import { allDatabases } from "../../commands/acl/databases.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
@@ -181,7 +182,7 @@ class ConsoleApi {
     const refusals = commands.map((argv) => refusal(argv)?.text ?? null);
     const moduleTypes = MODULE_TYPES
       .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
-    const databases = typeof access === "string" ? ALL_DATABASES : access.databases;
+    const databases = typeof access === "string" ? allDatabases(DATABASE_COUNT) : access.databases;
     return { ...this.#identity(access, authorization), refusals, databases, moduleTypes };
   }
 

@@ -1,5 +1,6 @@
 import { Hono } from "hono";
-import { ALL_DATABASES } from "../../commands/acl/databases.ts";
+import { allDatabases } from "../../commands/acl/databases.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import { pathArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
@@ -47,7 +48,7 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const { incoming: { headers }, target: { query }, sender } = c.var;
   const sees = (access: Access, db: number) =>
     typeof access === "string" ? access !== "none" : executor.users.readsAllKeys(access, db);
-  const databases = ALL_DATABASES.filter((db) => sees(sender.access, db));
+  const databases = allDatabases(DATABASE_COUNT).filter((db) => sees(sender.access, db));
   if (databases.length === 0) throw new Refused(noPermission("changes"));
   const { index } = executor.state();
   const make = orRefuse(changesSource(executor.changes, query, headers, index, databases));

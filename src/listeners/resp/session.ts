@@ -211,6 +211,8 @@ export class RespSession extends Session {
   #work(): void {
     this.#decoder.authenticated = this.authenticated;
     while (!this.#closing && !this.outputBlocked) {
+      // The limits for the next request depend on an AUTH that is in progress.
+      if (!this.authenticated && this.localRunning) break;
       const argv = this.#held ?? this.#next();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(true);
@@ -277,7 +279,7 @@ export class RespSession extends Session {
   /** Stops reading from a client that must wait while many bytes of its requests are buffered. */
   #throttle(): void {
     if (this.closed) return;
-    const stopped = this.#held !== undefined || this.outputBlocked;
+    const stopped = this.#held !== undefined || !this.authenticated || this.outputBlocked;
     const pause = stopped && this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES;
     if (pause === this.#paused) return;
     this.#paused = pause;

@@ -1,4 +1,5 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import { makeHttpUsers } from "./users.ts";
 import { BatchSession } from "../../listeners/http/batch_session.ts";
 import type { HttpExecutor, NodeState, Outcome } from "../../listeners/http/types.ts";
@@ -61,7 +62,7 @@ export function makeHttpExecutor(
       return core.connections?.monitors;
     },
     get pubsub() {
-      return core.connections?.pubsub;
+      return core.connections?.channels.of(DEFAULT_TENANT);
     },
     get copies() {
       return core.clusterView?.copies;

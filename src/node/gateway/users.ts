@@ -19,7 +19,9 @@ export function makeHttpUsers(
   const access = () => connections()?.access;
   const accessOf = (name: Bytes): Access => {
     const rules = access()?.restrictionOf(name);
-    return rules === undefined ? "all" : { user: name, databases: databasesOf(rules) };
+    return rules === undefined
+      ? "all"
+      : { user: name, databases: databasesOf(rules, access()!.databaseCount) };
   };
   return {
     anonymous() {

@@ -9,6 +9,7 @@ import { hostPort } from "../../runtime/listen_error.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { DamageHistory } from "../../storage/repair_records.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
@@ -119,7 +120,7 @@ export class HealthMonitor {
   /** Has a report sent if requests have caused or ended a problem. It builds no status. */
   #checkData(): void {
     const { group: { dataLimits, source }, deadlines } = this.#options;
-    const exceeded = dataLimits.all.map((limit) => dataLimits.refusesWrites(limit));
+    const exceeded = dataLimits.of(DEFAULT_TENANT).map((limit) => dataLimits.refusesWrites(limit));
     const problems = `${exceeded} ${source.table.isFollowing && source.table.state.link}`;
     if (problems !== this.#dataProblems) deadlines.runSoon(this.#reporting);
     this.#dataProblems = problems;
@@ -204,10 +205,10 @@ export class HealthMonitor {
       repairs:
         this.#options.repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
       outdatedPeers: this.#options.outdatedPeers(),
-      exceededLimits: dataLimits.all.filter((limit) => dataLimits.refusesWrites(limit))
-        .map(({ databases: [db, ...more], maxBytes }) =>
-          more.length === 0 ? { db, maxBytes } : { maxBytes }
-        ),
+      exceededLimits: dataLimits.of(DEFAULT_TENANT).filter((limit) =>
+        dataLimits.refusesWrites(limit)
+      )
+        .map(({ db, maxBytes }) => ({ db, maxBytes })),
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
       ...this.#about(),

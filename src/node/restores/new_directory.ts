@@ -1,7 +1,7 @@
 import { toBuffer } from "../../base/bytes.ts";
-import { DATABASE_COUNT, STORED_DATABASE_COUNT } from "../../constants.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import { dropLoaded } from "../../server/replication/source_command.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { syncFile } from "../../storage/files.ts";
 import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
@@ -80,9 +80,7 @@ export class NewDirectory {
     if (!source.isFollowing) return;
     const { run } = source.state;
     source.update({ run: run + 1, host: "", port: 0, id: "", offset: -1, link: "connect" });
-    for (let db = DATABASE_COUNT; db < STORED_DATABASE_COUNT; db++) {
-      if (ops.size(db) > 0) ops.deleteAll(db);
-    }
+    dropLoaded({ ops });
     ops.setApplied(ops.applied);
   }
 }

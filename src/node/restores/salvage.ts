@@ -1,9 +1,9 @@
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "../../base/log.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { convertState } from "../../storage/conversion/convert.ts";
+import { isInternal } from "../../storage/databases.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
@@ -103,7 +103,7 @@ async function fill(
       losses.others.push(`entries ${index + 1} to ${log.lastIndex}: all writes after ${time}`);
     } else if (log.mayLackEnd) losses.others.push(`any writes after ${time} (entry ${index})`);
     let keys = 0;
-    for (let db = 0; db < DATABASE_COUNT; db++) keys += ops.size(db);
+    for (const db of ops.databases()) if (!isInternal(db)) keys += ops.size(db);
     const lostKeys = losses.keys.map((lost) => ({
       ...lost,
       isRewritten: ops.find(lost.db, lost.key) !== undefined,

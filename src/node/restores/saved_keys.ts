@@ -7,9 +7,9 @@ import { valueOf } from "../../commands/keys/dump.ts";
 import type { RdbKey } from "../../commands/rdb/file_reader.ts";
 import { versionOf, writeValue } from "../../commands/rdb/write.ts";
 import { resolve } from "../../commands/table.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 
 /** The number of keys that one page examines. */
@@ -37,7 +37,7 @@ export class SavedKeys {
 
   /** The keys that match a pattern, in pages that may be empty. */
   *pages(pattern: Bytes, database?: number): Generator<readonly SavedName[]> {
-    for (let db = 0; db < DATABASE_COUNT; db++) {
+    for (const db of this.#context.ops.databases(DEFAULT_TENANT)) {
       if (database !== undefined && db !== database) continue;
       let before = Infinity;
       do {

@@ -134,6 +134,7 @@ char *exchange_room(size_t bytes) {
 EXPORT(exchange_room) char *exchange_room_for_host(size_t bytes) { return exchange_room(bytes); }
 EXPORT(exchange) char *exchange_now(void) { return exchange; }
 EXPORT(exchange_used) size_t exchange_used_now(void) { return exchange_used; }
+EXPORT(budget_left) double budget_left(void) { return (double)budget; }
 EXPORT(set_budget) void set_budget(double units, int is_more_counted) {
   budget = (int64_t)units;
   counts_more = is_more_counted;

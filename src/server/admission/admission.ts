@@ -10,6 +10,7 @@ import type { Answers } from "../clients/answers.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerMessages } from "../peer_link.ts";
+import type { Tenants } from "../tenants/tenants.ts";
 import { FairShare } from "./fair_share.ts";
 import { ClientPause } from "./pause.ts";
 import type { Session } from "../clients/session.ts";
@@ -27,6 +28,7 @@ export interface AdmissionOptions {
     RaftGroup,
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
   >;
+  readonly tenants: Pick<Tenants, "table" | "refusal" | "holdsBack" | "admitted">;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
@@ -61,7 +63,14 @@ export class Admission {
     const resume = (session: Session) => answers.touch(session);
     this.pause = new ClientPause(scripting, resume);
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
-    this.memoryLimit = new MemoryLimit({ limits, scripting, writes, resume, requestTimeoutMs });
+    this.memoryLimit = new MemoryLimit({
+      limits,
+      scripting,
+      writes,
+      resume,
+      requestTimeoutMs,
+      tenants: options.tenants.table,
+    });
     this.share = new FairShare({ clock, deadlines, raft, resume });
     this.throttle = new WriteThrottle({ ops, unwritten, takesData: () => disk.takesData }, resume);
     this.#diskLimit = new DiskLimit({ disk, writes, resume });
@@ -107,7 +116,7 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    const { answers, access, group: { versions, source } } = this.#options;
+    const { answers, access, tenants, group: { versions, source } } = this.#options;
     const { replicaLimit, memoryLimit, pause, share, throttle } = this;
     const diskLimit = this.#diskLimit;
     const { deadlines } = this.#options;
@@ -117,7 +126,12 @@ export class Admission {
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
       return answers.reject(session, command, NOT_AUTHENTICATED);
     }
-    if (session.restriction !== undefined) {
+    const isOfTenant = session.login !== undefined;
+    if (isOfTenant) {
+      const refusal = tenants.refusal(session, command, argv);
+      if (refusal !== undefined) return answers.reject(session, command, refusal);
+      if (tenants.holdsBack(session, command)) return false;
+    } else if (session.restriction !== undefined) {
       const allowed = access.checked(session, command, argv); // ACL
       if (typeof allowed === "boolean") return allowed;
       [command, argv] = allowed;
@@ -145,7 +159,9 @@ export class Admission {
 
     const script = this.#restrictedScript(session, command, argv);
     if (script !== undefined) [command, argv] = script;
-    return this.#options.dispatch(session, command, argv);
+    const isTaken = this.#options.dispatch(session, command, argv);
+    if (isTaken && isOfTenant) tenants.admitted(session, command, argv);
+    return isTaken;
   }
 
   /**
@@ -158,7 +174,7 @@ export class Admission {
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     const { replicaLimit, memoryLimit } = this;
-    const read = replicaLimit.asReadOfScript(command, argv);
+    const read = replicaLimit.asReadOfScript(session, command, argv);
     if (read !== undefined) return read;
     // Version 1 of the state machine cannot restrict a script in the log.
     return this.#options.group.versions.current < SINCE.eviction

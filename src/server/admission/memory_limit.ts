@@ -2,7 +2,10 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
+import { limitError } from "../../commands/tenants/limits.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { tenantOf } from "../../storage/databases.ts";
+import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import { isScriptWithoutFlags, needsSpace } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
 import { addsData } from "./adds_data.ts";
@@ -17,7 +20,8 @@ const NOT_FOR_FULL = new ErrorReply(
 export interface MemoryLimitOptions {
   readonly limits: DataLimits;
   readonly scripting: ScriptSurroundings;
-  readonly writes: Pick<Writes, "waitingBytes">;
+  readonly writes: Pick<Writes, "waitingBytesOf">;
+  readonly tenants: Pick<TenantsTable, "withId">;
   /** Makes a session retry its waiting command, later in this turn or in the next. */
   readonly resume: (session: Session) => void;
   /** How long a command waits for an eviction. */
@@ -54,14 +58,16 @@ export class MemoryLimit {
     nowMs: number,
   ): ErrorReply | undefined {
     const { limits, scripting } = this.#options;
-    if (limits.all.length === 0) return undefined;
-    const isScript = needsSpace(scripting, command, argv);
+    if (limits.of(session.tenant).length === 0) return undefined;
+    const isScript = needsSpace(scripting, session.tenant, command, argv);
     if (!isScript && !addsData(session, command, argv)) return undefined;
     const state = this.#stateOf(session.db);
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
     if (state !== "full" && !(state === "evicting" && isOverdue)) return undefined;
     this.#held.delete(session);
-    return isScript ? NOT_FOR_FULL : OUT_OF_MEMORY;
+    const error = isScript ? NOT_FOR_FULL : OUT_OF_MEMORY;
+    const tenant = this.#options.tenants.withId(session.tenant);
+    return tenant ? limitError(error.text.replace(/\.$/, ""), tenant, "maxmemory") : error;
   }
 
   /** Whether a command must wait for an eviction. Its session is resumed to retry. */
@@ -72,11 +78,12 @@ export class MemoryLimit {
     nowMs: number,
   ): boolean {
     const { limits, scripting, requestTimeoutMs } = this.#options;
-    if (limits.all.length === 0) return false;
+    if (limits.of(session.tenant).length === 0) return false;
     // Commands after MULTI run with EXEC.
     if (session.transaction !== undefined && command.name !== "exec") return false;
-    const mayAdd = addsData(session, command, argv) || needsSpace(scripting, command, argv) ||
-      isScriptWithoutFlags(scripting, command, argv);
+    const mayAdd = addsData(session, command, argv) ||
+      needsSpace(scripting, session.tenant, command, argv) ||
+      isScriptWithoutFlags(scripting, session.tenant, command, argv);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
     const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
     if (state === "free" || state === "full" || isOverdue) {
@@ -94,7 +101,10 @@ export class MemoryLimit {
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     const { limits, scripting } = this.#options;
-    if (limits.all.length === 0 || !isScriptWithoutFlags(scripting, command, argv)) {
+    if (
+      limits.of(session.tenant).length === 0 ||
+      !isScriptWithoutFlags(scripting, session.tenant, command, argv)
+    ) {
       return undefined;
     }
     const state = this.#stateOf(session.db);
@@ -116,14 +126,15 @@ export class MemoryLimit {
   #stateOf(db: number): "free" | "settling" | "evicting" | "full" {
     const { limits, writes } = this.#options;
     let state: "free" | "settling" | "evicting" = "free";
-    for (const limit of limits.all) {
-      if (!limit.databases.includes(db)) continue;
+    for (const limit of limits.of(tenantOf(db))) {
+      if (limit.db !== undefined && limit.db !== db) continue;
+      const waitingBytes = writes.waitingBytesOf(limit.tenant);
       const usedBytes = limits.usedBytes(limit);
       if (usedBytes > limit.maxBytes) {
         if (limits.refusesWrites(limit)) return "full";
         state = "evicting";
-      } else if (state === "free" && writes.waitingBytes > 0) {
-        const bytes = limits.usedBytes(limit, writes.waitingBytes);
+      } else if (state === "free" && waitingBytes > 0) {
+        const bytes = limits.usedBytes(limit, waitingBytes);
         if (bytes > limit.maxBytes) state = "settling";
       }
     }

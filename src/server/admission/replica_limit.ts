@@ -56,7 +56,7 @@ export class ReplicaLimit {
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): ErrorReply | undefined {
-    if (!this.isUnmet || this.#isSilent(command, argv)) return undefined;
+    if (!this.isUnmet || this.#isSilent(session, command, argv)) return undefined;
     return mayWrite(this.#scripting, session, command, argv) ? TOO_FEW : undefined;
   }
 
@@ -65,19 +65,21 @@ export class ReplicaLimit {
    * not known whether it writes.
    */
   asReadOfScript(
+    session: Session,
     command: RunnableCommand,
     argv: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    if (!this.isUnmet || !this.#isSilent(command, argv)) return undefined;
+    if (!this.isUnmet || !this.#isSilent(session, command, argv)) return undefined;
     const words = [`${command.name}_ro`, ...argv.slice(1)];
     const read = resolve(words);
     assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same arguments");
     return [{ ...read, name: command.name, run: (...call) => runAsRead(read, ...call) }, words];
   }
 
-  #isSilent(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  #isSilent({ tenant }: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     // Scripts of restricted users and idempotent ones have other arguments, and are refused whole.
-    return /^eval(sha)?$/i.test(argv[0]) && isScriptWithoutFlags(this.#scripting, command, argv);
+    return /^eval(sha)?$/i.test(argv[0]) &&
+      isScriptWithoutFlags(this.#scripting, tenant, command, argv);
   }
 }
 
@@ -94,14 +96,15 @@ function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes
  */
 export function mayWrite(
   scripting: ScriptSurroundings,
-  { transaction }: Session,
+  { transaction, tenant }: Session,
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): boolean {
   if (command.name === "exec") {
     return transaction?.commands.some((queued) =>
-      queued.command.path === "write" && !promisesToRead(scripting, queued.command, queued.argv)
+      queued.command.path === "write" &&
+      !promisesToRead(scripting, tenant, queued.command, queued.argv)
     ) ?? false;
   }
-  return countsAsWrite(command) && !promisesToRead(scripting, command, argv);
+  return countsAsWrite(command) && !promisesToRead(scripting, tenant, command, argv);
 }

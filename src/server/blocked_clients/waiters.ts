@@ -220,7 +220,7 @@ export function waitingOf({ argv }: Waiter): NonNullable<DataCommand["waiting"]>
 
 /** The error for a command that the rules of its user do not allow at this point of the log. */
 export function refusalOf(
-  { users, db, version }: DataContext,
+  { users, db, version, databaseCount }: DataContext,
   { user: name, argv }: Pick<Waiter, "user" | "argv">,
 ): ErrorReply | undefined {
   if (name === undefined) return undefined;
@@ -229,7 +229,7 @@ export function refusalOf(
   if (user === undefined || isUnrestricted(user)) return undefined;
   const catalog = catalogNow();
   assert(catalog !== undefined, "the catalog is loaded before entries are applied");
-  const denial = denialOf(catalog, user, resolve(argv) as DataCommand, argv, db);
+  const denial = denialOf(catalog, user, resolve(argv) as DataCommand, argv, db, databaseCount);
   return denial && denialReply(denial, name, version);
 }
 

@@ -17,14 +17,18 @@ import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
+import type { Tenant, TenantsTable } from "../../storage/metadata/tenants.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
 import type { Limits } from "../limits.ts";
 import type { Answers } from "./answers.ts";
 import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../entries/run_as.ts";
-import type { Pending, Session } from "./session.ts";
+import type { Pending, Session, TenantLogin } from "./session.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
+  readonly tenants: TenantsTable;
+  readonly settings: Pick<SettingsTable, "databaseCount">;
   readonly limits: Pick<Limits, "password" | "aclLogMax">;
   readonly answers: Answers;
   readonly clock: Clock;
@@ -46,7 +50,7 @@ const DUMMY_HASH = hashPassword("");
  * password.
  */
 export class AccessControl {
-  /** Each is called when a user has changed or is gone. */
+  /** Each is called when a user or a tenant has changed or is gone. */
   readonly listeners = new Set<() => void>();
   log: AclLogEntry[] = [];
   /** The number of refusals since the start, by reason. */
@@ -60,6 +64,27 @@ export class AccessControl {
   constructor(options: AccessControlOptions) {
     this.#options = options;
     options.users.changed = (name) => this.#changed(name);
+    options.tenants.listeners.add(() => this.#changed(undefined));
+  }
+
+  /** How many databases the default tenant has. */
+  get databaseCount(): number {
+    return this.#options.settings.databaseCount;
+  }
+
+  /** The login for a tenant's password or token; undefined if this node knows no such password. */
+  loginOf(password: Bytes): TenantLogin | undefined {
+    const hash = hashPassword(password);
+    const tenant = this.#options.tenants.withHash(hash);
+    const credential = tenant?.credentials.find((each) => each.hash === hash);
+    return tenant && { tenant: tenant.id, name: tenant.name, credential };
+  }
+
+  /** The tenant of a login; undefined if it was removed or replaced, or the password revoked. */
+  tenantOf({ tenant: id, name, credential }: TenantLogin): Tenant | undefined {
+    const { tenants } = this.#options;
+    const tenant = credential ? tenants.withHash(credential.hash) : tenants.find(name);
+    return tenant?.id === id ? tenant : undefined;
   }
 
   /** While set, the users are those of an earlier time, and no session is changed. */
@@ -138,6 +163,7 @@ export class AccessControl {
     }
     session.authenticated = true;
     session.user = name;
+    session.enter();
     this.#applyRules(session);
     return true;
   }
@@ -198,7 +224,7 @@ export class AccessControl {
       if (inner instanceof ErrorReply || inner.name === "idempotent") return undefined;
       return this.refusal(sender, inner, argv.slice(3), db);
     }
-    const denial = denialOf(catalog, user, command, argv, db);
+    const denial = denialOf(catalog, user, command, argv, db, this.databaseCount);
     if (denial !== undefined) return { reply: denialReply(denial, sender.user), denial };
     const option = command.name.startsWith("sort") ? foreignSortOption(argv) : undefined;
     if (option === undefined || readsAllKeys(catalog, user, command, argv, db)) return undefined;
@@ -266,6 +292,7 @@ export class AccessControl {
 
   /** Gives a session its user's current rules. Closes it if it receives what they do not allow. */
   #applyRules(session: Session): void {
+    if (session.login !== undefined) return this.#checkLogin(session, session.login);
     const before = session.restriction;
     session.restriction = this.restrictionOf(session.user);
     if (session.restriction === undefined) return;
@@ -276,6 +303,16 @@ export class AccessControl {
     } else if (session.tracking !== undefined && mayHaveLostKeys(before, session.restriction)) {
       this.#options.keysRevoked(session);
     }
+  }
+
+  /** Closes a tenant's session that could not log in any more. */
+  #checkLogin(session: Session, login: TenantLogin): void {
+    const mayUse = () => {
+      const argv = ["tenant", "use", login.name];
+      const sender = { user: session.user, restriction: this.restrictionOf(session.user) };
+      return this.refusal(sender, resolve(argv) as RunnableCommand, argv, 0) === undefined;
+    };
+    if (!this.tenantOf(login) || !(login.credential ?? mayUse())) this.#disconnect(session);
   }
 
   /** A session that has changed its own user still gets the reply, but nothing else. */

@@ -26,6 +26,11 @@ export interface CommandObserver {
   expired(durationMs: number): void;
 }
 
+/** Observes the clients of tenants other than the default one. */
+export interface TenantObserver extends Pick<CommandObserver, "ran"> {
+  rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;
+}
+
 export interface AnswersOptions {
   readonly clock: Clock;
   readonly deadlines: Pick<Deadlines, "nowMs">;
@@ -33,7 +38,8 @@ export interface AnswersOptions {
   readonly schedule: () => void;
   readonly fatal: (error: unknown) => void;
   /** The view of this node for local commands. */
-  readonly node: () => NodeView;
+  readonly node: (session: Session) => NodeView;
+  readonly tenants: () => TenantObserver;
   readonly observer?: CommandObserver;
   /** The limit for the unread replies of all clients. */
   readonly repliesBytes: number;
@@ -79,6 +85,7 @@ export class Answers {
     if (!session.idle) return false;
     session.lastActiveMs = this.#options.clock.monotonicMs();
     this.metrics.countRejected(command, reply);
+    if (session.login !== undefined) this.#options.tenants().rejected(session, command, reply);
     this.give(session, broken(session, command, reply));
     return true;
   }
@@ -108,7 +115,7 @@ export class Answers {
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
     this.ownMessages.begin(session);
-    const reply = command.run({ client: session, node: this.#options.node() }, argv);
+    const reply = command.run({ client: session, node: this.#options.node(session) }, argv);
     if (this.onBegin !== undefined) this.onBegin(session, command, argv);
     const silent = isSkipped || session.replyMode !== "on";
     const ranMs = clock.monotonicMs() - startMs;
@@ -176,6 +183,9 @@ export class Answers {
     reply: Reply,
   ): void {
     session.traffic.commands++;
+    if (session.login !== undefined) {
+      this.#options.tenants().ran(session, command, argv, durationMs, reply);
+    }
     this.#options.observer?.ran(session, command, argv, durationMs, reply);
   }
 

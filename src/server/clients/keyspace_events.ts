@@ -1,9 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { EventClass, Notifier } from "../../commands/data_context.ts";
+import { settingOf } from "../../commands/tenant_admin/parameters.ts";
+import {
+  databaseNumber,
+  DEFAULT_TENANT,
+  type TenantId,
+  tenantOf,
+} from "../../storage/databases.ts";
 import type { TouchKind } from "../../storage/metadata/change_recorder.ts";
+import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
+import type { Channels } from "./channels.ts";
 import type { ClientNotifications } from "./notifications.ts";
-import type { PubSub } from "./pubsub.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 
 /** The letter of each class in notify-keyspace-events. */
@@ -29,7 +37,8 @@ const ALL = "g$lshzxetd";
 const CHANNELS = /[KESTIV]/;
 
 export interface KeyspaceEventsOptions {
-  readonly pubsub: PubSub;
+  readonly channels: Channels;
+  readonly tenants: TenantsTable;
   readonly notifications: ClientNotifications;
   readonly touches: Touches;
   readonly ops: RedisOperations;
@@ -44,23 +53,31 @@ export interface KeyspaceEventsOptions {
  */
 export class KeyspaceEvents implements TouchListener {
   readonly #options: KeyspaceEventsOptions;
-  #letters: ReadonlySet<string> = new Set();
+  #ofDefault: Bytes = "";
+  /** The letters of each tenant that has chosen a channel. */
+  readonly #letters = new Map<TenantId, string>();
+  isIdle = true;
 
   constructor(options: KeyspaceEventsOptions) {
     this.#options = options;
     options.touches.add(this);
+    options.tenants.listeners.add(() => this.configure(this.#ofDefault));
   }
 
-  /** Applies a value of notify-keyspace-events. */
-  configure(classes: Bytes): void {
-    this.#letters = new Set(classes.replace("A", ALL));
-    const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(classes) });
-    this.#options.setNotifier(CHANNELS.test(classes) ? notifier : undefined);
-    this.#options.touches.update();
-  }
-
-  get isIdle(): boolean {
-    return !this.#letters.has("n");
+  /** Applies the default tenant's value of notify-keyspace-events, and those of the others. */
+  configure(ofDefault: Bytes): void {
+    const { tenants, setNotifier, touches } = this.#options;
+    const set = (tenant: TenantId, classes: Bytes) => {
+      if (CHANNELS.test(classes)) this.#letters.set(tenant, classes.replace("A", ALL));
+    };
+    this.#letters.clear();
+    set(DEFAULT_TENANT, this.#ofDefault = ofDefault);
+    for (const tenant of tenants.all) set(tenant.id, settingOf(tenant, "notify-keyspace-events"));
+    const used = [...this.#letters.values()].join("");
+    const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(used) });
+    setNotifier(used === "" ? undefined : notifier);
+    this.isIdle = !used.includes("n");
+    touches.update();
   }
 
   /** A write to a key that does not exist creates a new key. */
@@ -69,18 +86,21 @@ export class KeyspaceEvents implements TouchListener {
     this.#notify("new", "new", key, db);
   }
 
-  readonly #notify: Notifier = (eventClass, event, key, db, fields) => {
-    if (!this.#letters.has(LETTERS[eventClass])) return;
-    const { pubsub, notifications } = this.#options;
+  readonly #notify: Notifier = (eventClass, event, key, id, fields) => {
+    const [tenant, db] = [tenantOf(id), databaseNumber(id)];
+    const letters = this.#letters.get(tenant);
+    if (!letters?.includes(LETTERS[eventClass])) return;
+    const has = (letter: string) => letters.includes(letter);
+    const { channels, notifications } = this.#options;
+    const pubsub = channels.of(tenant);
     const send = (channel: Bytes, payload: Bytes) =>
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
-        : notifications.publish("channel", channel, payload);
+        : notifications.publish(tenant, "channel", channel, payload);
     if (eventClass !== "miss" && !pubsub.isHeard) return;
-    if (this.#letters.has("K")) send(`__keyspace@${db}__:${key}`, event);
-    if (this.#letters.has("E")) send(`__keyevent@${db}__:${event}`, key);
+    if (has("K")) send(`__keyspace@${db}__:${key}`, event);
+    if (has("E")) send(`__keyevent@${db}__:${event}`, key);
     if (fields === undefined) return;
-    const has = (letter: string) => this.#letters.has(letter);
     const list = has("S") || has("T") || has("V") ? fields.map(withLength).join(",") : "";
     if (has("S")) send(`__subkeyspace@${db}__:${key}`, `${event}|${list}`);
     if (has("T")) send(`__subkeyevent@${db}__:${event}`, `${withLength(key)}|${list}`);

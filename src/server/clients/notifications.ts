@@ -1,5 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { TenantId } from "../../storage/databases.ts";
 import type { AccessControl } from "./access_control.ts";
+import type { Channels } from "./channels.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Session } from "./session.ts";
 import type { Touches } from "./touches.ts";
@@ -11,7 +13,7 @@ export interface Notifications {
   /** The session whose command is being applied; only set while changes have a listener. */
   current: Session | undefined;
   /** Databases were emptied, even if they had no keys. */
-  flushed(): void;
+  flushed(tenant: TenantId): void;
   /** Entries are being applied: messages that a command publishes wait until it is done. */
   isHolding: boolean;
   /** Whether messages wait. */
@@ -28,7 +30,7 @@ export interface Notifications {
 }
 
 export interface ClientNotificationsOptions {
-  readonly pubsub: PubSub;
+  readonly channels: Channels;
   readonly touches: Touches;
   readonly tracking: Tracking;
   readonly watchers: Watchers;
@@ -42,7 +44,7 @@ export interface ClientNotificationsOptions {
 export class ClientNotifications implements Notifications {
   isHolding = false;
   readonly #options: ClientNotificationsOptions;
-  #held: (readonly [space: "channel" | "shard", channel: Bytes, message: Bytes])[] = [];
+  #held: (readonly [PubSub, space: "channel" | "shard", channel: Bytes, message: Bytes])[] = [];
   #isSilent = false;
 
   constructor(options: ClientNotificationsOptions) {
@@ -55,15 +57,16 @@ export class ClientNotifications implements Notifications {
     watchers.begins();
   }
 
-  flushed(): void {
-    if (!this.#isSilent) this.#options.tracking.flushed();
+  flushed(tenant: TenantId): void {
+    if (!this.#isSilent) this.#options.tracking.flushed(tenant);
   }
 
   /** Sends a message to this node's subscribers, once the command that publishes it is done. */
-  publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    if (this.#isSilent) return;
-    if (this.isHolding) this.#held.push([space, channel, message]);
-    else this.#options.pubsub.publishHere(space, channel, message);
+  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void {
+    const hub = this.#options.channels.hubs.get(tenant);
+    if (this.#isSilent || hub === undefined) return;
+    if (this.isHolding) this.#held.push([hub, space, channel, message]);
+    else hub.publishHere(space, channel, message);
   }
 
   get hasMessages(): boolean {
@@ -73,7 +76,7 @@ export class ClientNotifications implements Notifications {
   release(): void {
     const held = this.#held;
     this.#held = [];
-    for (const message of held) this.#options.pubsub.publishHere(...message);
+    for (const [hub, ...message] of held) hub.publishHere(...message);
   }
 
   retract(): void {

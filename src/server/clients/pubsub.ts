@@ -41,7 +41,7 @@ const NO_RELAY: PubSubRelay = {
 };
 
 /**
- * The subscriptions on this node, and by the relay those on other nodes.
+ * A tenant's subscriptions on this node, and by the relay those on other nodes.
  *
  * To subscribe, call `pubsub.open(subscriber)`, then `add` and `announced` of its result, and
  * `close` in the end. Messages are not kept: a client that is not connected misses them.
@@ -55,8 +55,8 @@ export class PubSub {
     shard: new Map(),
   };
 
-  constructor(makeRelay?: (hub: PubSub) => PubSubRelay) {
-    this.relay = makeRelay?.(this) ?? NO_RELAY;
+  constructor(relay: PubSubRelay = NO_RELAY) {
+    this.relay = relay;
   }
 
   /** Returns an empty subscription. `changed` is called with the number of its channels. */

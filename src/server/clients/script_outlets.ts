@@ -1,6 +1,7 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CallOutlet, ScriptOutlets } from "../../commands/scripting/surroundings.ts";
+import type { TenantId } from "../../storage/databases.ts";
 import type { ClientNotifications } from "./notifications.ts";
 
 const LOG_TEXT_MAX = 1024;
@@ -17,8 +18,8 @@ export class Outlets implements ScriptOutlets {
     this.#logger = logger;
   }
 
-  publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    this.#notifications.publish(space, channel, message);
+  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void {
+    this.#notifications.publish(tenant, space, channel, message);
   }
 
   log(level: number, text: Bytes): void {

@@ -1,9 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { ClientView } from "../../commands/client_view.ts";
 import { endpointsOf, type Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { sentinelSection } from "../../commands/discovery/sentinel_port.ts";
 import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
+import { tenantOf } from "../../storage/databases.ts";
 import type { PubSub } from "../clients/pubsub.ts";
+import type { Channels } from "./channels.ts";
 
 /** The master name that Redis's documentation uses. */
 const NAME_DEFAULT = "mymaster";
@@ -18,30 +21,40 @@ const SWITCHED = "+switch-master";
 export class SentinelNames implements SentinelView {
   /** The only name; "": any. */
   readonly #only: Bytes;
-  readonly #asked = new Set<Bytes>([NAME_DEFAULT]);
-  readonly #pubsub: PubSub;
+  /** The names that clients have asked for, by the channels of their tenant. */
+  readonly #asked = new WeakMap<PubSub, Set<Bytes>>();
+  readonly #channels: Channels;
   readonly #cluster: ClusterView;
   /** The cluster when the latest leader was first seen. */
   #status: ClusterStatus | undefined;
 
-  constructor(only: Bytes, pubsub: PubSub, cluster: ClusterView) {
+  constructor(only: Bytes, channels: Channels, cluster: ClusterView) {
     this.#only = only;
-    this.#pubsub = pubsub;
+    this.#channels = channels;
     this.#cluster = cluster;
   }
 
-  isMaster(name: Bytes): boolean {
+  isMaster({ db }: ClientView, name: Bytes): boolean {
     if (this.#only !== "") return name === this.#only;
-    if (this.#asked.size <= NAMES_MAX) this.#asked.add(name);
+    const names = this.#namesIn(this.#channels.of(tenantOf(db)));
+    if (names.size <= NAMES_MAX) names.add(name);
     return true;
   }
 
-  names(): readonly Bytes[] {
-    return this.#only === "" ? [...this.#asked] : [this.#only];
+  names({ db }: ClientView): readonly Bytes[] {
+    return [...this.#namesIn(this.#channels.of(tenantOf(db)))];
   }
 
-  infoSection(client: Viewpoint): Bytes {
-    return sentinelSection(this.names(), endpointsOf(this.#cluster.status(), "sentinel", client));
+  #namesIn(pubsub: PubSub): Set<Bytes> {
+    if (!this.#asked.has(pubsub)) this.#asked.set(pubsub, new Set([this.#only || NAME_DEFAULT]));
+    return this.#asked.get(pubsub)!;
+  }
+
+  infoSection(client: ClientView): Bytes {
+    return sentinelSection(
+      this.names(client),
+      endpointsOf(this.#cluster.status(), "sentinel", client),
+    );
   }
 
   get lastLeader(): number | undefined {
@@ -59,19 +72,23 @@ export class SentinelNames implements SentinelView {
     if (before === undefined) return true;
     const switchFor = (viewpoint: Viewpoint) =>
       [before, status].map((each) => masterOf(each, viewpoint) ?? masterOf(each, {})).join(" ");
+    for (const pubsub of this.#channels.hubs.values()) this.#announce(pubsub, switchFor);
+    return true;
+  }
+
+  #announce(pubsub: PubSub, switchFor: (viewpoint: Viewpoint) => string): void {
     // Subscribers may be given different addresses. The first pass only collects those.
     const switches = new Set<string>();
-    this.#pubsub.publishHere("channel", SWITCHED, "", (subscriber) => {
+    pubsub.publishHere("channel", SWITCHED, "", (subscriber) => {
       switches.add(switchFor(subscriber));
       return false;
     });
     for (const addresses of switches) {
       const isFor = (subscriber: Viewpoint) => switchFor(subscriber) === addresses;
-      for (const name of this.names()) {
-        this.#pubsub.publishHere("channel", SWITCHED, `${name} ${addresses}`, isFor);
+      for (const name of this.#namesIn(pubsub)) {
+        pubsub.publishHere("channel", SWITCHED, `${name} ${addresses}`, isFor);
       }
     }
-    return true;
   }
 }
 

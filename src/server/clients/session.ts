@@ -3,7 +3,16 @@ import { ClientTraffic, type ClientView, type Consistency } from "../../commands
 import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import type { Reply } from "../../resp/reply.ts";
+import {
+  databaseId,
+  databaseNumber,
+  DEFAULT_TENANT,
+  type TenantId,
+  tenantOf,
+} from "../../storage/databases.ts";
+import type { Credential } from "../../storage/metadata/tenants.ts";
 import { InProgress } from "./in_progress.ts";
 import type { Subscription } from "./pubsub.ts";
 import { Transaction } from "./transaction.ts";
@@ -28,7 +37,12 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   name: Bytes = "";
   libName: Bytes = "";
   libVersion: Bytes = "";
+  /** The id of the selected database. It also determines the tenant. */
   db = 0;
+  /** Undefined for a client of the default tenant. */
+  login: TenantLogin | undefined;
+  /** Ends the count of the session among its tenant's connections. */
+  uncount: (() => void) | undefined;
   protocol: 2 | 3 = 2;
   authenticated: boolean;
   user: Bytes = "default";
@@ -112,6 +126,22 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract flush(): void;
   abstract close(now?: boolean): void;
 
+  get tenant(): TenantId {
+    return tenantOf(this.db);
+  }
+
+  /** Makes the session a tenant's, or without `login` the default tenant's. */
+  enter(login?: TenantLogin): void {
+    const tenant = login?.tenant ?? DEFAULT_TENANT;
+    if (tenant !== this.tenant) {
+      this.release();
+      const number = databaseNumber(this.db);
+      this.db = databaseId(tenant, number < DATABASE_COUNT ? number : 0);
+    }
+    this.login = login;
+    if (login !== undefined) this.restriction = undefined;
+  }
+
   beginTransaction(): void {
     this.transaction = new Transaction();
   }
@@ -131,6 +161,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   release(): void {
     void this.blocked?.end("gone");
     this.endTracking?.();
+    this.uncount?.();
+    this.uncount = undefined;
     this.monitor?.close();
     this.monitor = undefined;
     this.endTransaction();
@@ -143,6 +175,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.release();
     this.name = "";
     this.db = 0;
+    this.login = undefined;
     this.protocol = 2;
     this.authenticated = !this.#passwordRequired();
     this.user = "default";
@@ -153,6 +186,14 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.replyMode = "on";
     this.consistency = this.#readLevel;
   }
+}
+
+/** How a session became a tenant's. */
+export interface TenantLogin {
+  readonly tenant: TenantId;
+  readonly name: Bytes;
+  /** Absent for an administrator, after TENANT USE. */
+  readonly credential?: Credential;
 }
 
 export interface SessionOptions {

@@ -9,6 +9,7 @@ import {
   type TrackingState,
 } from "../../commands/connection/tracking_view.ts";
 import { PushReply } from "../../resp/reply.ts";
+import { scopedName, splitScopedName, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
@@ -44,7 +45,7 @@ export class Tracking implements TouchListener {
   readonly #clients = new Map<number, Session>();
   /**
    * The ids of the clients that have read each key, even of clients that are gone. As in Redis, a
-   * key is the same in all databases.
+   * key is the same in all databases of a tenant. Here and below, keys are scoped names.
    */
   readonly #readers = new Map<Bytes, Set<number>>();
   /** The changed keys to send to each client; null: everything has changed. */
@@ -150,7 +151,8 @@ export class Tracking implements TouchListener {
 
   /** Notes that a client has read these keys. */
   note(session: Session, keys: readonly Bytes[]): void {
-    for (const key of keys) {
+    for (const name of keys) {
+      const key = scopedName(session.tenant, name);
       const readers = this.#readers.get(key);
       if (readers === undefined) this.#readers.set(key, new Set([session.id]));
       else readers.add(session.id);
@@ -183,8 +185,9 @@ export class Tracking implements TouchListener {
     this.#before = [];
   }
 
-  touched(kind: TouchKind, _db: number, key: Bytes): void {
+  touched(kind: TouchKind, db: number, name: Bytes): void {
     if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
+    const key = scopedName(tenantOf(db), name);
     const [isNew, by] = [!this.#changed.has(key), this.#changed.get(key)];
     this.#before.push({ key, isNew, by, readers: this.#readers.get(key) });
     this.#changed.set(key, this.#current);
@@ -192,10 +195,17 @@ export class Tracking implements TouchListener {
     this.#invalidate(key);
   }
 
-  /** Databases were emptied, or a snapshot has replaced them: everything has changed. */
-  flushed(): void {
-    this.#readers.clear();
-    for (const client of this.#clients.values()) this.#sendInvalidation(client, null);
+  /** A tenant has emptied databases, or (without one) a snapshot has replaced all. */
+  flushed(tenant?: TenantId): void {
+    const isMeant = (each: TenantId) => tenant === undefined || each === tenant;
+    const clients = [...this.#clients.values()].filter((client) => isMeant(client.tenant));
+    if (clients.length === this.#clients.size) this.#readers.clear();
+    else if (clients.length > 0) {
+      for (const key of this.#readers.keys()) {
+        if (isMeant(splitScopedName(key)[0])) this.#readers.delete(key);
+      }
+    }
+    for (const client of clients) this.#sendInvalidation(client, null);
     // The readers are forgotten, so this is sent even if the command is undone.
     this.#dueBefore = this.#due.length;
   }
@@ -210,11 +220,12 @@ export class Tracking implements TouchListener {
     const readers = this.#readers.get(key);
     if (readers === undefined) return;
     this.#readers.delete(key);
+    const [tenant, name] = splitScopedName(key);
     for (const id of readers) {
       const session = this.#clients.get(id);
       const tracking = session?.tracking;
-      if (session === undefined || tracking === undefined || tracking.bcast) continue;
-      if (!(tracking.noloop && session === this.#current)) this.#sendInvalidation(session, [key]);
+      if (session?.tenant !== tenant || tracking === undefined || tracking.bcast) continue;
+      if (!(tracking.noloop && session === this.#current)) this.#sendInvalidation(session, [name]);
     }
   }
 
@@ -230,7 +241,7 @@ export class Tracking implements TouchListener {
     this.#dueBefore = 0;
     for (const [session, keys] of due) this.#send(session, keys);
     if (this.#changed.size === 0) return;
-    const changed = [...this.#changed];
+    const changed = [...this.#changed].map(([key, by]) => [...splitScopedName(key), by] as const);
     this.#changed.clear();
     for (const session of this.#clients.values()) {
       if (session.tracking?.bcast) this.#sendByPrefix(session, session.tracking, changed);
@@ -240,12 +251,14 @@ export class Tracking implements TouchListener {
   #sendByPrefix(
     session: Session,
     { prefixes, noloop }: TrackingState,
-    changed: readonly (readonly [Bytes, Session | undefined])[],
+    changed: readonly (readonly [TenantId, Bytes, Session | undefined])[],
   ): void {
     for (const prefix of prefixes) {
       const keys = changed
-        .filter(([key, by]) => key.startsWith(prefix) && !(noloop && by === session))
-        .map(([key]) => key).sort();
+        .filter(([tenant, key, by]) =>
+          tenant === session.tenant && key.startsWith(prefix) && !(noloop && by === session)
+        )
+        .map(([, key]) => key).sort();
       if (keys.length > 0) this.#send(session, keys);
     }
   }
@@ -260,7 +273,7 @@ export class Tracking implements TouchListener {
     let to = session;
     if (tracking.redirect !== 0) {
       const target = this.#options.sessions.get(tracking.redirect);
-      if (target === undefined) {
+      if (target?.tenant !== session.tenant) {
         tracking.isBroken = true;
         if (session.protocol === 3) {
           this.#deliver(session, new PushReply(["tracking-redir-broken", tracking.redirect]));

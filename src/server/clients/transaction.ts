@@ -2,7 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { parseInt32 } from "../../commands/parse.ts";
 import type { Budget } from "../../commands/search/view.ts";
-import { COMMAND_BYTES_MAX, DATABASE_COUNT } from "../../constants.ts";
+import { COMMAND_BYTES_MAX } from "../../constants.ts";
+import { siblingOf } from "../../storage/databases.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
 
 /** A command queued after MULTI. */
 export interface QueuedCommand {
@@ -11,10 +13,15 @@ export interface QueuedCommand {
   readonly db: number;
 }
 
+type Databases = Pick<SettingsTable, "databaseCount">;
+
 /** The database that a command selects; undefined unless it is a valid SELECT. */
-export function selectedBy({ command, argv }: QueuedCommand): number | undefined {
-  const db = command.name === "select" ? parseInt32(argv[1]) : undefined;
-  return typeof db === "number" && db >= 0 && db < DATABASE_COUNT ? db : undefined;
+export function selectedBy(
+  { command, argv, db }: QueuedCommand,
+  settings: Databases,
+): number | undefined {
+  const number = command.name === "select" ? parseInt32(argv[1]) : undefined;
+  return typeof number === "number" ? siblingOf(db, number, settings.databaseCount) : undefined;
 }
 
 /** Limit for the size of a queue, as EXEC makes one command of it. */
@@ -37,8 +44,8 @@ export class Transaction {
     return this.commands.some(({ command }) => command.path === "write");
   }
 
-  push(queued: QueuedCommand, bytes: number): void {
-    this.db = selectedBy(queued) ?? this.db;
+  push(queued: QueuedCommand, bytes: number, settings: Databases): void {
+    this.db = selectedBy(queued, settings) ?? this.db;
     // EXEC will fail, so no command of the queue will run.
     if (this.isBroken) return;
     this.commands.push(queued);

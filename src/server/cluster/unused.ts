@@ -1,9 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import { toBuffer } from "../../base/bytes.ts";
 import { SETTINGS_NAME } from "../../commands/config/change.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import { decodeBatch, type Segment } from "../entries/batch.ts";
 
@@ -39,10 +39,9 @@ export function isUnused(data: Data): boolean {
 }
 
 function holdsNothing({ ops, metadata }: Data): boolean {
-  const { users, scripts, scripting } = metadata;
-  if (users.size > 0 || scripts.size > 0 || scripting.libraries.functionCount > 0) return false;
-  for (let db = 0; db < DATABASE_COUNT; db++) if (ops.size(db) > 0) return false;
-  return true;
+  const { users, tenants, scripts, libraries } = metadata;
+  return users.size + tenants.size + scripts.dataBytes + libraries.dataBytes === 0 &&
+    ops.databases(DEFAULT_TENANT).every((db) => ops.size(db) === 0);
 }
 
 function changesNoData({ node, commands }: Segment): boolean {

@@ -4,7 +4,7 @@ import { asBuffer, type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts"
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
 
 /** One command of a log entry. */
 export interface BatchCommand {
@@ -59,7 +59,8 @@ export type EntrySegment = Segment | Bytes | Uint8Array;
 
 /**
  * Encodes a segment: `node f64, incarnation u32, firstSequence f64, count u32`, then for each
- * command `db u8, argc u32`, and for each argument `length u32, bytes`; all big-endian.
+ * command `db u8, argc u32`, and for each argument `length u32, bytes`; all big-endian. For
+ * larger ids of databases, see WIDE_DATABASE.
  */
 export function encodeSegment(segment: Segment): Bytes {
   const out = new ByteWriter(segmentBytes(segment));
@@ -75,7 +76,8 @@ function writeSegment(out: ByteWriter, segment: Segment): void {
   out.uint32(commands.length);
   for (let at = 0; at < commands.length; at++) {
     const { db, argv } = commands[at];
-    out.uint8(db);
+    out.uint8(Math.min(db, WIDE_DATABASE));
+    if (db >= WIDE_DATABASE) out.uint32(db);
     out.uint32(argv.length);
     for (let i = 0; i < argv.length; i++) out.sized(argv[i]);
   }
@@ -86,7 +88,9 @@ export function segmentBytes(segment: EntrySegment): number {
   if (typeof segment === "string" || segment instanceof Uint8Array) return segment.length;
   const { commands } = segment;
   let bytes = SEGMENT_HEADER_BYTES;
-  for (let at = 0; at < commands.length; at++) bytes += commandBytes(commands[at].argv);
+  for (let at = 0; at < commands.length; at++) {
+    bytes += commandBytes(commands[at].argv) + (commands[at].db < WIDE_DATABASE ? 0 : 4);
+  }
   return bytes;
 }
 
@@ -120,7 +124,7 @@ export function encodeBatch(
   return out.written;
 }
 
-/** Size of a command in a segment. */
+/** Size of a command in a segment, with one byte for its database. */
 export function commandBytes(argv: readonly Bytes[]): number {
   return 1 + argumentsBytes(argv);
 }
@@ -170,7 +174,7 @@ export function decodeSegment(data: Uint8Array): Segment {
   const reader = new Reader(data);
   const segment = readSegment(reader);
   reader.end();
-  if (segment.commands.some(({ db }) => db >= DATABASE_COUNT)) {
+  if (segment.commands.some(({ db }) => isInternal(db))) {
     throw new BatchFormatError("Cannot take a segment: it names a database that does not exist");
   }
   return segment;
@@ -225,7 +229,8 @@ function readSegment(reader: Reader): Segment {
   const firstSequence = reader.double();
   const commands: BatchCommand[] = [];
   for (let left = reader.uint32(); left > 0; left--) {
-    const db = reader.uint8();
+    const first = reader.uint8();
+    const db = first === WIDE_DATABASE ? reader.uint32() : first;
     commands.push({ db, argv: readArguments(reader) });
   }
   return { node, incarnation, firstSequence, commands };

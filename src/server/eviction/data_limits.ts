@@ -1,8 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { parseDatabaseLimits } from "../../commands/config/database_limits.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { settingOf } from "../../commands/tenant_admin/parameters.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
+import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type EvictionPolicy, parsePolicy } from "./policy.ts";
 
@@ -15,76 +17,139 @@ const SERVER_SHARE_MAX = 1 / 3;
 /** What an empty database counts as, so that a limit of some bytes refuses every write. */
 const EMPTY_BYTES = 1024;
 
-const ALL = Array.from({ length: DATABASE_COUNT }, (_, db) => db);
-
-/** A limit on the size of some databases together. */
+/** A limit on the size of a tenant's databases together, or of one database. */
 export interface DataLimit {
-  readonly databases: readonly number[];
+  readonly tenant: TenantId;
+  readonly db?: number;
   readonly maxBytes: number;
 }
 
-/** The limits of maxmemory, and the policies of the databases, by the configuration. */
+/** The data that a limit counts. */
+type Scope = Omit<DataLimit, "maxBytes">;
+
+const DEFAULT_SCOPE: Scope = { tenant: DEFAULT_TENANT };
+const NONE: readonly DataLimit[] = [];
+
+/** The limits in force for a tenant, and its eviction policy. */
+interface TenantRules {
+  readonly limits: readonly DataLimit[];
+  readonly policy: EvictionPolicy | undefined;
+}
+
+/** The limits on the size of data, and the eviction policies, of tenants and single databases. */
 export class DataLimits {
-  /** `maxmemory`; 0: no limit. */
+  /** The default tenant's `maxmemory`; 0: no limit. */
   maxBytes = 0;
   policyName: Bytes = "noeviction";
-  /** The limits in force: that of maxmemory, and those of single databases. */
-  all: readonly DataLimit[] = [];
+  /** The tenants that may be near a limit. The evictor removes those that are not. */
+  readonly watched: Set<TenantId> = new Set();
   /** The number of keys sampled for each eviction. */
   samples = 5;
   readonly emptyBytes = EMPTY_BYTES;
   readonly #ops: RedisOperations;
-  #policies: readonly (EvictionPolicy | undefined)[] = ALL.map(() => undefined);
+  readonly #rules = new Map<TenantId, TenantRules>();
+  /** The policies of the parameter `db`. */
+  readonly #policies = new Map<number, EvictionPolicy | undefined>();
+  #ofDefault = NONE;
   #peak = { bytes: 0, atMs: 0 };
 
-  /** Follows `config` from now on. */
-  constructor(ops: RedisOperations, config: ConfigStore) {
+  /** Follows `config` and `tenants` from now on. */
+  constructor(ops: RedisOperations, config: ConfigStore, tenants: TenantsTable) {
     this.#ops = ops;
-    const take = () => this.#take(config);
-    take();
+    ops.usage.use.isCountedIn = (db) => this.policyOf(db)?.by === "lfu";
+    this.#takeConfig(config);
+    this.#takeTenants(tenants);
     config.onChange((name) => {
-      if (/^(db|maxmemory.*|lfu-.*)$/.test(name)) take();
+      if (/^(db|maxmemory.*|lfu-.*)$/.test(name)) this.#takeConfig(config);
     });
+    tenants.listeners.add((id) => this.#takeTenants(tenants, id));
   }
 
-  #take(config: ConfigStore): void {
-    const own = parseDatabaseLimits(config.text("db"));
-    const policy = config.text("maxmemory-policy");
-    this.policyName = policy;
-    this.maxBytes = config.number("maxmemory");
-    this.samples = config.number("maxmemory-samples");
-    this.#policies = ALL.map((db) => parsePolicy(own.get(db)?.policy ?? policy));
-    const limits = [...own].map(([db, { maxBytes }]) => ({ databases: [db], maxBytes }));
-    this.all = [{ databases: ALL, maxBytes: this.maxBytes }, ...limits]
-      .filter(({ maxBytes }) => maxBytes > 0);
-    const use = this.#ops.usage.use;
-    if (use === undefined) return;
+  #takeConfig(config: ConfigStore): void {
+    const { use } = this.#ops.usage;
     use.logFactor = config.number("lfu-log-factor");
     use.decayMinutes = config.number("lfu-decay-time");
-    const counting = ALL.filter((db) => this.#policies[db]?.by === "lfu");
-    const isUseful = this.#policies.some((each) => each?.by === "lru" || each?.by === "lfu");
-    use.configure(isUseful && (this.all.length > 0 || counting.length > 0), counting);
+    this.policyName = config.text("maxmemory-policy");
+    this.maxBytes = config.number("maxmemory");
+    this.samples = config.number("maxmemory-samples");
+    const limits: DataLimit[] = [{ tenant: DEFAULT_TENANT, maxBytes: this.maxBytes }];
+    this.#policies.clear();
+    for (const [db, { maxBytes, policy }] of parseDatabaseLimits(config.text("db"))) {
+      limits.push({ tenant: DEFAULT_TENANT, db, maxBytes });
+      if (policy !== undefined) this.#policies.set(db, parsePolicy(policy));
+    }
+    this.#setRules(DEFAULT_TENANT, limits, this.policyName);
+    this.#configureUse();
+  }
+
+  #takeTenants(tenants: TenantsTable, changed?: TenantId): void {
+    const ids = changed === undefined
+      ? [...this.#rules.keys(), ...[...tenants.all].map(({ id }) => id)]
+      : [changed];
+    for (const id of ids) {
+      const tenant = tenants.withId(id);
+      if (tenant !== undefined) {
+        const limit = { tenant: id, maxBytes: tenant.limits.maxmemory };
+        this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"));
+      } else if (id !== DEFAULT_TENANT) {
+        this.#rules.delete(id);
+        this.watched.delete(id);
+      }
+    }
+    this.#configureUse();
+  }
+
+  #setRules(tenant: TenantId, all: readonly DataLimit[], policy: Bytes): void {
+    const limits = all.filter(({ maxBytes }) => maxBytes > 0);
+    this.#rules.set(tenant, { limits, policy: parsePolicy(policy) });
+    if (tenant === DEFAULT_TENANT) this.#ofDefault = limits;
+    this.watched.delete(tenant);
+    this.watch(tenant);
+  }
+
+  /** The use of keys is kept only while a policy needs it. */
+  #configureUse(): void {
+    const ofDatabases = [...this.#policies.values()].map((policy) => ({
+      policy,
+      limits: this.#ofDefault,
+    }));
+    const all = [...this.#rules.values(), ...ofDatabases];
+    const isCounted = all.some(({ policy }) => policy?.by === "lfu");
+    const evictsByAge = all.some(({ policy, limits }) => policy?.by === "lru" && limits.length > 0);
+    this.#ops.usage.use.configure(isCounted || evictsByAge, isCounted);
+  }
+
+  /** The limits in force for a tenant: its maxmemory, and those of single databases. */
+  of(tenant: TenantId): readonly DataLimit[] {
+    return tenant === DEFAULT_TENANT ? this.#ofDefault : this.#rules.get(tenant)?.limits ?? NONE;
+  }
+
+  /** A tenant's data may have grown. */
+  watch(tenant: TenantId): void {
+    if (this.of(tenant).length > 0) this.watched.add(tenant);
   }
 
   policyOf(db: number): EvictionPolicy | undefined {
-    return this.#policies[db];
+    return this.#policies.has(db) ? this.#policies.get(db) : this.#rules.get(tenantOf(db))?.policy;
   }
 
-  /**
-   * What counts towards a limit, by default that of `maxmemory`, in bytes; with this many `more`
-   * bytes of data.
-   */
-  usedBytes({ databases }: Pick<DataLimit, "databases"> = { databases: ALL }, more = 0): number {
-    const data = this.dataBytes(databases) + more;
-    const isForAll = databases.length > 1;
-    const serverBytes = isForAll ? Math.min(SERVER_BYTES, data * SERVER_SHARE_MAX) : 0;
+  databasesOf({ tenant, db }: Scope): readonly number[] {
+    return db === undefined ? this.#ops.databases(tenant) : [db];
+  }
+
+  /** What counts towards a limit in bytes, with this many `more` bytes of data. */
+  usedBytes(scope: Scope = DEFAULT_SCOPE, more = 0): number {
+    const data = this.dataBytes(scope) + more;
+    const serverBytes = scope.db === undefined
+      ? Math.min(SERVER_BYTES, data * SERVER_SHARE_MAX)
+      : 0;
     return data + Math.max(EMPTY_BYTES, Math.floor(serverBytes));
   }
 
-  /** The size of the data in these databases, as limits count it. */
-  dataBytes(databases: readonly number[] = ALL): number {
+  /** The size of the data, as limits count it. */
+  dataBytes(scope: Scope = DEFAULT_SCOPE): number {
     let bytes = 0;
-    for (const db of databases) bytes += this.#ops.usage.bytes(db);
+    for (const db of this.databasesOf(scope)) bytes += this.#ops.usage.bytes(db);
     return bytes;
   }
 
@@ -100,12 +165,12 @@ export class DataLimits {
   /** Whether a limit is exceeded and no key can be evicted for it. */
   refusesWrites(limit: DataLimit): boolean {
     return this.usedBytes(limit) > limit.maxBytes &&
-      !limit.databases.some((db) => this.evictable(db) > 0);
+      !this.databasesOf(limit).some((db) => this.evictable(db) > 0);
   }
 
   /** The number of keys of a database that its policy may choose. */
   evictable(db: number): number {
-    const policy = this.#policies[db];
+    const policy = this.policyOf(db);
     // Earlier releases do not know the log's command for it.
     if (policy === undefined || this.#ops.applied.version < SINCE.eviction) return 0;
     return policy.expires ? this.#ops.sizeWithExpiry(db) : this.#ops.size(db);

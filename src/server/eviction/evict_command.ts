@@ -20,6 +20,7 @@ export const EVICT: DataCommand = {
       if (ops.findWithoutUse(db, key)?.version !== version) continue;
       ops.del(db, key);
       context.notify("evicted", "evicted", key, db);
+      context.countEvent(db, "evicted");
       count++;
     }
     context.evictedKeys += count;

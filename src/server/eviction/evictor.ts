@@ -3,6 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { DataLimit, DataLimits } from "./data_limits.ts";
@@ -64,22 +65,37 @@ export class Evictor {
 
   /** Asks for a turn if there is work. Call it after applied entries, and occasionally. */
   checkLimits(): void {
-    if (this.#isDue && this.#limits.all.some((limit) => this.#excess(limit) > 0)) {
-      this.#options.schedule();
-    }
+    if (this.#isDue && this.#exceeded().length > 0) this.#options.schedule();
+  }
+
+  /** The limits that keys can be evicted for. A tenant without one is watched again at a write. */
+  #exceeded(): DataLimit[] {
+    const limits = this.#limits;
+    return [...limits.watched].flatMap((tenant) => {
+      const exceeded = limits.of(tenant).filter((limit) =>
+        this.#excess(limit) > 0 && limits.databasesOf(limit).some((db) => limits.evictable(db) > 0)
+      );
+      if (exceeded.length === 0 && tenant !== DEFAULT_TENANT) limits.watched.delete(tenant);
+      return exceeded;
+    });
   }
 
   /** Proposes the deletion of some keys if the data have come near a limit. */
   propose(): void {
     if (!this.#isDue) return;
-    if (this.#seen !== this.#limits.all) {
-      this.#seen = this.#limits.all;
+    if (this.#seen !== this.#limits.of(DEFAULT_TENANT)) {
+      this.#seen = this.#limits.of(DEFAULT_TENANT);
       this.#freeShare = FREE_SHARE;
     }
     const { writes, clock, raft } = this.#options;
     const words: Bytes[] = [];
     const endMs = clock.monotonicMs() + STEP_MS;
-    for (const limit of this.#limits.all) this.#choose(limit, words, endMs);
+    const exceeded = this.#exceeded();
+    for (const limit of exceeded) this.#choose(limit, words, endMs);
+    // Tenants take turns, since the first may fill the entry.
+    if (exceeded.length > 1 && this.#limits.watched.delete(exceeded[0].tenant)) {
+      this.#limits.watch(exceeded[0].tenant);
+    }
     if (words.length === 0) return;
     this.#freeShare = this.#options.isAwaited()
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
@@ -91,7 +107,7 @@ export class Evictor {
 
   /** One entry at a time: the size is only known once it is applied. */
   get #isDue(): boolean {
-    return this.#isLeader && this.#limits.all.length > 0 && !this.#options.isFollowing() &&
+    return this.#isLeader && this.#limits.watched.size > 0 && !this.#options.isFollowing() &&
       this.#options.ops.applied.index >= this.#index;
   }
 
@@ -99,22 +115,25 @@ export class Evictor {
   #excess(limit: DataLimit, freed = 0): number {
     const keptFree = Math.min(limit.maxBytes * this.#freeShare, FREE_BYTES_MAX);
     // Evicting everything would not help writes that cannot fit anyway.
-    const inProgress = Math.min(this.#options.writes.waitingBytes, limit.maxBytes / 2);
+    const inProgress = Math.min(
+      this.#options.writes.waitingBytesOf(limit.tenant),
+      limit.maxBytes / 2,
+    );
     return this.#limits.usedBytes(limit, inProgress - freed) - (limit.maxBytes - keptFree);
   }
 
   /** Adds keys to `words` until their deletion makes enough space. */
   #choose(limit: DataLimit, words: Bytes[], endMs: number): void {
     const { ops, clock } = this.#options;
-    if (this.#excess(limit) <= 0) return;
-    const chosen = new Map(limit.databases.map((db) => [db, new Set<string>()]));
+    const databases = this.#limits.databasesOf(limit);
+    const chosen = new Map(databases.map((db) => [db, new Set<string>()]));
     let bytes = 0;
     let freed = 0;
     while (
       this.#excess(limit, freed) > 0 && words.length < 3 * KEYS_PER_ENTRY &&
       bytes < NAME_BYTES_PER_ENTRY
     ) {
-      const db = this.#drawDatabase(limit);
+      const db = this.#drawDatabase(databases);
       const policy = db === undefined ? undefined : this.#limits.policyOf(db);
       if (db === undefined || policy === undefined) return;
       const keys = chosen.get(db)!;
@@ -130,7 +149,7 @@ export class Evictor {
   }
 
   /** A database of a limit with keys to evict, by their number. */
-  #drawDatabase({ databases }: DataLimit): number | undefined {
+  #drawDatabase(databases: readonly number[]): number | undefined {
     let keys = 0;
     for (const db of databases) keys += this.#limits.evictable(db);
     let left = Math.floor(this.#options.prng.next() * keys);

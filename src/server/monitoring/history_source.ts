@@ -1,6 +1,6 @@
 import process from "node:process";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import { isInternal } from "../../storage/databases.ts";
 import type { KeyMetrics } from "../metrics/key_metrics.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import type { Server } from "../server.ts";
@@ -25,7 +25,7 @@ export function readHistorySource(
     for (let i = 0; i < latencies.length; i++) latencies[i] += counts.latencyMs.counts[i];
   }
   let keys = 0;
-  for (let db = 0; db < DATABASE_COUNT; db++) keys += storage.ops.size(db);
+  for (const db of storage.ops.databases()) if (!isInternal(db)) keys += storage.ops.size(db);
   return {
     counters: {
       reads: calls.read,

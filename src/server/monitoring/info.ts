@@ -1,10 +1,11 @@
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
+import { databaseNumber, DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { InfoLines, InfoSources } from "./info_sources.ts";
 import { machine, release, type } from "node:os";
 import process from "node:process";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { MODULES } from "../../commands/module_types.ts";
-import { BALSA_VERSION, DATABASE_COUNT, REDIS_VERSION } from "../../constants.ts";
+import { BALSA_VERSION, REDIS_VERSION } from "../../constants.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
 import { metricsSince } from "../metrics/key_metrics.ts";
 import { averageTtl } from "./average_ttl.ts";
@@ -34,8 +35,8 @@ const SECTIONS: Record<string, Section> = {
   cluster: clusterSection,
   raft: raftSection,
   hotkeys: hotKeysSection,
-  keyspace: keyspaceSection,
-  keysizes: ({ group }) => keySizesSection(group.ops.usage),
+  keyspace: ({ group }) => keyspaceSection(group, DEFAULT_TENANT),
+  keysizes: ({ group }) => keySizesSection(group.ops, DEFAULT_TENANT),
 };
 const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keysizes", "threads"]);
 /** Many programs ask for "all" every few seconds, and this section reads many keys. */
@@ -46,19 +47,26 @@ const ACTIVE_MS = 512;
 
 /** The text of INFO for these sections, with their names in lower case. */
 export function formatInfo(names: readonly string[], sources: InfoSources): Bytes {
+  return formatSections(names, (name) => [...SECTIONS[name](sources), ...unusedFields(name)]);
+}
+
+/** The same with the lines that `linesOf` returns for each section; undefined leaves it out. */
+export function formatSections(
+  names: readonly string[],
+  linesOf: (name: string) => Lines | undefined,
+): Bytes {
   const everything = names.includes("everything");
   const all = everything || names.includes("all");
   const byDefault = names.length === 0 || names.includes("default");
   const parts: string[] = [];
-  for (const [name, section] of Object.entries(SECTIONS)) {
+  for (const name of Object.keys(SECTIONS)) {
     const wanted = names.includes(name) || (all && (everything || name !== NOT_IN_ALL)) ||
       (byDefault && !NOT_IN_DEFAULT.has(name));
-    if (!wanted) continue;
+    const lines = wanted ? linesOf(name) : undefined;
+    if (lines === undefined) continue;
     const title = name === "cpu" ? "CPU" : `${name[0].toUpperCase()}${name.slice(1)}`;
     let text = `# ${title}\r\n`;
-    for (const [key, value] of [...section(sources), ...unusedFields(name)]) {
-      text += `${key}:${value}\r\n`;
-    }
+    for (const [key, value] of lines) text += `${key}:${value}\r\n`;
     parts.push(text);
   }
   return parts.join("\r\n");
@@ -230,6 +238,7 @@ function backupLines(backup: BackupStatus | undefined): Lines {
 function statsSection({ group, connections, metrics, slowLog }: InfoSources): Lines {
   const keyMetrics = metricsSince(metrics.keysBefore, group.keyMetrics);
   const { refused } = connections.access;
+  const pubsub = connections.channels.of(DEFAULT_TENANT);
   const { syncs } = group.replicas;
   return [
     ["total_connections_received", metrics.connectionsReceived],
@@ -279,9 +288,9 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
     ["total_command_defects", keyMetrics.defects],
-    ["pubsub_channels", connections.pubsub.names("channel").size],
-    ["pubsub_patterns", connections.pubsub.names("pattern").size],
-    ["pubsubshard_channels", connections.pubsub.names("shard").size],
+    ["pubsub_channels", pubsub.names("channel").size],
+    ["pubsub_patterns", pubsub.names("pattern").size],
+    ["pubsubshard_channels", pubsub.names("shard").size],
     ["eventloop_cycles", metrics.turns],
     ["eventloop_duration_sum", Math.round(metrics.turnsMs * 1000)],
     ["eventloop_duration_cmd_sum", Math.round(metrics.commandsMs * 1000)],
@@ -400,18 +409,19 @@ function cpuSection({ metrics }: InfoSources): Lines {
 }
 
 function commandStatsSection({ metrics, slowLog }: InfoSources): Lines {
-  const lines: [string, string][] = [];
-  for (const [name, { calls, totalMs, rejected, failed }] of metrics.commands) {
-    const usec = Math.round(totalMs * 1000);
-    const perCall = calls === 0 ? "0.00" : (totalMs * 1000 / calls).toFixed(2);
-    lines.push([
-      `cmdstat_${name}`,
-      `calls=${calls},usec=${usec},usec_per_call=${perCall},` +
-      `rejected_calls=${rejected},failed_calls=${failed}` +
-      slowFields(slowLog.countsByCommand.get(name)),
-    ]);
-  }
-  return lines;
+  return [...metrics.commands].map(([name, counts]) => [
+    `cmdstat_${name}`,
+    callsText(counts) + slowFields(slowLog.countsByCommand.get(name)),
+  ]);
+}
+
+export type CallCounts = Record<"calls" | "totalMs" | "rejected" | "failed", number>;
+
+/** The value of a line of INFO commandstats. */
+export function callsText({ calls, totalMs, rejected, failed }: CallCounts): string {
+  const perCall = calls === 0 ? "0.00" : (totalMs * 1000 / calls).toFixed(2);
+  return `calls=${calls},usec=${Math.round(totalMs * 1000)},usec_per_call=${perCall},` +
+    `rejected_calls=${rejected},failed_calls=${failed}`;
 }
 
 function slowFields(counts: SlowCounts | undefined): string {
@@ -486,9 +496,12 @@ function oneLine(text: Bytes): Bytes {
   return text.replace(/[\r\n]+/g, " ");
 }
 
-function keyspaceSection({ group }: InfoSources): Lines {
+export function keyspaceSection(
+  group: Pick<InfoSources["group"], "ops" | "time">,
+  tenant: TenantId,
+): Lines {
   const lines: [string, string][] = [];
-  for (let db = 0; db < DATABASE_COUNT; db++) {
+  for (const db of group.ops.databases(tenant)) {
     const keys = group.ops.size(db);
     const expires = group.ops.sizeWithExpiry(db);
     if (keys === 0) continue;
@@ -496,7 +509,8 @@ function keyspaceSection({ group }: InfoSources): Lines {
     const ttl = averageTtl(usage.sampler(db), group.time.nowMs());
     const hashes = group.ops.sizeWithFieldExpiry(db);
     // No fifth field, such as Valkey's name for `subexpiry`: redis_exporter would ignore the line.
-    lines.push([`db${db}`, `keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}`]);
+    const counts = `keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}`;
+    lines.push([`db${databaseNumber(db)}`, counts]);
   }
   return lines;
 }

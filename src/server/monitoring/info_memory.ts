@@ -2,6 +2,7 @@ import { totalmem } from "node:os";
 import process from "node:process";
 import { CLIENT_BYTES } from "../../commands/connection/client_info.ts";
 import { RUNTIME_NAME } from "../../runtime/runtime.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { InfoLines, InfoSources } from "./info_sources.ts";
 
 /** The lines of INFO memory, most of which MEMORY STATS has too. */
@@ -9,6 +10,8 @@ export function memorySection(sources: InfoSources): InfoLines {
   const { group, metrics, config, cache, logCacheBytes, programBytes } = sources;
   const { heldBytes, dirtyBytes, freedObjects } = cache();
   const { scripting, dataLimits } = group;
+  const scripts = scripting.table.usage(DEFAULT_TENANT);
+  const libraries = scripting.librariesOf(DEFAULT_TENANT);
   const { rss, heapTotal, heapUsed } = process.memoryUsage();
   // Bun counts buffers beside the heap as used, but not in its size.
   const active = Math.max(heapTotal, heapUsed);
@@ -20,7 +23,7 @@ export function memorySection(sources: InfoSources): InfoLines {
   const nowMs = group.monotonicMs();
   const { bytes: peak, atMs: peakAtMs } = dataLimits.peak(nowMs);
   // What the process needs, by the node's own count. used_memory_heap also has the garbage.
-  const needed = programBytes + logCacheBytes() + clientBytes + scripting.table.bytes + heldBytes;
+  const needed = programBytes + logCacheBytes() + clientBytes + scripts.bytes + heldBytes;
   return [
     ["used_memory", used],
     ["used_memory_human", human(used)],
@@ -47,19 +50,19 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],
     ["cache_dirty_bytes", dirtyBytes],
-    ["used_memory_scripts", scripting.table.bytes],
-    ["used_memory_scripts_human", human(scripting.table.bytes)],
-    ["used_memory_scripts_eval", scripting.table.bytes],
-    ["used_memory_functions", scripting.libraries.bytes],
+    ["used_memory_scripts", scripts.bytes],
+    ["used_memory_scripts_human", human(scripts.bytes)],
+    ["used_memory_scripts_eval", scripts.bytes],
+    ["used_memory_functions", libraries.bytes],
     ["used_memory_vm_eval", scripting.engineBytes],
     ["used_memory_vm_functions", 0],
     ["used_memory_lua", scripting.engineBytes],
     ["used_memory_lua_human", human(scripting.engineBytes)],
     ["used_memory_vm_total", scripting.engineBytes],
     ["used_memory_vm_total_human", human(scripting.engineBytes)],
-    ["number_of_cached_scripts", scripting.table.size],
-    ["number_of_functions", scripting.libraries.functionCount],
-    ["number_of_libraries", scripting.libraries.all.length],
+    ["number_of_cached_scripts", scripts.count],
+    ["number_of_functions", libraries.functionCount],
+    ["number_of_libraries", libraries.all.length],
     ["maxmemory", dataLimits.maxBytes],
     ["maxmemory_human", human(dataLimits.maxBytes)],
     ["maxmemory_policy", dataLimits.policyName],
@@ -105,7 +108,8 @@ function percent(part: number, whole: number): string {
   return `${(100 * part / Math.max(1, whole)).toFixed(2)}%`;
 }
 
-function human(bytes: number): string {
+/** A size as INFO shows it, such as "1.50M". */
+export function human(bytes: number): string {
   const units = ["B", "K", "M", "G", "T"];
   let unit = 0;
   let value = bytes;

@@ -1,5 +1,5 @@
-import { DATABASE_COUNT } from "../../constants.ts";
-import type { KeyUsage } from "../../storage/keys/key_usage.ts";
+import { databaseNumber, type TenantId } from "../../storage/databases.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { KeyType } from "../../storage/types.ts";
 import type { InfoLines } from "./info_sources.ts";
 
@@ -19,11 +19,11 @@ const NAMES: readonly (readonly [KeyType, string])[] = [
  * The lines of INFO keysizes: for each database and type, how many keys have a size of 0, 1, 2, 4,
  * 8 and so on up to the next of these.
  */
-export function keySizesSection(usage: KeyUsage): InfoLines {
+export function keySizesSection(ops: RedisOperations, tenant: TenantId): InfoLines {
   const lines: [string, string][] = [];
-  for (let db = 0; db < DATABASE_COUNT; db++) {
+  for (const db of ops.databases(tenant)) {
     const counts = new Map<KeyType, number[]>();
-    for (const { type, size } of usage.sizes(db, KEYS_MAX)) {
+    for (const { type, size } of ops.usage.sizes(db, KEYS_MAX)) {
       const bins = counts.get(type) ?? [];
       counts.set(type, bins);
       const bin = size === 0 ? 0 : Math.floor(Math.log2(size)) + 1;
@@ -31,7 +31,7 @@ export function keySizesSection(usage: KeyUsage): InfoLines {
     }
     for (const [type, name] of NAMES) {
       const bins = counts.get(type);
-      if (bins !== undefined) lines.push([`db${db}_distrib_${name}`, textOf(bins)]);
+      if (bins !== undefined) lines.push([`db${databaseNumber(db)}_distrib_${name}`, textOf(bins)]);
     }
   }
   return lines;

@@ -1,17 +1,20 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
+import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { redacted } from "./redacted.ts";
 import type { Session } from "../clients/session.ts";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */
 export interface Monitor {
+  /** It gets the commands of this tenant only. */
+  readonly tenant: TenantId;
   /** One line, as MONITOR has it: `1339518083.107412 [0 127.0.0.1:60866] "keys" "*"`. */
   receive(line: Bytes): void;
 }
 
 /** Commands that are not reported, as in Redis: those of administrators. */
 const ADMIN =
-  /^(acl\||client\|(kill|list|no-evict|pause|unblock|unpause)|config\||latency\||module\||slowlog\||raft\.|(bgrewriteaof|bgsave|debug|failover|monitor|pfdebug|pfselftest|replicaof|save|shutdown|slaveof)$)/;
+  /^(acl\||client\|(kill|list|no-evict|pause|unblock|unpause)|config\||latency\||module\||slowlog\||raft\.|tenant\||(bgrewriteaof|bgsave|debug|failover|monitor|pfdebug|pfselftest|replicaof|save|shutdown|slaveof)$)/;
 
 const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
@@ -45,8 +48,8 @@ export class Monitors {
   }
 
   /** Calls `report` with a line for each command, until the returned function is called. */
-  watch(report: (line: Bytes) => void): () => void {
-    const monitor: Monitor = { receive: report };
+  watch(tenant: TenantId, report: (line: Bytes) => void): () => void {
+    const monitor: Monitor = { tenant, receive: report };
     this.add(monitor);
     return () => this.remove(monitor);
   }
@@ -66,12 +69,14 @@ export class Monitors {
 
   /** `from`: the address of the client. */
   #send(db: number, from: string, argv: readonly Bytes[]): void {
+    const monitors = [...this.#monitors].filter(({ tenant }) => tenant === tenantOf(db));
+    if (monitors.length === 0) return;
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
     const words = redacted(argv).map(represent).join(" ");
-    const line = `${seconds}.${rest} [${db} ${from}] ${words}`;
-    for (const monitor of this.#monitors) monitor.receive(line);
+    const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
+    for (const monitor of monitors) monitor.receive(line);
   }
 }
 

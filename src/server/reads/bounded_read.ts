@@ -20,14 +20,14 @@ export function readWithin(
   context.replyBytesLeft = unread.freeBytes;
   const { db } = context;
   try {
-    return context.ops.work.memory.aside(context.memoryBytes, () => command.run(context, argv));
+    return context.ops.work.memory.aside(context.memoryBytes, () => context.runRead(command, argv));
   } catch (error) {
-    // A script may have been interrupted.
-    context.isInScript = false;
-    context.db = db;
     if (error instanceof TooMuchMemory) return tooMuchMemory(context.memoryBytes);
     return unread.refusalFor(error, ownBytes);
   } finally {
+    // A script may have been interrupted.
+    context.isInScript = false;
+    context.db = db;
     context.replyBytesLeft = Infinity;
   }
 }

@@ -34,7 +34,8 @@ export interface ReadsOptions {
   readonly time: LogClock;
   readonly prng: Prng;
   readonly scripting: ScriptSurroundings;
-  readonly metadata: Pick<Metadata, "source">;
+  readonly metadata: Pick<Metadata, "source" | "settings" | "tenants">;
+  readonly countForTenant: DataContext["countForTenant"];
   readonly link: PeerLink;
   /** The run of this node's process: it must not take an answer to an earlier run for its own. */
   readonly incarnation: number;
@@ -104,11 +105,14 @@ export class Reads {
     this.#options = options;
     this.#nextId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
     this.#timer = new CallTimer(() => options.clock.monotonicMs());
-    const { scripting } = options;
+    const { scripting, metadata: { settings, tenants } } = options;
     this.#context = new DataContext(options.ops, options.prng, {
       scripting,
+      settings,
+      tenants,
       readPrng: options.prng,
     });
+    this.#context.countForTenant = options.countForTenant;
     this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
     this.noops = new Noops(options.ops, options.metadata.source);
     this.#waitingReads = new WaitingReads({
@@ -365,7 +369,7 @@ export class Reads {
     memory.begin(memoryBytes, false);
     try {
       return command.waiting === undefined
-        ? command.run(context, pending.argv)
+        ? context.runRead(command, pending.argv)
         : readWaiting(context, pending, command);
     } catch (error) {
       pending.session.onGiveUp?.();

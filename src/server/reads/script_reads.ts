@@ -7,6 +7,7 @@ import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
+import type { TenantId } from "../../storage/databases.ts";
 import { AS_NAME, withoutUser } from "../entries/run_as.ts";
 import type { Pending } from "../clients/session.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
@@ -25,17 +26,18 @@ export function asReader<C extends RunnableCommand>(command: C, request: readonl
  */
 export function asReadOfScript(
   scripting: ScriptSurroundings,
+  tenant: TenantId,
   command: RunnableCommand,
   request: readonly Bytes[],
 ): readonly [DataCommand, readonly Bytes[]] | undefined {
   if (request[0] === AS_NAME) return undefined;
   const { name } = command;
   if (name === "fcall") {
-    const flags = scripting.libraries.find(request[1])?.[1].flags;
+    const flags = scripting.librariesOf(tenant).find(request[1])?.[1].flags;
     if (!flags?.includes("no-writes")) return undefined;
     return [{ ...command as DataCommand, path: "read" }, request];
   }
-  const argv = readOf(scripting, name, request);
+  const argv = readOf(scripting, tenant, name, request);
   if (argv === undefined) return undefined;
   const read = resolve(argv);
   assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same words");
@@ -45,13 +47,14 @@ export function asReadOfScript(
 /** EVAL and EVALSHA in the words of a read; undefined if the script may write. */
 function readOf(
   scripting: ScriptSurroundings,
+  tenant: TenantId,
   name: Bytes,
   argv: readonly Bytes[],
 ): readonly Bytes[] | undefined {
   if (name !== "evalsha" && name !== "eval") return undefined;
   const isText = name === "eval";
   if (isText && !argv[1].startsWith("#!")) return undefined;
-  const text = scripting.table.find(isText ? nameOfScript(argv[1]) : argv[1].toLowerCase());
+  const text = scripting.table.find(tenant, isText ? nameOfScript(argv[1]) : argv[1].toLowerCase());
   if (text === undefined) return undefined;
   const head = parseHead(text);
   if (head instanceof ErrorReply || !head.isReadOnly) return undefined;
@@ -89,6 +92,7 @@ function bounded(command: DataCommand, unread: UnreadReplies): Pending["command"
 /** Whether a request runs a script without a shebang, which does not say what it does. */
 export function isScriptWithoutFlags(
   scripting: ScriptSurroundings,
+  tenant: TenantId,
   command: RunnableCommand,
   request: readonly Bytes[],
 ): boolean {
@@ -97,22 +101,25 @@ export function isScriptWithoutFlags(
     ? [words[3]?.toLowerCase(), words[4]]
     : [command.name, words[1]];
   if (name !== "evalsha" && name !== "eval" || script === undefined) return false;
-  const text = name === "eval" ? script : scripting.table.find(script.toLowerCase());
+  const text = name === "eval" ? script : scripting.table.find(tenant, script.toLowerCase());
   return text?.startsWith("#!") === false;
 }
 
 /** Whether a request runs a script or function that promises not to write. */
 export function promisesToRead(
   scripting: ScriptSurroundings,
+  tenant: TenantId,
   { name }: RunnableCommand,
   request: readonly Bytes[],
 ): boolean {
   const argv = withoutUser(request);
   if (name === "fcall") {
-    return scripting.libraries.find(argv[1])?.[1].flags.includes("no-writes") === true;
+    return scripting.librariesOf(tenant).find(argv[1])?.[1].flags.includes("no-writes") === true;
   }
   if (name !== "evalsha" && name !== "eval") return false;
-  const text = name === "eval" ? argv[1] : scripting.table.find(argv[1].toLowerCase()) ?? "";
+  const text = name === "eval"
+    ? argv[1]
+    : scripting.table.find(tenant, argv[1].toLowerCase()) ?? "";
   const head = parseHead(text);
   return !(head instanceof ErrorReply) && head.isReadOnly;
 }
@@ -123,16 +130,19 @@ export function promisesToRead(
  */
 export function needsSpace(
   scripting: ScriptSurroundings,
+  tenant: TenantId,
   { name }: RunnableCommand,
   request: readonly Bytes[],
 ): boolean {
   const argv = withoutUser(request);
   if (name === "fcall") {
-    const flags = scripting.libraries.find(argv[1])?.[1].flags;
+    const flags = scripting.librariesOf(tenant).find(argv[1])?.[1].flags;
     return flags !== undefined && !flags.includes("no-writes") && !flags.includes("allow-oom");
   }
   if (name !== "evalsha" && name !== "eval") return false;
-  const text = name === "eval" ? argv[1] : scripting.table.find(argv[1].toLowerCase()) ?? "";
+  const text = name === "eval"
+    ? argv[1]
+    : scripting.table.find(tenant, argv[1].toLowerCase()) ?? "";
   const head = parseHead(text);
   if (head instanceof ErrorReply || !head.hasShebang) return false;
   return !head.isReadOnly && !head.allowsFull;

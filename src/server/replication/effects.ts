@@ -9,6 +9,7 @@ import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -41,7 +42,8 @@ interface Touched {
 /**
  * Makes the stream of commands that replicas get, as a function of the log: each entry adds the
  * same bytes on each node. A command is added as its entry's `rewrite` returns it, or else as the
- * new content of the changed keys. Costs nothing while there are no replicas.
+ * new content of the changed keys. Replicas get the default tenant only. Costs nothing
+ * while there are no replicas.
  */
 export class Effects implements EffectsView, TouchListener {
   readonly isOfState = true;
@@ -74,6 +76,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
+    if (tenantOf(db) !== DEFAULT_TENANT) return;
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // A change of the value matters more than one of a stream's groups.
@@ -106,6 +109,7 @@ export class Effects implements EffectsView, TouchListener {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
+    if (tenantOf(db) !== DEFAULT_TENANT) return void this.#trimmed.splice(0);
     // Evicted keys go one by one, like expired ones.
     if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !command.changesFunctions)) return;
     const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
@@ -122,7 +126,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   replace(db: number, key: Bytes, commands: Commands): void {
-    if (this.#version < SINCE.exactReplication) return;
+    if (this.#version < SINCE.exactReplication || tenantOf(db) !== DEFAULT_TENANT) return;
     this.#touched.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }

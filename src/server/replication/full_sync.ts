@@ -73,6 +73,7 @@ export class SyncedData {
   /** The database that is selected in the stream after the file. */
   db = 0;
   readonly #reader: RdbFileReader;
+  readonly #databaseCount: number;
   /** The most memory that several keys of one step take together. */
   readonly #memoryBytesMax: number;
   #words: Bytes[] = [];
@@ -81,7 +82,8 @@ export class SyncedData {
   #largest = { key: "", memoryBytes: 0 };
 
   /** `limitBytes`: the memory of a command. `hasParts`: whether all nodes know the step `part`. */
-  constructor(limitBytes: number, hasParts: boolean) {
+  constructor(limitBytes: number, hasParts: boolean, databaseCount: number = DATABASE_COUNT) {
+    this.#databaseCount = databaseCount;
     this.#memoryBytesMax = limitBytes / 2;
     this.#reader = new RdbFileReader(
       hasParts ? { wholeBytesMax: limitBytes * WHOLE_VALUE_SHARE, valueBytesMax: limitBytes } : {},
@@ -108,10 +110,10 @@ export class SyncedData {
 
   *#addKey(item: RdbKey): Generator<SyncStep> {
     const { db, key, expireAtMs, version, content, memoryBytes = 0, part } = item;
-    if (db >= DATABASE_COUNT) {
+    if (db >= this.#databaseCount) {
       throw new CannotFollow(
         `the source has key '${quoted(key, 128)}' in database ${db}, this cluster has ` +
-          `${DATABASE_COUNT}`,
+          `${this.#databaseCount}`,
       );
     }
     const hasExpiry = expireAtMs !== undefined && (part === undefined || part === "last");

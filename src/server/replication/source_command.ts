@@ -9,9 +9,9 @@ import { commandToAdd } from "../../commands/rdb/parts.ts";
 import { readValue } from "../../commands/rdb/read.ts";
 import { since } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { DEFAULT_TENANT, INDEX_DATABASE, isInternal, stagingOf } from "../../storage/databases.ts";
 import type { SourceState, SourceTable } from "../../storage/metadata/source.ts";
 import { Aborted } from "../writes/undo.ts";
 
@@ -70,6 +70,9 @@ function ofRun(
 
 /** `follow host port`: REPLICAOF host port */
 function follow(context: DataContext, source: SourceTable, [host, port]: readonly Bytes[]): Reply {
+  if (context.tenants!.size > 0) {
+    return err("A cluster with tenants cannot follow another server: use balsa import --tenant");
+  }
   const { state } = source;
   const isSame = state.host === host && state.port === Number(port) && state.link !== "stopped";
   if (isSame) return new Status("OK Already connected to specified master");
@@ -121,7 +124,7 @@ function keys(context: DataContext, source: SourceTable, words: readonly Bytes[]
   let refusal: ErrorReply | undefined;
   for (let at = 1; at < words.length && refusal === undefined; at += 5) {
     const [db, key, expireAtMs, version, content] = words.slice(at, at + 5);
-    context.db = Number(db) + DATABASE_COUNT;
+    context.db = stagingOf(Number(db));
     const atMs = expireAtMs === "" ? undefined : Number(expireAtMs);
     context.ops.del(context.db, key);
     if (loadValue(context, key, content, Number(version), atMs)) continue;
@@ -144,7 +147,7 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
   assert(!(command instanceof ErrorReply) && command.path === "write", "a part is a known write");
   const { notifier } = context;
   context.notifier = undefined;
-  context.db = Number(db) + DATABASE_COUNT;
+  context.db = stagingOf(Number(db));
   const reply = command.run(context, argv);
   if (expireAtMs !== "") loadExpiry(context, key, Number(expireAtMs));
   context.notifier = notifier;
@@ -157,11 +160,12 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
 function loaded(context: DataContext, source: SourceTable, words: readonly Bytes[]): Reply {
   const [number, id, offset, db, ...libraries] = words;
   if (source.state.loads !== Number(number)) return STALE;
-  const refusal = context.scripting?.libraries.restore(libraries, "flush", context.version);
+  const refusal = context.scripting?.librariesOf(DEFAULT_TENANT)
+    .restore(libraries, "flush", context.version);
   if (refusal !== undefined) return refusal;
   const { ops } = context;
-  for (let db = 0; db < DATABASE_COUNT; db++) {
-    if (ops.size(db) + ops.size(db + DATABASE_COUNT) > 0) ops.swap(db, db + DATABASE_COUNT);
+  for (let db = 0; db < context.databaseCount; db++) {
+    if (ops.size(db) + ops.size(stagingOf(db)) > 0) ops.swap(db, stagingOf(db));
   }
   dropLoaded(context);
   context.onFlush();
@@ -219,7 +223,7 @@ function problemOf(context: DataContext, argv: readonly Bytes[]): Bytes {
   if (command instanceof ErrorReply) return command.text;
   if (command.name === "publish" || command.name === "spublish") {
     const space = command.name === "publish" ? "channel" : "shard";
-    context.scripting?.outlets.publish(space, argv[1], argv[2]);
+    context.scripting?.outlets.publish(DEFAULT_TENANT, space, argv[1], argv[2]);
     context.effects?.add(argv);
     return "";
   }
@@ -231,8 +235,8 @@ function problemOf(context: DataContext, argv: readonly Bytes[]): Bytes {
 }
 
 /** Empties the databases that a full sync is loaded into. */
-function dropLoaded({ ops }: DataContext): void {
-  for (let db = DATABASE_COUNT; db < 2 * DATABASE_COUNT; db++) {
-    if (ops.size(db) > 0) ops.deleteAll(db);
+export function dropLoaded({ ops }: Pick<DataContext, "ops">): void {
+  for (const db of ops.databases()) {
+    if (isInternal(db) && db !== INDEX_DATABASE && ops.size(db) > 0) ops.deleteAll(db);
   }
 }

@@ -48,6 +48,7 @@ export interface SourceLinkOptions {
   readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
+  readonly databaseCount: () => number;
   /** Whether so many changes are unflushed that further ones must wait. */
   readonly mustWait: () => boolean;
   /** Runs a command in the log. */
@@ -206,6 +207,7 @@ export class SourceLink {
       timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),
       logger,
       limitBytes: this.#options.limitBytes,
+      databaseCount: this.#options.databaseCount,
       hasParts: () => this.#options.versions.current >= SINCE.commandMemoryLimit,
       mustWait: this.#options.mustWait,
       sleep: (ms) => sleep(this.#options.clock, ms),

@@ -36,6 +36,7 @@ export interface SourceSessionOptions {
   readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
+  readonly databaseCount: () => number;
   /** Whether all nodes can load a collection in parts. */
   readonly hasParts: () => boolean;
   /** Whether so many changes are unflushed that further ones must wait. */
@@ -111,10 +112,11 @@ export class SourceSession {
     this.isFullSync = word === "+FULLRESYNC" || word === "-ERR";
     let stream: SourceStream;
     if (word === "+FULLRESYNC" && Number.isSafeInteger(Number(start))) {
-      stream = new SourceStream(Number(start), await this.#load(newId, start));
+      const selected = await this.#load(newId, start);
+      stream = new SourceStream(Number(start), selected, this.#options.databaseCount());
     } else if (word === "+CONTINUE") {
       await this.#submit("renamed", [id, String(offset), newId ?? id]);
-      stream = new SourceStream(offset, db);
+      stream = new SourceStream(offset, db, this.#options.databaseCount());
     } else throw new SourceError(answer.replace(/^-/, ""));
     this.#phase = "receiving";
     this.receivingSinceMs = this.#options.nowMs();
@@ -144,7 +146,11 @@ export class SourceSession {
     this.#phase = "loading";
     const load = String(await this.#submit("load", []));
     const limitBytes = this.#options.limitBytes();
-    const data = new SyncedData(limitBytes, this.#options.hasParts());
+    const data = new SyncedData(
+      limitBytes,
+      this.#options.hasParts(),
+      this.#options.databaseCount(),
+    );
     const submit = async (steps: Iterable<SyncStep>) => {
       for (const { name, words, largest } of steps) {
         await this.#submit(name, [load, ...words], describeKey(largest));

@@ -30,6 +30,7 @@ export interface Portion {
 export class SourceStream {
   /** Up to here the stream was read. */
   #offset: number;
+  readonly #databaseCount: number;
   #db: number;
   /** The offset of the last portion. */
   #takenOffset: number;
@@ -38,7 +39,8 @@ export class SourceStream {
   #complete: { readonly offset: number; readonly db: number; readonly count: number };
   #isInTransaction = false;
 
-  constructor(offset: number, db: number) {
+  constructor(offset: number, db: number, databaseCount: number = DATABASE_COUNT) {
+    this.#databaseCount = databaseCount;
     this.#offset = this.#takenOffset = offset;
     this.#db = db;
     this.#complete = { offset, db, count: 0 };
@@ -99,9 +101,10 @@ export class SourceStream {
 
   #select(text: Bytes = ""): void {
     const db = Number(text);
-    if (!/^\d+$/.test(text) || db >= DATABASE_COUNT) {
+    if (!/^\d+$/.test(text) || db >= this.#databaseCount) {
       throw new CannotFollow(
-        `the source writes to database ${quoted(text, 32)}, this cluster has ${DATABASE_COUNT}`,
+        `the source writes to database ${quoted(text, 32)}, ` +
+          `this cluster has ${this.#databaseCount}`,
       );
     }
     this.#db = db;

@@ -31,6 +31,7 @@ export function deleteExpired(
       ops.del(db, key);
       context.notify("expired", "expired", key, db);
       recorder.touch("expired", db, key);
+      context.countEvent(db, "expired");
       keys++;
       left--;
     }

@@ -2,6 +2,7 @@ import { REPLACE_USERS, USERS_NAME } from "../../commands/acl/replace.ts";
 import { SET_TOKEN_KEY, TOKEN_KEY_NAME } from "../../commands/acl/rest_token.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
+import { CHANGE_TENANT, TENANT_NAME } from "../../commands/tenant_admin/change.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { resolveWaiting } from "../blocked_clients/waiting_commands.ts";
 import { RAISE, RAISE_NAME } from "../cluster/state_versions.ts";
@@ -26,6 +27,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
     if (argv[0] === SETTINGS_NAME) return CHANGE_SETTINGS;
     if (argv[0] === USERS_NAME) return REPLACE_USERS;
     if (argv[0] === TOKEN_KEY_NAME) return SET_TOKEN_KEY;
+    if (argv[0] === TENANT_NAME) return CHANGE_TENANT;
     if (argv[0] === SOURCE_NAME) return SOURCE;
     if (argv[0] === STREAM_NAME) return STREAM;
     if (argv[0] !== AS_NAME && argv[0] !== FULL_NAME) {

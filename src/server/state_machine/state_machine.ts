@@ -2,6 +2,7 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
+import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier } from "../../commands/data_context.ts";
@@ -12,7 +13,7 @@ import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { Metadata } from "../metadata.ts";
@@ -34,6 +35,7 @@ import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import {
   type LocalBlocking,
   type Origin,
+  resolveWaiting,
   WaitingCommands,
 } from "../blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
@@ -56,6 +58,11 @@ export interface LocalReplies {
   expired(durationMs: number): void;
   /** A command has made its changes. `session`: its session, if that is on this node. */
   applied(session?: Session): void;
+  readonly countForTenant?: DataContext["countForTenant"];
+  /** A command of a tenant is applied, so its data may grow. */
+  tenantWrites?(tenant: TenantId): void;
+  /** A tenant's writes in an entry have spent this many units, on every node. */
+  tenantWorked?(tenant: TenantId, units: number): void;
 }
 
 /** A command's position in the log. */
@@ -115,7 +122,10 @@ export class StateMachine implements Applying {
       this.expiredAtWrite++;
     };
     this.#local = local;
-    this.#context.onFlush = () => local.notifications.flushed();
+    this.#context.onFlush = () => local.notifications.flushed(this.#context.tenantId);
+    this.#context.countForTenant = (tenant, event) => {
+      if (!this.isSilent) local.countForTenant?.(tenant, event);
+    };
     this.#timer = new CallTimer(() => local.monotonicMs());
     this.#waiters = waiters;
     this.#waiting = new WaitingCommands(waiters, this.#context, local.blocking);
@@ -170,11 +180,13 @@ export class StateMachine implements Applying {
         if (this.#running === undefined) throw error;
         const pending = this.#running ?? undefined;
         this.#running = undefined;
-        const refusal = error instanceof TooMuchMemory ? this.#limit.memoryRefusal : undefined;
+        const refusal = this.#limit.refusalFor(error);
         this.undo.threw({ index: this.#index, step: this.#step, pending }, error, refusal);
       }
     }
     this.#local.notifications.isHolding = false;
+    const { spent } = this.#limit.tenants;
+    if (spent.size > 0) spent.forEach((units, tenant) => this.#local.tenantWorked?.(tenant, units));
     this.undo.renew();
     // A node that catches up applies entries faster than it flushes, and each may take much.
     this.#ops.flushBeyond(this.#context.memoryBytes);
@@ -315,11 +327,12 @@ export class StateMachine implements Applying {
   #applyCommand(segment: Segment, at: number, isOwn: boolean): void {
     this.#position++;
     const sequence = segment.firstSequence + at;
-    const failure = this.#begins();
+    let failure = this.#begins();
     const pending = isOwn ? this.#pendingOf(sequence) : undefined;
     const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
     if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
     if (logged === undefined || logged.argv.length === 0) return;
+    if (tenantOf(logged.db) !== DEFAULT_TENANT) failure = this.#failureInTenant(logged, failure);
     const client = failure === undefined && !this.#mustRunWithoutClient ? pending : undefined;
     const command = client?.command ?? resolveLogged(logged.argv);
     // A read is logged only for its order, so it runs only where its client waits.
@@ -327,6 +340,23 @@ export class StateMachine implements Applying {
       this.#run(command, logged, segment, sequence, client, failure);
     }
     if (pending !== client) this.#giveUp(pending!, failure ?? REPLY_LOST);
+  }
+
+  /** The reply to a tenant's write that must not run. `failure`: that of an earlier attempt. */
+  #failureInTenant(
+    { db, argv }: BatchCommand,
+    failure: ErrorReply | undefined,
+  ): ErrorReply | undefined {
+    const tenant = this.#metadata.tenants.withId(tenantOf(db));
+    if (tenant !== undefined) this.#local.tenantWrites?.(tenant.id);
+    const refusal = failure ?? (tenant ? this.#limit.tenants.refusal(tenant) : TENANT_REMOVED);
+    if (refusal === undefined) return undefined;
+    // Reads have a limit of their own, and the steps of blocked commands always run.
+    const command = resolveLogged(argv);
+    const isWrite = !(command instanceof ErrorReply) && command.path === "write";
+    if (!isWrite || resolveWaiting(argv[0]) !== undefined) return failure;
+    if (tenant !== undefined && failure !== undefined) this.#limit.tenants.charge(tenant);
+    return refusal;
   }
 
   /**
@@ -354,7 +384,7 @@ export class StateMachine implements Applying {
     this.#context.beginCommand(logged.db, !isWrite, session, calls);
     this.#running = client ?? null;
     this.#touchesBefore = recorder.touchCount;
-    if (isWrite) this.#limit.begin(logged.argv);
+    if (isWrite) this.#limit.begin(logged.argv, this.#context.tenant);
     const reply = failure ??
       (command.waiting === undefined
         ? this.#runOrRefuse(command, logged.argv)
@@ -384,17 +414,19 @@ export class StateMachine implements Applying {
   }
 
   /**
-   * Returns the reply to a command that has exceeded the memory limit before its first change, and
+   * Returns the reply to a command that has exceeded a limit before its first change, and
    * so needs no undo. Otherwise throws the error again.
    */
   #earlyRefusal(error: unknown, argv: readonly Bytes[]): ErrorReply {
-    const isEarly = error instanceof TooMuchMemory && this.#limit.hasKeptNothing &&
+    const refusal = this.#limit.refusalFor(error);
+    if (refusal === undefined) throw error;
+    const isEarly = this.#limit.hasKeptNothing &&
       this.#metadata.changes.recorder.touchCount === this.#touchesBefore &&
       this.#context.version >= SINCE.refusalBeforeChanges;
     // The client's node may have another object for the command, but all must decide alike.
     const logged = isEarly ? resolveLogged(argv) : undefined;
     if (logged instanceof ErrorReply || logged?.changesOnlyKeys !== true) throw error;
-    return this.#limit.memoryRefusal;
+    return refusal;
   }
 
   /** The client's command of this number, in the step that begins. */

@@ -1,17 +1,23 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NO_MEMORY_NOW, tooMuchMemory } from "../../commands/memory_limit.ts";
+import { TenantWork, tooMuchWork, unitsOf } from "../../commands/tenants/work.ts";
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
-import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import { ITEM_BYTES, SMALL_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /**
  * Limits the work and the memory of each write in the log, and of all writes in an entry together.
  * Otherwise one command could keep all nodes busy for days or kill them, and again at each start.
  */
 export class WorkLimit {
+  /** The work of each tenant in this entry. */
+  readonly tenants: TenantWork = new TenantWork();
   readonly #work: WorkMeter;
+  /** The tenant of the running write; undefined for the default one. */
+  #tenant: Tenant | undefined;
   /** What the rest of the entry may spend. */
   #entryLeft = Infinity;
   /** What the running write may spend; Infinity while none runs. */
@@ -30,6 +36,8 @@ export class WorkLimit {
   beginEntry(version: number, memoryBytes: number): void {
     this.#memoryBytes = memoryBytes;
     this.#keptBytes = 0;
+    this.#tenant = undefined;
+    this.tenants.beginBatch();
     this.#work.memory.end();
     this.#work.memory.beginEntry();
     const hasLimit = version >= SINCE.workLimits;
@@ -43,16 +51,20 @@ export class WorkLimit {
   }
 
   /** A write begins. */
-  begin(argv: readonly Bytes[] = []): void {
-    if (this.#entryLeft !== Infinity) this.#setAllowed(this.#next);
+  begin(argv: readonly Bytes[] = [], tenant?: Tenant): void {
+    this.#tenant = tenant;
+    if (tenant !== undefined) this.#setAllowed(Math.min(this.#next, unitsOf(tenant)));
+    else if (this.#entryLeft !== Infinity) this.#setAllowed(this.#next);
     let ownBytes = 2 * SMALL_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
     this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
   }
 
-  /** The reply to the running write, which needs too much memory. */
-  get memoryRefusal(): ErrorReply {
+  /** The reply to the running write if `error` says that it exceeds its memory or `max-work`. */
+  refusalFor(error: unknown): ErrorReply | undefined {
+    if (error instanceof TooMuchWork) return this.#tenant && tooMuchWork(this.#tenant);
+    if (!(error instanceof TooMuchMemory)) return undefined;
     const hadNearlyAll = this.#keptBytes <= this.#memoryBytes / 8;
     return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
   }
@@ -68,7 +80,11 @@ export class WorkLimit {
     if (memory.isWriting) this.#keptBytes += Math.max(0, memory.kept - this.#ownBytes);
     memory.end();
     if (this.#allowed === Infinity) return;
-    this.#entryLeft -= this.#allowed - this.#work.left;
+    const units = this.#allowed - this.#work.left;
+    // A command may be stopped for far more units than it has spent.
+    this.#entryLeft -= Math.min(units, this.#allowed);
+    if (this.#tenant !== undefined) this.tenants.charge(this.#tenant, units);
+    this.#tenant = undefined;
     this.#setAllowed(Infinity);
   }
 

@@ -8,6 +8,7 @@ import type { ErrorReply } from "../../resp/reply.ts";
 import type { Outbox } from "./outbox.ts";
 import { LargeCommand } from "./pieces.ts";
 import type { Pending, Session } from "../clients/session.ts";
+import { TenantBytes } from "./tenant_bytes.ts";
 
 /**
  * The large commands of this node's clients that are not yet completely in its outbox, in the order
@@ -16,7 +17,7 @@ import type { Pending, Session } from "../clients/session.ts";
  */
 export class LargeCommands {
   /** Encoded size of the waiting commands. */
-  bytes = 0;
+  readonly byTenant: TenantBytes = new TenantBytes();
   #waiting: LargeCommand[] = [];
   /** The pieces that were applied since the last other command, as far as it matters. */
   #alone = PIECES_ALONE_MIN;
@@ -37,9 +38,13 @@ export class LargeCommands {
     return bytes > 2 * this.#pieceBytes;
   }
 
+  get bytes(): number {
+    return this.byTenant.total;
+  }
+
   push(pending: Pending, bytes: number): void {
     this.#waiting.push(new LargeCommand(pending, bytes, this.#pieceBytes));
-    this.bytes += bytes;
+    this.byTenant.add(pending.db, bytes);
   }
 
   pieceApplied(): void {
@@ -58,7 +63,9 @@ export class LargeCommands {
     while (this.#waiting.length > 0 && this.#outbox.pieces < piecesMax) {
       const piece = this.#waiting[0].next();
       this.#outbox.push(piece);
-      if (piece.piece!.isLast) this.bytes -= this.#waiting.shift()!.bytes;
+      if (piece.piece!.isLast) {
+        this.byTenant.add(piece.piece!.whole.db, -this.#waiting.shift()!.bytes);
+      }
     }
   }
 
@@ -75,7 +82,7 @@ export class LargeCommands {
       const { pending, bytes } = large;
       if (pending.deadlineMs > nowMs) waiting.add(pending.session);
       if (waiting.has(pending.session)) return true;
-      this.bytes -= bytes;
+      this.byTenant.add(pending.db, -bytes);
       if (large.hasBegun) this.#outbox.push(large.giveUp());
       giveUp(pending, NOT_DONE);
       pending.isAbandoned = true;

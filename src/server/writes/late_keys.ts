@@ -2,8 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { DATABASE_COUNT, PROMPT_CHECK_MS } from "../../constants.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
+import { isInternal } from "../../storage/databases.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
 import type { Writes } from "./writes.ts";
@@ -63,7 +64,8 @@ export class LateKeys {
   /** The last change of the clock that was handled. */
   #doneForMs = 0;
   #doingForMs = 0;
-  #db = 0;
+  /** The databases that are left to check, the current one last. */
+  #databases: number[] = [];
   #cursor = 0;
   #timer: Timer | undefined;
 
@@ -81,14 +83,17 @@ export class LateKeys {
     const { ops, clock, schedule } = this.#options;
     const { wall: { forwardAtMs }, logTimeMs } = ops.applied;
     if (forwardAtMs === this.#doneForMs || !this.#isLeader || this.#timer !== undefined) return;
-    if (forwardAtMs !== this.#doingForMs) this.#db = this.#cursor = 0;
+    if (forwardAtMs !== this.#doingForMs) {
+      this.#databases = ops.databases().filter((db) => !isInternal(db)).reverse();
+      this.#cursor = 0;
+    }
     this.#doingForMs = forwardAtMs;
-    if (this.#db === DATABASE_COUNT || logTimeMs - forwardAtMs > LOOKED_FOR_MS) {
+    if (this.#databases.length === 0 || logTimeMs - forwardAtMs > LOOKED_FOR_MS) {
       this.#doneForMs = forwardAtMs;
       return;
     }
     const endMs = clock.monotonicMs() + STEP_MS;
-    while (this.#db < DATABASE_COUNT && clock.monotonicMs() < endMs) {
+    while (this.#databases.length > 0 && clock.monotonicMs() < endMs) {
       if (!this.#lookAtPage()) break;
     }
     this.#timer = clock.after(PROMPT_CHECK_MS, () => {
@@ -100,7 +105,7 @@ export class LateKeys {
   /** Returns false if the log accepts nothing now: the same page is checked again. */
   #lookAtPage(): boolean {
     const { ops, writes } = this.#options;
-    const db = this.#db;
+    const db = this.#databases.at(-1)!;
     const page = ops.sizeWithExpiry(db) + ops.size(db) === 0
       ? { cursor: 0, keys: [] }
       : ops.scan(db, this.#cursor, KEYS_PER_PAGE);
@@ -114,7 +119,7 @@ export class LateKeys {
       writes.proposeOwn([RETIME_NAME, String(db), ...late], SINCE.elapsedLogTime);
     if (!isProposed) return false;
     this.#cursor = page.cursor;
-    if (page.cursor === 0) this.#db++;
+    if (page.cursor === 0) this.#databases.pop();
     return true;
   }
 }

@@ -3,6 +3,7 @@ import { BATCH_BYTES_MAX } from "../../constants.ts";
 import { commandBytes } from "../entries/batch.ts";
 import { PIECE_NAME } from "./pieces.ts";
 import type { Pending } from "../clients/session.ts";
+import { TenantBytes } from "./tenant_bytes.ts";
 
 /** Commands for one segment, with their numbers. */
 export interface OutboxBatch {
@@ -27,9 +28,13 @@ export class Outbox {
   /** Index of the first item that was not sent to the present leader. */
   #unsent = 0;
   /** Encoded size of all held commands. */
-  bytes = 0;
+  readonly byTenant: TenantBytes = new TenantBytes();
   /** The number of held pieces of large commands. */
   pieces = 0;
+
+  get bytes(): number {
+    return this.byTenant.total;
+  }
 
   get length(): number {
     return this.#items.length - this.#head;
@@ -47,7 +52,7 @@ export class Outbox {
   push(pending: Pending, bytes = commandBytes(pending.argv)): void {
     this.#items.push(pending);
     this.#sizes.push(bytes);
-    this.bytes += bytes;
+    this.byTenant.add(pending.db, bytes);
     if (pending.piece !== undefined) this.pieces++;
   }
 
@@ -86,7 +91,7 @@ export class Outbox {
     const pending = this.#at(at);
     const argv = pending.piece === undefined ? [] : [PIECE_NAME];
     const bytes = commandBytes(argv);
-    this.bytes += bytes - this.#sizes[at];
+    this.byTenant.add(pending.db, bytes - this.#sizes[at]);
     this.#sizes[at] = bytes;
     this.#items[at] = { ...pending, argv };
   }
@@ -101,7 +106,7 @@ export class Outbox {
     let pending: Pending | undefined;
     while (this.#headSequence <= sequence) {
       pending = this.#at(this.#head);
-      this.bytes -= this.#sizes[this.#head];
+      this.byTenant.add(pending.db, -this.#sizes[this.#head]);
       if (pending.piece !== undefined) this.pieces--;
       this.#items[this.#head++] = undefined;
       this.#headSequence++;

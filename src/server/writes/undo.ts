@@ -187,7 +187,7 @@ export class Undo {
     if (error instanceof TooMuchMemory) failed.rest = NO_MEMORY_NOW;
     if (error instanceof Aborted) return;
     if (refusal !== undefined) {
-      const what = refusal === TOO_MUCH ? "has done too much" : "needs too much memory";
+      const what = error instanceof TooMuchWork ? "has done too much" : "needs too much memory";
       this.#options.logger.warn(`a command ${what}: it was undone`, { index });
       return;
     }

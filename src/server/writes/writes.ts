@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -125,6 +126,12 @@ export class Writes {
   /** The size of the commands that are not applied yet, as far as this node has them. */
   get waitingBytes(): number {
     return this.outbox.bytes + this.large.bytes + this.#foreignBytes;
+  }
+
+  /** A tenant's part of that. Forwarded commands wait for one turn, and count as the default's. */
+  waitingBytesOf(tenant: TenantId): number {
+    return this.outbox.byTenant.of(tenant) + this.large.byTenant.of(tenant) +
+      (tenant === DEFAULT_TENANT ? this.#foreignBytes : 0);
   }
 
   /** Why a command is refused now: it is too large, or too much waits already. */

@@ -103,7 +103,7 @@ function textOf({ metadata, ops }: NodeStorage): string {
     nextExpiryMs: ops.nextExpiryMs(),
     users: [...users.names].sort().map((name) => [name, users.find(name)]),
     settings: [...settings.names].sort().map((name) => [name, settings.find(name)]),
-    scripts: [scripts.size, scripts.bytes, ...scripts.rows.map(([, data]) => data)],
+    scripts: scripts.rows.map(([, data, tenant]) => [data, tenant, scripts.usage(tenant)]),
     libraries: libraries.rows.map(([, data]) => data).sort(),
     waiters: waiters.rows.map(([, data]) => data),
     remembered: idempotency.size,

@@ -44,7 +44,8 @@ export class Backfill {
     let { name, last_row: last } = this.#next.get() as SqlRow;
     if (this.#current === undefined || this.#current.table.name !== name) {
       const table = new CheckedTable(sql, name as TableName);
-      const after = `FROM ${name} WHERE rowid > ? ORDER BY rowid LIMIT 1`;
+      // Earlier releases wrote no row id beyond the safe integers.
+      const after = `FROM ${name} WHERE rowid > ? AND rowid < ${2 ** 53} ORDER BY rowid LIMIT 1`;
       this.#current = {
         table,
         read: sql.prepare(`SELECT rowid AS row_id, ${table.columns} ${after}`),

@@ -1,4 +1,5 @@
 import { DamagedStateError } from "../errors.ts";
+import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
 import { hasHead, keyChecksum, keyHead, mix } from "./checksum.ts";
 
@@ -11,12 +12,13 @@ const COLUMNS = {
   changes_trimmed: "id log_index",
   acl_user: "name rules",
   setting: "name value",
-  library: "position data",
-  script: "position data",
-  waiter: "position data",
+  tenant: "name definition",
+  library: "position data tenant",
+  script: "position data tenant",
+  waiter: "position data tenant",
   piece: "node start total data",
   purge_owner: "owner",
-  idempotency: "id key fingerprint expire_at_ms reply",
+  idempotency: "id key fingerprint expire_at_ms reply tenant",
   keys: "id slot key type version expire_at_ms value due_at_ms owner details",
   page: "id owner data",
   changes: "log_index log_time_ms end_bytes data",
@@ -25,7 +27,11 @@ const COLUMNS = {
 export type TableName = keyof typeof COLUMNS;
 
 /** The columns that `verifyHead` needs. */
-export const HEAD_COLUMNS: string = selectList(["id", "key", "type", "expire_at_ms", "due_at_ms"]);
+export const HEAD_COLUMNS: string = selectList("keys", "id slot key type expire_at_ms due_at_ms");
+
+export function hasTenantColumn(name: TableName): boolean {
+  return COLUMNS[name].endsWith(" tenant");
+}
 
 /** The tables that a state.db has. Those of the metadata are created when a node first opens it. */
 export function tablesIn(sql: SqlDatabase): TableName[] {
@@ -51,15 +57,17 @@ export class CheckedTable {
     this.#sql = sql;
     this.#names = COLUMNS[name].split(" ");
     this.#seed = mix(0, name);
-    this.columns = selectList(this.#names);
+    this.columns = selectList(name, COLUMNS[name]);
   }
 
   /** Inserts or replaces a row. */
   put(...values: SqlValue[]): void {
+    const isKey = this.name === "keys";
     this.#put ??= this.#sql.prepare(
-      `INSERT OR REPLACE INTO ${this.name} VALUES (${"?, ".repeat(this.#names.length)}?)`,
+      `INSERT OR REPLACE INTO ${this.name} ` +
+        `VALUES (${isKey ? ROW_ID : "?"}${", ?".repeat(this.#names.length)})`,
     );
-    this.#put.run(...values, this.checksumOf(values));
+    this.#put.run(...isKey ? [values[1]] : [], ...values, this.checksumOf(values));
   }
 
   /** The rows that `clauses` select, such as "WHERE id > ?". Throws DamagedStateError. */
@@ -81,9 +89,9 @@ export class CheckedTable {
 
   checksumOf(values: readonly SqlValue[]): number {
     if (this.name !== "keys") return values.reduce(mix, this.#seed);
-    // The slot is a part of the id.
-    const [id, , key, type, version, expireAtMs, value, dueAtMs, owner, details] = values;
-    return keyChecksum(keyHead(id, key, type, expireAtMs, dueAtMs), version, value, owner, details);
+    const [id, slot, key, type, version, expireAtMs, value, dueAtMs, owner, details] = values;
+    const head = keyHead(slot, id, key, type, expireAtMs, dueAtMs);
+    return keyChecksum(head, version, value, owner, details);
   }
 
   /** Throws DamagedStateError unless a row has the `expected` checksum. */
@@ -93,7 +101,7 @@ export class CheckedTable {
 
   /** Verifies the HEAD_COLUMNS of a row of `keys`, and returns the row. */
   verifyHead(row: SqlRow): SqlRow {
-    const head = keyHead(row.id, row.key, row.type, row.expire_at_ms, row.due_at_ms);
+    const head = keyHead(row.slot, row.id, row.key, row.type, row.expire_at_ms, row.due_at_ms);
     if (!hasHead(row.checksum, head)) this.#mismatch(row);
     return row;
   }
@@ -112,8 +120,11 @@ export class CheckedTable {
   }
 }
 
-/** Times may exceed the integers that node:sqlite reads. */
-function selectList(names: readonly string[]): string {
-  const read = (name: string) => name.endsWith("_ms") ? `CAST(${name} AS REAL) AS ${name}` : name;
-  return `${names.map(read).join(", ")}, checksum`;
+/** Times may exceed the integers that node:sqlite reads. The `id` of a key is that in its slot. */
+function selectList(table: TableName, names: string): string {
+  const read = (name: string) => {
+    if (table === "keys" && name === "id") return `${ID_IN_SLOT} AS id`;
+    return name.endsWith("_ms") ? `CAST(${name} AS REAL) AS ${name}` : name;
+  };
+  return `${names.split(" ").map(read).join(", ")}, checksum`;
 }

@@ -35,13 +35,14 @@ function step(sum: number, word: number): number {
 
 /** The checksum of the columns of a key that scans and indexes read without its value. */
 export function keyHead(
+  slot: SqlValue,
   id: SqlValue,
   key: SqlValue,
   type: SqlValue,
   expireAtMs: SqlValue,
   dueAtMs: SqlValue,
 ): number {
-  return mix(mix(mix(mix(mix(0, id), key), type), expireAtMs), dueAtMs);
+  return mix(mix(mix(mix(mix(Number(slot), id), key), type), expireAtMs), dueAtMs);
 }
 
 /** The checksum of a row of `keys`: 20 bits of `head`, and 32 bits for the whole row. */

@@ -1,7 +1,6 @@
 import { type Clock, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { DETAILS_BYTES, TREE } from "../cache/record.ts";
-import { addChecksums } from "../checksums/backfill.ts";
 import { assertStored } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
 import { detailsFromSql, detailsToSql, setDetails } from "../flush/details.ts";
@@ -10,6 +9,7 @@ import {
   STATE_FORMAT,
   STATE_FORMAT_CONVERTING,
   STATE_FORMAT_UNCHECKED,
+  upgradeTables,
 } from "../flush/schema.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
@@ -49,10 +49,7 @@ export function convertState(sql: SqlDatabase, options: ConversionOptions = {}):
   );
   try {
     if (format !== STATE_FORMAT_UNCHECKED) convertToPages(sql, format, options);
-    transact(sql, () => {
-      addChecksums(sql);
-      sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
-    });
+    transact(sql, () => upgradeTables(sql));
   } catch (cause) {
     if (!isDiskFull(cause)) throw cause;
     throw new Error(

@@ -1,12 +1,11 @@
 import { KEY_BYTES } from "../data_bytes.ts";
 import {
   addDatabases,
-  SLOT_STRIDE,
   STATE_FORMAT_CONVERTING,
   STATE_FORMAT_UNCHECKED,
   TABLES,
 } from "../flush/schema.ts";
-import { createViews } from "../flush/views.ts";
+import { SLOT_STRIDE } from "../row_ids.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { OLD_TABLES } from "./old_rows.ts";
 import { RUN_TABLE } from "./tree_builder.ts";
@@ -60,6 +59,5 @@ export function finishSchema(sql: SqlDatabase): void {
     FROM keys
     WHERE id > database.slot * ${SLOT_STRIDE} AND id < (database.slot + 1) * ${SLOT_STRIDE}
   )`);
-  createViews(sql);
   sql.exec(`PRAGMA user_version = ${STATE_FORMAT_UNCHECKED}`);
 }

@@ -25,9 +25,9 @@ const PURGED_PER_CHECK = 64;
 export interface FrozenState {
   readonly applied: Readonly<AppliedState>;
   readonly version: number;
-  /** The rows of `database`, by database number. */
-  readonly databases: readonly StoredDatabase[];
-  /** The keyspaces of these databases. The records of others are not written. */
+  /** The changed rows of `database`; undefined: the row is deleted. */
+  readonly databases: ReadonlyMap<number, StoredDatabase | undefined>;
+  /** The keyspaces of all databases. The records of others are not written. */
   readonly spaces: ReadonlySet<number>;
   /** Slots of flushed databases and owners of deleted values: their rows are to be deleted. */
   readonly purges: readonly number[];
@@ -274,7 +274,10 @@ export class StateFlusher {
   /** Writes a part of what is not in the cache. Returns true when all of it is written. */
   #writeRest(frozen: FrozenState): boolean {
     if (!this.#sideTables.every((table) => table.writeSome())) return false;
-    for (const [db, row] of frozen.databases.entries()) this.#tables.setDatabase(db, row);
+    for (const [db, row] of frozen.databases) {
+      if (row === undefined) this.#tables.deleteDatabase(db);
+      else this.#tables.setDatabase(db, row);
+    }
     for (const slot of frozen.purges) this.#tables.addPurge(slot);
     for (const owner of frozen.ownerPurges) this.#tables.pages.addPurge(owner);
     this.#tables.setApplied(frozen.applied, frozen.version);

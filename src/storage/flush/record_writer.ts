@@ -4,15 +4,15 @@ import { recordsOf } from "../cache/batch.ts";
 import { ABSENT, type CacheRecord, PAGE, STORED, TREE } from "../cache/record.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
+import { ROW_ID, SLOT_COUNT, SLOT_STRIDE } from "../row_ids.ts";
 import { bytesToSql, isText, TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
 import { timeToSql } from "../sqlite/time.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { detailsToSql } from "./details.ts";
-import { SLOT_COUNT, SLOT_STRIDE } from "./schema.ts";
 
 /** Batches are sorted together until they have this size. */
 const SORTED_BYTES_MAX = 1024 * 1024;
-const KEY_ROW = "keys VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+const KEY_ROW = `keys VALUES (${ROW_ID}, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`;
 
 /**
  * Writes batches of records to the tables `keys` and `page`, within the caller's transaction. Rows
@@ -41,11 +41,11 @@ export class RecordWriter {
     this.#replace = sql.prepare(`INSERT OR REPLACE INTO ${KEY_ROW}`);
     this.#update = sql.prepare(
       "UPDATE keys SET type = ?, version = ?, expire_at_ms = ?, value = ?, due_at_ms = ?, " +
-        "owner = ?, details = ?, checksum = ? WHERE id = ?",
+        `owner = ?, details = ?, checksum = ? WHERE id = ${ROW_ID}`,
     );
     this.#updatePlain = sql.prepare(
       "UPDATE keys SET type = 'string', version = ?, expire_at_ms = NULL, value = ?, " +
-        "due_at_ms = NULL, owner = NULL, details = NULL, checksum = ? WHERE id = ?",
+        `due_at_ms = NULL, owner = NULL, details = NULL, checksum = ? WHERE id = ${ROW_ID}`,
     );
     this.#delete = sql.prepare("DELETE FROM keys WHERE slot = ? AND key = ?");
     this.#putPage = sql.prepare(
@@ -91,8 +91,7 @@ export class RecordWriter {
     const slot = record.space % SLOT_COUNT;
     if (record.has(ABSENT)) return void this.#delete.run(slot, bytesToSql(record.name));
     assert(record.id > 0 && record.id < SLOT_STRIDE, "ids of a slot stay within its range");
-    const id = slot * SLOT_STRIDE + record.id;
-    const { type, version, expireAtMs } = record;
+    const { id, type, version, expireAtMs } = record;
     const isTree = record.has(TREE);
     const text = isTree || record.valueLength > TEXT_LENGTH_MAX ? undefined : record.text;
     const value = text !== undefined && isText(text) ? text : blobOf(record);
@@ -101,15 +100,15 @@ export class RecordWriter {
     const owner = isTree ? record.owner : null;
     const details = detailsToSql(record);
     const key = bytesToSql(record.name);
-    const head = keyHead(id, key, type, expiry, due);
+    const head = keyHead(slot, id, key, type, expiry, due);
     const checksum = keyChecksum(head, version, value, owner, details);
     if (record.has(STORED)) {
       const updated = details === null && expiry === null
-        ? this.#updatePlain.run(version, value, checksum, id)
-        : this.#update.run(type, version, expiry, value, due, owner, details, checksum, id);
+        ? this.#updatePlain.run(version, value, checksum, slot, id)
+        : this.#update.run(type, version, expiry, value, due, owner, details, checksum, slot, id);
       if (updated === 1) return;
     }
-    const row = [id, slot, key, type, version, expiry, value, due, owner, details, checksum];
+    const row = [slot, id, slot, key, type, version, expiry, value, due, owner, details, checksum];
     // A key that was deleted and created again replaces its old row by name.
     if (this.#insert.run(...row) === 0) this.#replace.run(...row);
   }

@@ -5,7 +5,6 @@ import { bytesFromSql, isText } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlDatabase, SqlValue } from "../sqlite/types.ts";
 import type { KeyType, NameRange } from "../types.ts";
-import { SLOT_STRIDE } from "./schema.ts";
 
 /** A row of `keys`: its id in the slot, and its name. */
 export interface NamedRow {
@@ -45,7 +44,7 @@ export class RowsByName {
     const bounds = boundsOf(kind, range);
     return this.#names[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, limit, skipped)
       .map((row) => this.#keys.verifyHead(row))
-      .map((row) => ({ id: Number(row.id) - slot * SLOT_STRIDE, key: bytesFromSql(row.key) }));
+      .map((row) => ({ id: Number(row.id), key: bytesFromSql(row.key) }));
   }
 
   /** Up to `limit` rows of a range whose names have this part; "": all. */
@@ -63,7 +62,7 @@ export class RowsByName {
     return this.#matching[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, wanted, limit)
       .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({
-        id: Number(row.id) - slot * SLOT_STRIDE,
+        id: Number(row.id),
         key: bytesFromSql(row.key),
         type: row.type as KeyType,
         expireAtMs: timeFromSql(row.expire_at_ms),

@@ -1,12 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
+import { ROW_ID, SLOT_STRIDE } from "../row_ids.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
 import { detailsFromSql } from "./details.ts";
-import { SLOT_STRIDE } from "./schema.ts";
 
 /** A stored key that may be evicted. */
 export interface StoredSample {
@@ -32,29 +32,30 @@ export class SampledRows {
 
   constructor(sql: SqlDatabase, keys: CheckedTable) {
     this.#keys = keys;
-    this.#page = sql.prepare(COLUMNS + "WHERE id > ? AND id < ? ORDER BY id DESC LIMIT +?");
+    this.#page = sql.prepare(
+      COLUMNS + `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
+    );
     this.#one = sql.prepare(COLUMNS + "WHERE slot = ? AND key = ?");
   }
 
   /** Up to `limit` keys with an id below `before`, descending. */
   page(slot: number, before: number, limit: number): StoredSample[] {
-    const base = slot * SLOT_STRIDE;
-    return this.#page.all(base, base + Math.min(before, SLOT_STRIDE), limit)
-      .map((row) => sampleOf(this.#keys.verifyHead(row), base));
+    return this.#page.all(slot, 0, slot, Math.min(before, SLOT_STRIDE - 1), limit)
+      .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }
 
   find(slot: number, key: Bytes): StoredSample | undefined {
     const row = this.#one.get(slot, bytesToSql(key));
-    return row && sampleOf(this.#keys.verifyHead(row), slot * SLOT_STRIDE);
+    return row && sampleOf(this.#keys.verifyHead(row));
   }
 }
 
-function sampleOf(row: SqlRow, base: number): StoredSample {
+function sampleOf(row: SqlRow): StoredSample {
   const key = bytesFromSql(row.key);
   const details = row.owner === null ? undefined : detailsFromSql(row);
   const valueBytes = details?.elementBytes ?? Number(row.value_bytes);
   return {
-    id: Number(row.id) - base,
+    id: Number(row.id),
     key,
     version: Number(row.version),
     expireAtMs: timeFromSql(row.expire_at_ms),

@@ -1,12 +1,13 @@
-import { INDEX_DATABASE } from "../../constants.ts";
 import { addChecksums } from "../checksums/backfill.ts";
+import { hasTenantColumn, tablesIn } from "../checksums/checked_table.ts";
+import { PERMANENT_DATABASES } from "../databases.ts";
 import { DamagedStateError } from "../errors.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
 export const STATE_FORMAT = 7;
-/** The format of release 0.2.0: the same tables without checksums. */
+/** The format of release 0.2.0: without checksums and tenants. */
 export const STATE_FORMAT_UNCHECKED = 6;
 /** Files from this format on are converted when they are opened. */
 const STATE_FORMAT_OLDEST = 2;
@@ -17,15 +18,6 @@ export const STATE_FORMAT_CONVERTING = 1000 + STATE_FORMAT_UNCHECKED;
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 /** "BLSA": distinguishes a state.db from other programs' files. */
 const APPLICATION_ID = 0x424c5341;
-
-/**
- * Row ids in a slot are `slot * SLOT_STRIDE + n`, where n counts the keys created in the slot. So a
- * slot's rows are stored together in the order of their creation, which SCAN follows, and every id
- * is a safe integer.
- */
-export const SLOT_STRIDE = 2 ** 44;
-/** The most slots at a time, including those being purged. */
-export const SLOT_COUNT = 2 ** 53 / SLOT_STRIDE;
 
 /**
  * `keys` has a row for each key. Its value is a string, or the root of a tree if it has an `owner`.
@@ -109,7 +101,7 @@ export function prepareSchema(sql: SqlDatabase): number {
   return formatOf(sql);
 }
 
-/** Adds the rows of databases that are missing, each with a slot that nothing uses. */
+/** Adds the missing rows of databases, as STATE_FORMAT_UNCHECKED numbers them, with free slots. */
 export function addDatabases(sql: SqlDatabase): void {
   const add = sql.prepare(
     "INSERT INTO database " +
@@ -118,7 +110,20 @@ export function addDatabases(sql: SqlDatabase): void {
       "FROM (SELECT slot FROM database UNION ALL SELECT slot FROM purge)",
   );
   const count = pragma(sql, "SELECT count(*) FROM database");
-  for (let db = count; db <= INDEX_DATABASE; db++) add.run(db, db);
+  for (let db = count; db < PERMANENT_DATABASES.length; db++) add.run(db, db);
+}
+
+/** Changes the tables from STATE_FORMAT_UNCHECKED to STATE_FORMAT, in the caller's transaction. */
+export function upgradeTables(sql: SqlDatabase): void {
+  // The internal databases had the numbers from 16 on.
+  const renumber = sql.prepare("UPDATE database SET db = ? WHERE db = ?");
+  for (const [before, db] of PERMANENT_DATABASES.entries()) renumber.run(db, before);
+  for (const name of tablesIn(sql).filter(hasTenantColumn)) {
+    sql.exec(`ALTER TABLE ${name} ADD COLUMN tenant INTEGER NOT NULL DEFAULT 0`);
+  }
+  addChecksums(sql);
+  createViews(sql);
+  sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
 }
 
 function create(sql: SqlDatabase): void {
@@ -128,12 +133,10 @@ function create(sql: SqlDatabase): void {
   sql.exec("VACUUM");
   sql.exec("BEGIN IMMEDIATE");
   sql.exec(TABLES);
-  createViews(sql);
   sql.exec("INSERT INTO applied VALUES (1, 0, 0, 0, 0, 0, '[]', x'', 1, NULL)");
   addDatabases(sql);
-  addChecksums(sql);
+  upgradeTables(sql);
   sql.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
-  sql.exec(`PRAGMA user_version = ${STATE_FORMAT}`);
   sql.exec("COMMIT");
 }
 

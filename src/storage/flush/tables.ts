@@ -1,11 +1,12 @@
 import { pushAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
-import { INDEX_DATABASE } from "../../constants.ts";
 import { CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
+import { PERMANENT_DATABASES } from "../databases.ts";
 import { assertStored } from "../errors.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
+import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
@@ -16,7 +17,7 @@ import { detailsFromSql, type StoredDetails } from "./details.ts";
 import { PageRows } from "./page_rows.ts";
 import { RowsByName } from "./rows_by_name.ts";
 import { SampledRows } from "./sampled_rows.ts";
-import { prepareSchema, SLOT_COUNT, SLOT_STRIDE, STATE_FORMAT } from "./schema.ts";
+import { prepareSchema, STATE_FORMAT } from "./schema.ts";
 
 /** A row of `keys`. `id` counts within the slot: it is SCAN's cursor, not the row id. */
 export interface StoredKey {
@@ -70,12 +71,14 @@ const FREE_PAGES_MIN = 1024;
 /** The same limit when the disk has little free space. The share does not matter then. */
 const FREE_PAGES_MIN_THRIFTY = 64;
 
-const COLUMNS = "id, type, version, CAST(expire_at_ms AS REAL) AS expire_at_ms, value, " +
+const COLUMNS = `${ID_IN_SLOT} AS id, type, version, value, ` +
+  "CAST(expire_at_ms AS REAL) AS expire_at_ms, " +
   "CAST(due_at_ms AS REAL) AS due_at_ms, owner, details, checksum";
 
-const FIRST_IDS = "SELECT id FROM keys WHERE id >= ? AND id < ? ORDER BY id LIMIT +?";
+const FIRST_IDS =
+  `SELECT id FROM keys WHERE id >= ${ROW_ID} AND id < ${ROW_ID} ORDER BY id LIMIT +?`;
 /** Those of these keys that have pages. The first byte of a root is its level. */
-const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND id IN (${FIRST_IDS})`;
+const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN (${FIRST_IDS})`;
 
 /**
  * All SQL statements for the data in state.db. It makes no decisions and opens no transaction. Each
@@ -98,6 +101,7 @@ export class StateTables {
   readonly #pageDown;
   readonly #expiriesAt;
   readonly #expiriesAfter;
+  readonly #dropDatabase;
   readonly #dropPurge;
   readonly #purge;
   readonly #freePages;
@@ -118,7 +122,7 @@ export class StateTables {
     this.#find = sql.prepare(`SELECT ${COLUMNS} FROM keys WHERE slot = ? AND key = ?`);
     const nearest = (where: string, order: "ASC" | "DESC") =>
       sql.prepare(
-        `SELECT slot, ${HEAD_COLUMNS} FROM keys WHERE ${where} ` +
+        `SELECT ${HEAD_COLUMNS} FROM keys WHERE ${where} ` +
           `ORDER BY slot ${order}, key ${order} LIMIT 1`,
       );
     this.#neighbors = {
@@ -129,16 +133,17 @@ export class StateTables {
     };
     // These have no second bound, at which a damaged id would end the scan unnoticed.
     const heads = `SELECT ${HEAD_COLUMNS} FROM keys `;
-    this.#page = sql.prepare(heads + "WHERE id > ? ORDER BY id LIMIT +?");
-    this.#pageDown = sql.prepare(heads + "WHERE id < ? ORDER BY id DESC LIMIT +?");
+    this.#page = sql.prepare(heads + `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
+    this.#pageDown = sql.prepare(heads + `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
     // There are two statements so that both use the index. `(due_at_ms, id) > (?, ?)` would skip
     // all earlier keys with the same time on each read.
     this.#expiriesAt = sql.prepare(
-      heads + "WHERE slot = ? AND due_at_ms = ? AND id > ? ORDER BY id LIMIT +?",
+      heads + `WHERE slot = ? AND due_at_ms = ? AND rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`,
     );
     this.#expiriesAfter = sql.prepare(
-      heads + "WHERE slot = ? AND due_at_ms > ? ORDER BY keys.due_at_ms, id LIMIT +?",
+      heads + "WHERE slot = ? AND due_at_ms > ? ORDER BY keys.due_at_ms, rowid LIMIT +?",
     );
+    this.#dropDatabase = sql.prepare("DELETE FROM database WHERE db = ?");
     this.#dropPurge = sql.prepare("DELETE FROM purge WHERE slot = ?");
     this.#freePages = sql.prepare("PRAGMA freelist_count");
     this.#pageCount = sql.prepare("PRAGMA page_count");
@@ -149,11 +154,10 @@ export class StateTables {
     const name = bytesToSql(key);
     const row = this.#find.get(slot, name);
     if (row === undefined) return this.#verifyAbsence(slot, name);
-    const head = keyHead(row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
+    const head = keyHead(slot, row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
     this.#keys.verify(row, keyChecksum(head, row.version, row.value, row.owner, row.details));
-    assertSlot(row, slot);
     return {
-      id: Number(row.id) - slot * SLOT_STRIDE,
+      id: Number(row.id),
       type: row.type as KeyType,
       version: Number(row.version),
       expireAtMs: timeFromSql(row.expire_at_ms),
@@ -167,68 +171,64 @@ export class StateTables {
    * absent if the entries on both sides agree with their rows.
    */
   #verifyAbsence(slot: number, name: SqlValue): undefined {
-    const verified = (row: SqlRow | undefined): SqlRow | undefined => {
-      if (row !== undefined) assertSlot(this.#keys.verifyHead(row), row.slot);
-      return row;
-    };
+    const verified = (row: SqlRow | undefined) => row && this.#keys.verifyHead(row);
     const { before, after, beforeSlot, fromSlot } = this.#neighbors;
     const next = verified(after.get(slot, name));
     if (verified(before.get(slot, name)) !== undefined) return;
     // The slot begins here, unless the entry before has a damaged slot.
     verified(beforeSlot.get(slot));
-    assertStored(fromSlot.get(slot)?.id === next?.id, "the index of names is in order");
+    const first = fromSlot.get(slot);
+    assertStored(
+      first?.id === next?.id && first?.slot === next?.slot,
+      "the index of names is in order",
+    );
   }
 
-  /** Verifies rows with HEAD_COLUMNS, and returns those with from < id <= to. */
-  #within(rows: SqlRow[], from: number, to: number): SqlRow[] {
-    return rows.filter((row) => {
-      const id = Number(this.#keys.verifyHead(row).id);
-      return id > from && id <= to;
-    });
+  /** Verifies rows with HEAD_COLUMNS, and returns those of a slot with an id up to `last`. */
+  #within(rows: SqlRow[], slot: number, last: number): SqlRow[] {
+    return rows.filter((row) => this.#keys.verifyHead(row).slot === slot && Number(row.id) <= last);
   }
 
   /** Up to `limit` keys with after < id <= `last`, ascending. */
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
-    const base = slot * SLOT_STRIDE;
-    const rows = this.#page.all(base + after, Math.max(0, Math.min(limit, last - after)));
-    return this.#within(rows, base, base + last).map((row) => ({
-      id: Number(row.id) - base,
+    const rows = this.#page.all(slot, after, Math.max(0, Math.min(limit, last - after)));
+    return this.#within(rows, slot, last).map((row) => ({
+      id: Number(row.id),
       key: bytesFromSql(row.key),
     }));
   }
 
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
   expiries(slot: number, afterMs: number, afterId: number, limit: number): StoredExpiry[] {
-    const base = slot * SLOT_STRIDE;
-    const rows = this.#expiriesAt.all(slot, afterMs, base + afterId, limit);
+    const rows = this.#expiriesAt.all(slot, afterMs, slot, afterId, limit);
     if (rows.length < limit) {
       pushAll(rows, this.#expiriesAfter.all(slot, afterMs, limit - rows.length));
     }
-    for (const row of rows) assertSlot(this.#keys.verifyHead(row), slot);
+    for (const row of rows) {
+      assertStored(this.#keys.verifyHead(row).slot === slot, "an index has the slot of each key");
+    }
     return rows.map((row) => ({
       dueAtMs: timeFromSql(row.due_at_ms),
-      id: Number(row.id) - base,
+      id: Number(row.id),
       key: bytesFromSql(row.key),
     }));
   }
 
   /** Up to `limit` keys with an id below `before`, descending. */
   pageDown(slot: number, before: number, limit: number): (ScannedKey & { readonly id: number })[] {
-    const base = slot * SLOT_STRIDE;
-    const rows = this.#pageDown.all(base + before, Math.min(limit, before));
-    return this.#within(rows, base, base + before).map((row) => ({
-      id: Number(row.id) - base,
+    const rows = this.#pageDown.all(slot, before, Math.min(limit, before));
+    return this.#within(rows, slot, before).map((row) => ({
+      id: Number(row.id),
       key: bytesFromSql(row.key),
       type: row.type as KeyType,
       expireAtMs: timeFromSql(row.expire_at_ms),
     }));
   }
 
-  /** The rows of all databases, by number. */
-  databases(): StoredDatabase[] {
+  /** The rows of all databases, by id. */
+  databases(): Map<number, StoredDatabase> {
     const rows = this.#databases.select("ORDER BY db");
-    assertStored(rows.length > INDEX_DATABASE, "each database has a row");
-    return rows.map((row) => ({
+    const databases = new Map(rows.map((row) => [Number(row.db), {
       slot: Number(row.slot),
       keys: Number(row.keys),
       expiring: Number(row.expiring),
@@ -237,7 +237,18 @@ export class StateTables {
       cursorEpoch: Number(row.turns),
       dataBytes: Number(row.data_bytes),
       expiringHashes: Number(row.expiring_hashes),
-    }));
+    }]));
+    assertStored(PERMANENT_DATABASES.every((db) => databases.has(db)), "each database has a row");
+    const known = new Set([...rows.map((row) => row.slot), ...this.purges()]);
+    const next = this.sql.prepare("SELECT min(slot) AS slot FROM keys WHERE slot > ?");
+    for (let slot: SqlValue = -1; (slot = next.get(slot)!.slot) !== null;) {
+      assertStored(known.delete(slot), "each slot with keys has a database, or is purged");
+    }
+    return databases;
+  }
+
+  deleteDatabase(db: number): void {
+    this.#dropDatabase.run(db);
   }
 
   setDatabase(db: number, row: Readonly<StoredDatabase>): void {
@@ -287,11 +298,10 @@ export class StateTables {
 
   /** Deletes up to `limit` rows of a slot to purge. True when the slot is empty and free again. */
   purge(slot: number, limit: number): boolean {
-    const base = slot * SLOT_STRIDE;
-    for (const { owner } of this.#keys.select(FIRST_OWNERS, base, base + SLOT_STRIDE, limit)) {
+    for (const { owner } of this.#keys.select(FIRST_OWNERS, slot, 0, slot + 1, 0, limit)) {
       this.pages.addPurge(Number(owner));
     }
-    if (this.#purge.run(base, base + SLOT_STRIDE, limit) === limit) return false;
+    if (this.#purge.run(slot, 0, slot + 1, 0, limit) === limit) return false;
     this.#dropPurge.run(slot);
     return true;
   }
@@ -347,10 +357,6 @@ export function readAppliedState(sql: SqlDatabase): AppliedState {
   return appliedOf(rows).applied;
 }
 
-function assertSlot({ id }: SqlRow, slot: SqlValue): void {
-  assertStored(Math.floor(Number(id) / SLOT_STRIDE) === slot, "an index has the slot of each key");
-}
-
 function appliedOf([row]: readonly SqlRow[]): { applied: AppliedState; version: number } {
   assertStored(row !== undefined, "the applied state has a row");
   const applied = {
@@ -365,12 +371,4 @@ function appliedOf([row]: readonly SqlRow[]): { applied: AppliedState; version: 
     wall: row.wall ? JSON.parse(String(row.wall)) as WallOffsets : NO_OFFSETS,
   };
   return { applied, version: Number(row.version) };
-}
-
-/** The lowest slot number that is not in use. Throws when all are in use. */
-export function freeSlot(used: ReadonlySet<number>): number {
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    if (!used.has(slot)) return slot;
-  }
-  throw new Error("Cannot flush a database: too many flushed ones wait to be purged");
 }

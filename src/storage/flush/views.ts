@@ -1,4 +1,4 @@
-import { INDEX_DATABASE } from "../../constants.ts";
+import { INDEX_DATABASE } from "../databases.ts";
 import { FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
 import { PART_BYTES, STRING_PARTS } from "../collections/long_string.ts";
@@ -64,7 +64,7 @@ const PAGE_ENTRIES = `
     all_bytes
   FROM (
     SELECT d.db, k.key, k.type, k.owner, ifnull(p.data, k.value) AS data, ${ALL_BYTES} AS all_bytes
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db <> ${INDEX_DATABASE}
     LEFT JOIN page AS p ON p.owner = k.owner WHERE k.owner IS NOT NULL
   ) AS leaf
   CROSS JOIN json_each(iif(data < x'01', ${unsigned("data", "2", 2)}, 0)) AS count
@@ -100,7 +100,7 @@ function utc(ms: string): string {
 const VIEWS: Readonly<Record<string, string>> = {
   redis: `SELECT d.db, k.key, k.type, iif(k.owner IS NULL, k.value, '') AS value,
       ${utc("k.expire_at_ms")} AS expires_utc
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db < ${INDEX_DATABASE}`,
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db <> ${INDEX_DATABASE}`,
   page_entries: PAGE_ENTRIES,
   hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
     FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,

@@ -1,7 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { INDEX_DATABASE } from "../../constants.ts";
+import { INDEX_DATABASE } from "../databases.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { Keyspace } from "./keyspace.ts";
+import type { Keyspaces } from "./keyspaces.ts";
 
 /** Is informed of all that can change the contents of an index. */
 export interface KeyObserver {
@@ -28,7 +29,7 @@ export class IndexTree extends PagedValue {
 
 /** The parts of an open state.db that indexes use. */
 interface IndexedState {
-  readonly keyspaces: readonly Keyspace[];
+  readonly keyspaces: Keyspaces;
   isChanged: boolean;
 }
 
@@ -42,7 +43,7 @@ export class IndexStore {
   }
 
   get #keyspace(): Keyspace {
-    return this.#state().keyspaces[INDEX_DATABASE];
+    return this.#state().keyspaces.get(INDEX_DATABASE);
   }
 
   /** All trees, oldest first. */
@@ -72,7 +73,7 @@ export class IndexStore {
 
   /** The position of a key in SCAN, which is the same on all nodes. 0 if it does not exist. */
   idOf(db: number, key: Bytes): number {
-    return this.#state().keyspaces[db].recordOf(key)?.id ?? 0;
+    return this.#state().keyspaces.get(db).recordOf(key)?.id ?? 0;
   }
 
   /** Call this after a change of a tree between two log entries, so that it is flushed. */

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { isInternal } from "../databases.ts";
 import type { KeySize } from "./key_pages.ts";
 import { KeySampler } from "./key_sampler.ts";
 import type { KeyUse } from "./key_use.ts";
@@ -21,31 +21,33 @@ export class KeyUsage {
 
   /** The size of a database, as maxmemory counts it. */
   bytes(db: number): number {
-    return this.#state().keyspaces[db].dataBytes;
+    return this.#state().keyspaces.find(db)?.dataBytes ?? 0;
   }
 
   /** Redis's logarithmic counter of a key's uses, for OBJECT FREQ. */
   frequency(db: number, key: Bytes): number {
     const { keyspaces, ledger: { use }, cache: { nowS } } = this.#state();
-    const record = keyspaces[db].recordOf(key);
+    const record = keyspaces.get(db).recordOf(key);
     return record === undefined ? 0 : use.decayed(record.uses, nowS - Math.abs(record.usedAtS));
   }
 
   /** The size of all databases that clients see. */
   get totalBytes(): number {
     let bytes = 0;
-    for (let db = 0; db < DATABASE_COUNT; db++) bytes += this.bytes(db);
+    for (const { db, dataBytes } of this.#state().keyspaces.bySpace.values()) {
+      if (!isInternal(db)) bytes += dataBytes;
+    }
     return bytes;
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */
   sizes(db: number, limit: number): Iterable<KeySize> {
-    return this.#state().keyspaces[db].pages.sizes(limit);
+    return this.#state().keyspaces.get(db).pages.sizes(limit);
   }
 
   /** Draws keys that may be evicted. Valid until anything changes. */
   sampler(db: number): KeySampler {
-    const keyspace = this.#state().keyspaces[db];
+    const keyspace = this.#state().keyspaces.get(db);
     const sampler = this.#samplers.get(keyspace) ?? new KeySampler(keyspace);
     this.#samplers.set(keyspace, sampler);
     return sampler;
@@ -59,7 +61,7 @@ export class KeyUsage {
   /** Sets how a key was used, for RESTORE. */
   set(db: number, key: Bytes, { idleS, uses }: { idleS?: number; uses?: number }): void {
     const { keyspaces, cache } = this.#state();
-    const record = keyspaces[db].recordOf(key);
+    const record = keyspaces.get(db).recordOf(key);
     if (record === undefined) return;
     // An idle time from before the clock's beginning is cut.
     if (idleS !== undefined) record.usedAtS = Math.max(1, cache.nowS - idleS);

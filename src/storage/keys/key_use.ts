@@ -36,8 +36,8 @@ export class KeyUse {
   isKept = false;
   /** Whether uses are counted, for the policies with LFU and OBJECT FREQ … */
   isCounted = false;
-  /** … and the databases with such a policy. */
-  counting: readonly number[] = [];
+  /** … and whether a database has such a policy. */
+  isCountedIn: (db: number) => boolean = () => false;
   /** Whether other nodes hear of the reads of this node's clients. */
   isReported = false;
   /** Redis's lfu-log-factor and lfu-decay-time. */
@@ -52,10 +52,9 @@ export class KeyUse {
   readonly #prng = new Prng(1);
 
   /** Forgets everything when no policy asks for it any more. */
-  configure(isKept: boolean, counting: readonly number[]): void {
+  configure(isKept: boolean, isCounted: boolean): void {
     this.isKept = isKept;
-    this.isCounted = counting.length > 0;
-    this.counting = counting;
+    this.isCounted = isCounted;
     if (isKept) return;
     this.#table = new Uint32Array(0);
     this.#entries = this.#readCount = 0;

@@ -30,6 +30,7 @@ const INLINE_BYTES_MAX = 1024;
 export interface KeyspaceContext extends ValueContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
+  readonly keyspaces: { noteChange(keyspace: Keyspace): void };
   /** Called at each change of a key. */
   changed(kind: TouchKind, keyspace: Keyspace, key: Bytes): void;
 }
@@ -48,8 +49,11 @@ export class Keyspace implements ValueHost, CachedKeys {
   readonly slot: number;
   /** Identifies the records of this keyspace. Another keyspace in the same slot has another one. */
   readonly space: number;
-  /** The number of its database. */
+  /** The id of its database. */
   db = 0;
+  /** For Keyspaces: whether it has noted a change, and the last result of `nextExpiryMs`. */
+  isChanged = false;
+  earliestExpiryMs: number = NO_EXPIRY;
   /** The numbers of keys, in memory and SQL together. */
   keys: number;
   expiring: number;
@@ -271,6 +275,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     if (expireAtMs === NO_EXPIRY) return record;
     this.expiring++;
     this.due++;
+    this.context.keyspaces.noteChange(this);
     if (expireAtMs < queuedAtMs) this.#expiries.push(expireAtMs, record.id, record.hash);
     return record;
   }
@@ -281,6 +286,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     if (record.expireAtMs !== NO_EXPIRY) this.expiring--;
     if (record.dueAtMs !== NO_EXPIRY) {
       this.due--;
+      this.context.keyspaces.noteChange(this);
       if (record.has(TREE) && record.nextExpiryMs !== NO_EXPIRY) this.expiringHashes--;
     }
     this.#cache.attach(record, undefined);
@@ -299,6 +305,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.keys--;
     this.resident--;
     if (this.context.stateVersion >= SINCE.stableCursors) this.created.reserve(key, record.id);
+    this.context.keyspaces.noteChange(this);
     record.id = 0;
     this.#cache.delete(record);
     return true;
@@ -342,6 +349,7 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   #dueChanged(record: CacheRecord, before: number): void {
     const { dueAtMs } = record;
+    this.context.keyspaces.noteChange(this);
     this.due += Number(dueAtMs !== NO_EXPIRY) - Number(before !== NO_EXPIRY);
     if (dueAtMs < before) this.#expiries.push(dueAtMs, record.id, record.hash);
   }

@@ -1,43 +1,192 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT, DATABASES_MAX } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
+import { databaseId, DEFAULT_TENANT, type TenantId } from "../databases.ts";
+import type { FrozenState } from "../flush/flusher.ts";
+import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush/tables.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
-import type { KeyPages } from "./key_pages.ts";
-import type { Keyspace } from "./keyspace.ts";
+import { SLOT_COUNT } from "../row_ids.ts";
+import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
 
-const KEYS_PER_PAGE = 256;
+/** The keyspaces that a slot can have in turn, each with a `space` of 31 bits. */
+const USES_PER_SLOT = 2 ** 31 / SLOT_COUNT;
 
-/* Functions over all databases. The index of a keyspace is its database number. */
+/**
+ * The keyspaces of all databases. A database gets one at its first use, and the work for an entry
+ * depends only on those that it has changed.
+ */
+export class Keyspaces {
+  readonly bySpace: Map<number, Keyspace> = new Map();
+  readonly #byDatabase = new Map<number, Keyspace>();
+  readonly #context: KeyspaceContext;
+  readonly #garbageSlots: () => readonly number[];
+  /** The rows of `database` in state.db. */
+  readonly #stored: Map<number, StoredDatabase>;
+  /** How many keyspaces each slot has had. The cache may still hold records of all of them. */
+  readonly #uses = new Map<number, number>();
+  /** Slots with rows that were emptied since the last freeze. */
+  #purges: number[] = [];
+  /** The keyspaces that the current entry has changed. */
+  readonly #changed: Keyspace[] = [];
+  /** The least `earliestExpiryMs` of all keyspaces; undefined if it must be computed again. */
+  #nextExpiryMs: number | undefined;
+  /** The ids of the default tenant's databases that have a keyspace, ascending. */
+  #ofDefault: readonly number[] | undefined;
 
-/** The earliest expiry of any key or element, or NO_EXPIRY. */
-export function nextExpiryMsOf(keyspaces: readonly Keyspace[]): number {
-  let next = NO_EXPIRY;
-  for (const keyspace of keyspaces) {
-    if (keyspace.due > 0) next = Math.min(next, keyspace.nextExpiryMs());
-  }
-  return next;
-}
-
-/** Up to `limit` keys due by `timeMs`: the earliest first, then by database and creation. */
-export function expiredOf(
-  keyspaces: readonly Keyspace[],
-  timeMs: number,
-  limit: number,
-): readonly KeyName[] {
-  const due: { db: number; key: Bytes; id: number; dueAtMs: number }[] = [];
-  for (let db = 0; db < keyspaces.length; db++) {
-    for (const { key, id, dueAtMs } of keyspaces[db].expired(timeMs, limit)) {
-      due.push({ db, key, id, dueAtMs });
+  /** `garbageSlots` returns the slots that the flusher has yet to purge. */
+  constructor(context: KeyspaceContext, garbageSlots: () => readonly number[]) {
+    this.#context = context;
+    this.#garbageSlots = garbageSlots;
+    this.#stored = context.tables.databases();
+    for (const [db, row] of this.#stored) {
+      const keyspace = this.#add(db, row);
+      if (row.due > 0) this.noteChange(keyspace);
     }
   }
-  due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
-  return due.slice(0, limit).map(({ db, key }) => ({ db, key }));
-}
 
-/** The keys of one database, in stored order. */
-export function* namesIn(pages: KeyPages): Iterable<Bytes> {
-  let cursor = 0;
-  do {
-    const page = pages.up(cursor, KEYS_PER_PAGE);
-    yield* page.keys;
-    cursor = page.cursor;
-  } while (cursor !== 0);
+  /** The keyspace of a database; undefined if it was never used. */
+  find(db: number): Keyspace | undefined {
+    return this.#byDatabase.get(db);
+  }
+
+  get(db: number): Keyspace {
+    return this.#byDatabase.get(db) ?? this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot() });
+  }
+
+  /** The ids of the databases that have a keyspace, ascending: of a tenant, or else all. */
+  ids(tenant?: TenantId): readonly number[] {
+    if (tenant === undefined) return [...this.#byDatabase.keys()].sort((a, b) => a - b);
+    if (tenant === DEFAULT_TENANT) {
+      return this.#ofDefault ??= this.ids().filter((db) => db < DATABASES_MAX);
+    }
+    const ids: number[] = [];
+    const first = databaseId(tenant, 0);
+    for (let db = first; db < first + DATABASE_COUNT; db++) {
+      if (this.#byDatabase.has(db)) ids.push(db);
+    }
+    return ids;
+  }
+
+  /** Replaces a database by an empty one in another slot. */
+  empty(db: number): void {
+    const old = this.find(db);
+    if (old === undefined || old.created.lastId === 0) return;
+    this.remove(db);
+    const endsCursors = this.#context.stateVersion >= SINCE.stableCursors && old.keys > 0;
+    const cursorEpoch = old.cursorEpoch + (endsCursors ? 1 : 0);
+    this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot(), cursorEpoch });
+  }
+
+  /** Removes the keyspace of a database. Its rows are deleted later. */
+  remove(db: number): void {
+    const old = this.get(db);
+    this.#byDatabase.delete(db);
+    this.bySpace.delete(old.space);
+    this.#nextExpiryMs = undefined;
+    if (old.isChanged) this.#changed.splice(this.#changed.indexOf(old), 1);
+    if (old.keys > 0) this.#context.cache.sweep();
+    if (old.hasRows) this.#purges.push(old.slot);
+  }
+
+  /** Exchanges two databases. Since version 2 this ends the cursors of both. */
+  swap(dbA: number, dbB: number): void {
+    const [a, b] = [this.get(dbA), this.get(dbB)];
+    const more = this.#context.stateVersion >= SINCE.stableCursors && a !== b ? 1 : 0;
+    [a.cursorEpoch, b.cursorEpoch] = [b.cursorEpoch + more, a.cursorEpoch + more];
+    [a.db, b.db] = [dbB, dbA];
+    this.#byDatabase.set(dbA, b).set(dbB, a);
+  }
+
+  #add(db: number, row: StoredDatabase): Keyspace {
+    const uses = this.#uses.get(row.slot) ?? 0;
+    this.#uses.set(row.slot, uses + 1);
+    const keyspace = new Keyspace(this.#context, row, uses * SLOT_COUNT + row.slot);
+    keyspace.db = db;
+    this.#byDatabase.set(db, keyspace);
+    this.bySpace.set(keyspace.space, keyspace);
+    if (db < DATABASES_MAX && !this.#ofDefault?.includes(db)) this.#ofDefault = undefined;
+    return keyspace;
+  }
+
+  /** The lowest free slot, as its row ids are the shortest. Throws when there is none. */
+  #freeSlot(): number {
+    const garbage = new Set([...this.#garbageSlots(), ...this.#purges]);
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const uses = this.#uses.get(slot) ?? 0;
+      const isTaken = this.bySpace.has((uses - 1) * SLOT_COUNT + slot) || garbage.has(slot);
+      if (!isTaken && uses < USES_PER_SLOT) return slot;
+    }
+    throw new Error("Cannot flush a database: too many flushed ones wait to be purged");
+  }
+
+  /** A key was deleted, or its expiry has changed. */
+  noteChange(keyspace: Keyspace): void {
+    if (keyspace.isChanged) return;
+    keyspace.isChanged = true;
+    this.#changed.push(keyspace);
+  }
+
+  /** An entry is applied. */
+  endEntry(): void {
+    for (let keyspace; (keyspace = this.#changed.pop()) !== undefined;) {
+      keyspace.isChanged = false;
+      keyspace.created.endEntry();
+      this.#updateExpiry(keyspace);
+    }
+  }
+
+  /** The earliest expiry of any key or element, or NO_EXPIRY. */
+  nextExpiryMs(): number {
+    for (let at = 0; at < this.#changed.length; at++) this.#updateExpiry(this.#changed[at]);
+    if (this.#nextExpiryMs !== undefined) return this.#nextExpiryMs;
+    let next = NO_EXPIRY;
+    for (const keyspace of this.bySpace.values()) next = Math.min(next, keyspace.earliestExpiryMs);
+    return this.#nextExpiryMs = next;
+  }
+
+  #updateExpiry(keyspace: Keyspace): void {
+    const before = keyspace.earliestExpiryMs;
+    const next = keyspace.earliestExpiryMs = keyspace.nextExpiryMs();
+    if (this.#nextExpiryMs === undefined) return;
+    if (next <= this.#nextExpiryMs) this.#nextExpiryMs = next;
+    else if (before === this.#nextExpiryMs) this.#nextExpiryMs = undefined;
+  }
+
+  /** Up to `limit` keys due by `timeMs`: the earliest first, then by database and creation. */
+  expired(timeMs: number, limit: number): readonly KeyName[] {
+    if (this.nextExpiryMs() > timeMs) return [];
+    const due: (StoredExpiry & KeyName)[] = [];
+    for (const keyspace of this.bySpace.values()) {
+      if (keyspace.earliestExpiryMs > timeMs) continue;
+      for (const { key, id, dueAtMs } of keyspace.expired(timeMs, limit)) {
+        due.push({ db: keyspace.db, key, id, dueAtMs });
+      }
+    }
+    due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
+    return due.slice(0, limit).map(({ db, key }) => ({ db, key }));
+  }
+
+  /** A flush begins. Returns what it writes of the databases. */
+  freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "committed"> {
+    const databases = new Map<number, StoredDatabase | undefined>();
+    const frozen: (readonly [Keyspace, due: number])[] = [];
+    for (const [db, keyspace] of this.#byDatabase) {
+      keyspace.freeze();
+      frozen.push([keyspace, keyspace.due]);
+      const { row } = keyspace;
+      const stored = this.#stored.get(db) ?? { ...EMPTY_DATABASE, slot: row.slot };
+      const fields = Object.keys(row) as (keyof StoredDatabase)[];
+      if (fields.some((field) => row[field] !== stored[field])) databases.set(db, row);
+    }
+    for (const db of this.#stored.keys()) if (!this.find(db)) databases.set(db, undefined);
+    const committed = () => {
+      for (const [keyspace, due] of frozen) keyspace.committed(due);
+      for (const [db, row] of databases) {
+        if (row === undefined) this.#stored.delete(db);
+        else this.#stored.set(db, row);
+      }
+    };
+    const purges = this.#purges;
+    this.#purges = [];
+    return { databases, spaces: new Set(this.bySpace.keys()), purges, committed };
+  }
 }

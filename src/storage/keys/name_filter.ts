@@ -1,5 +1,5 @@
 /** The first layer has at least this many words of 32 bits, each later one four times as many. */
-const WORDS_MIN = 4096;
+const WORDS_MIN = 256;
 const GROWTH = 4;
 const WORDS_MAX = 2 ** 20;
 /** With four bits for each name, a full layer takes one of 40 others for one of them. */

@@ -6,6 +6,7 @@ import { START_S } from "../cache/cache.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import { LONG_STRING_BYTES_MIN, PagedString } from "../collections/long_string.ts";
 import type { Collections, CollectionType } from "../collections/types.ts";
+import { databaseId, isInternal, type TenantId } from "../databases.ts";
 import {
   CHECKPOINT_WAIT_MS,
   type Checkpointer,
@@ -33,7 +34,6 @@ import { IndexStore } from "./index_store.ts";
 import { KeyNames } from "./key_names.ts";
 import { KeyUsage } from "./key_usage.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { expiredOf, namesIn, nextExpiryMsOf } from "./keyspaces.ts";
 import { OpenState } from "./open_state.ts";
 import { type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
 import { randomKeyOf } from "./random_key.ts";
@@ -41,6 +41,7 @@ import { FoundKey, valueOf } from "./values.ts";
 
 /** The records that the clock hand passes in a step of the background work. */
 const TRIM_STEPS_IDLE = 4096;
+const KEYS_PER_PAGE = 256;
 
 /**
  * The RedisOperations of the server: reads are answered from memory, and state.db is written later.
@@ -124,7 +125,7 @@ export class SqlRedisOperations implements RedisOperations {
   /** A database. Each call that may add records to the cache begins with this. */
   #keyspace(db: number): Keyspace {
     this.#state.cache.trim();
-    return this.#state.keyspaces[db];
+    return this.#state.keyspaces.get(db);
   }
 
   find(db: number, key: Bytes): KeyRecord | undefined {
@@ -195,7 +196,7 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   prefetch(db: number, keys: readonly Bytes[]): void {
-    this.#state.keyspaces[db].prefetch(keys);
+    this.#state.keyspaces.find(db)?.prefetch(keys);
   }
 
   /** Also times the entries that `run` applies: a replay would take as long. */
@@ -299,70 +300,86 @@ export class SqlRedisOperations implements RedisOperations {
 
   // --- a database ----------------------------------------------------------------------------
 
+  databases(tenant?: TenantId): readonly number[] {
+    return this.#state.keyspaces.ids(tenant);
+  }
+
   size(db: number): number {
-    return this.#state.keyspaces[db].keys;
+    return this.#state.keyspaces.find(db)?.keys ?? 0;
   }
 
   sizeWithExpiry(db: number): number {
-    return this.#state.keyspaces[db].expiring;
+    return this.#state.keyspaces.find(db)?.expiring ?? 0;
   }
 
   sizeWithFieldExpiry(db: number): number {
-    return this.#state.keyspaces[db].expiringHashes;
+    return this.#state.keyspaces.find(db)?.expiringHashes ?? 0;
   }
 
-  keys(db: number): Iterable<Bytes> {
-    return namesIn(this.#state.keyspaces[db].pages);
+  *keys(db: number): Iterable<Bytes> {
+    let cursor = 0;
+    do {
+      const page = this.scan(db, cursor, KEYS_PER_PAGE);
+      yield* page.keys;
+      cursor = page.cursor;
+    } while (cursor !== 0);
   }
 
   scan(db: number, cursor: number, count: number): ScanPage {
-    return this.#state.keyspaces[db].pages.up(cursor, count);
+    return this.#state.keyspaces.get(db).pages.up(cursor, count);
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
-    return this.#state.keyspaces[db].pages.down(request);
+    return this.#state.keyspaces.get(db).pages.down(request);
   }
 
   names(db: number, request: NamesRequest): NamePage<ScannedKey> {
-    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces[db]).page(request);
+    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces.get(db)).page(request);
   }
 
   folders(db: number, request: FoldersRequest): NamePage<Bytes> {
-    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces[db]).folders(request);
+    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces.get(db)).folders(request);
   }
 
   lineage(db: number): number {
-    return this.#state.keyspaces[db].cursorEpoch;
+    return this.#state.keyspaces.find(db)?.cursorEpoch ?? 0;
   }
 
   randomKey(db: number, random: number): Bytes | undefined {
-    return randomKeyOf(this, db, random, this.#state.keyspaces[db].created.lastId);
+    return randomKeyOf(this, db, random, this.#state.keyspaces.get(db).created.lastId);
   }
 
   deleteAll(db: number): void {
-    const keyspace = this.#state.keyspaces[db];
-    if (keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
-    this.#state.emptyDatabase(db);
+    const keyspace = this.#state.keyspaces.find(db);
+    if (keyspace !== undefined && keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
+    this.#state.keyspaces.empty(db);
     this.indexes.observer?.flushed(db);
   }
 
+  deleteTenant(tenant: TenantId): void {
+    for (let number = 0; number < DATABASE_COUNT; number++) {
+      this.deleteAll(databaseId(tenant, number));
+    }
+    for (const db of this.databases(tenant)) this.#state.keyspaces.remove(db);
+  }
+
   swap(dbA: number, dbB: number): void {
-    const keyspace = this.#state.keyspaces[dbA];
+    const keyspace = this.#state.keyspaces.get(dbA);
     // Followers of the changes learn of a full sync that its databases were emptied.
-    if (dbB < DATABASE_COUNT) this.#state.changed("swap", keyspace, String(dbB));
+    if (!isInternal(dbB)) this.#state.changed("swap", keyspace, String(dbB));
     else this.#state.changed("flush", keyspace, "");
-    this.#state.swapDatabases(dbA, dbB);
+    this.#state.keyspaces.swap(dbA, dbB);
     this.indexes.observer?.swapped(dbA, dbB);
   }
 
   // --- expiry --------------------------------------------------------------------------------
 
   nextExpiryMs(): number {
-    return nextExpiryMsOf(this.#state.keyspaces);
+    return this.#state.keyspaces.nextExpiryMs();
   }
 
   expired(timeMs: number, limit: number): readonly KeyName[] {
-    return expiredOf(this.#state.keyspaces, timeMs, limit);
+    return this.#state.keyspaces.expired(timeMs, limit);
   }
 
   // --- the state machine ---------------------------------------------------------------------

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { SLOT_STRIDE } from "../flush/schema.ts";
+import { SLOT_STRIDE } from "../row_ids.ts";
 import { StateTables } from "../flush/tables.ts";
 import { NameFilter } from "./name_filter.ts";
 
@@ -35,16 +35,16 @@ export class StoredNames {
     this.#keyspace = keyspace;
     this.#hashOf = hashOf;
     this.#isComplete = keyspace.keys === 0;
-    if (this.#isComplete) this.#filter = new NameFilter(0);
   }
 
   /** Whether SQL may have the key with this hash. */
   mayHave(hash: number): boolean {
-    return !this.#isComplete || this.#filter!.has(hash);
+    return !this.#isComplete || this.#filter?.has(hash) === true;
   }
 
   /** From now on, the key with this hash has to be looked up in SQL. */
   add(hash: number): void {
+    if (this.#isComplete) this.#filter ??= new NameFilter(this.#keyspace.keys);
     const filter = this.#filter;
     if (filter === undefined) return;
     filter.add(hash);

@@ -1,6 +1,7 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { readWord } from "../../base/word.ts";
+import { WIDE_DATABASE } from "../databases.ts";
 
 /**
  * What happened to a key ("expired": its time to live ended) or to a whole database ("flush":
@@ -25,7 +26,7 @@ export interface Change {
   readonly db: number;
   /** The command that made the change, in lower case. "" when no command did. */
   readonly command: Bytes;
-  /** The key. For "swap" the number of the other database, for "flush" "". */
+  /** The key. For "swap" the id of the other database, for "flush" "". */
   readonly key: Bytes;
 }
 
@@ -37,7 +38,7 @@ const COMPARED_MAX = 16;
 
 /**
  * Collects the changes of one log entry, each key once per command. A change is stored as `kind u8,
- * db u8, command length u8, command, key length u32, key`.
+ * db u8, command length u8, command, key length u32, key`; for the id see WIDE_DATABASE.
  */
 export class ChangeRecorder {
   /** The changes of the running command are the first `#count` of these. */
@@ -84,7 +85,9 @@ export class ChangeRecorder {
     for (let at = 0; at < count; at++) {
       if (lasts === undefined ? this.#comesAgain(at) : lasts[at] === 0) continue;
       data.uint8(KINDS.indexOf(this.#kinds[at]));
-      data.uint8(this.#dbs[at]);
+      const db = this.#dbs[at];
+      data.uint8(Math.min(db, WIDE_DATABASE));
+      if (db >= WIDE_DATABASE) data.uint32(db);
       data.uint8(name.length);
       data.bytes(name);
       data.sized(this.#keys[at]);
@@ -104,7 +107,7 @@ export class ChangeRecorder {
   /** Has a 1 for each change that does not come again. */
   #lasts(): Uint8Array {
     const lasts = new Uint8Array(this.#count);
-    const seen: Set<Bytes>[] = [];
+    const seen: Record<number, Set<Bytes>> = {};
     for (let at = this.#count - 1; at >= 0; at--) {
       const keys = seen[this.#subjectOf(at)] ??= new Set();
       const { size } = keys;
@@ -143,7 +146,11 @@ export function decodeChanges(data: Bytes): Change[] {
   const changes: Change[] = [];
   for (let at = 0; at < data.length;) {
     const kind = KINDS[data.charCodeAt(at)];
-    const db = data.charCodeAt(at + 1);
+    let db = data.charCodeAt(at + 1);
+    if (db === WIDE_DATABASE) {
+      db = readWord(data, at + 2);
+      at += 4;
+    }
     const commandEnd = at + 3 + data.charCodeAt(at + 2);
     const command = data.slice(at + 3, commandEnd);
     const keyStart = commandEnd + 4;

@@ -1,6 +1,8 @@
 import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
+import { TENANT_SHARE } from "../../constants.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
+import { DEFAULT_TENANT, scopedName, type TenantId } from "../databases.ts";
 import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
@@ -16,6 +18,7 @@ export interface Remembered {
 }
 
 interface RememberedRow extends Remembered, ExpiryItem {
+  readonly tenant: TenantId;
   readonly key: Bytes;
   /** Whether a flush has written this row, or the current flush will. */
   isFrozen: boolean;
@@ -28,6 +31,7 @@ const TABLE = `CREATE TABLE IF NOT EXISTS idempotency(
   fingerprint TEXT NOT NULL,
   expire_at_ms INTEGER NOT NULL,
   reply NOT NULL,
+  tenant INTEGER NOT NULL,
   checksum INTEGER
 )`;
 
@@ -42,7 +46,9 @@ const ROW_BYTES = 200;
 export class IdempotencyTable implements SideTable {
   readonly bytesMax: number;
   #bytes = 0;
-  #rows = new Map<Bytes, RememberedRow>();
+  readonly #bytesByTenant = new Map<TenantId, number>();
+  /** By scoped key. */
+  #rows = new Map<string, RememberedRow>();
   #expiries = new ExpiryHeap<RememberedRow>();
   #lastId = 0;
   #added: RememberedRow[] = [];
@@ -67,22 +73,41 @@ export class IdempotencyTable implements SideTable {
     return this.#bytes >= this.bytesMax;
   }
 
+  /** Whether a tenant has used up its share of the table. The default tenant may use all of it. */
+  isFullFor(tenant: TenantId): boolean {
+    return (this.#bytesByTenant.get(tenant) ?? 0) >= this.bytesMax * TENANT_SHARE;
+  }
+
+  /** Deletes the replies of a removed tenant. */
+  clear(tenant: TenantId): void {
+    if (!this.#bytesByTenant.has(tenant)) return;
+    for (const row of this.#rows.values()) if (row.tenant === tenant) this.#remove(row);
+    this.#bytesByTenant.delete(tenant);
+  }
+
   /** The earliest time at which a reply expires, or NO_EXPIRY. */
   nextExpiryMs(): number {
     return this.#expiries.top?.dueAtMs ?? NO_EXPIRY;
   }
 
   /** The reply stored for `key` that is still valid at `timeMs`. */
-  find(key: Bytes, timeMs: number): Remembered | undefined {
-    const row = this.#rows.get(key);
+  find(key: Bytes, timeMs: number, tenant: TenantId = DEFAULT_TENANT): Remembered | undefined {
+    const row = this.#rows.get(scopedName(tenant, key));
     return row === undefined || row.dueAtMs <= timeMs ? undefined : row;
   }
 
   /** Stores a reply until `dueAtMs`. It replaces an earlier reply for the same key. */
-  add(key: Bytes, fingerprint: Bytes, dueAtMs: number, reply: Bytes): void {
-    const old = this.#rows.get(key);
+  add(
+    key: Bytes,
+    fingerprint: Bytes,
+    dueAtMs: number,
+    reply: Bytes,
+    tenant: TenantId = DEFAULT_TENANT,
+  ): void {
+    const old = this.#rows.get(scopedName(tenant, key));
     if (old !== undefined) this.#remove(old);
     const row: RememberedRow = {
+      tenant,
       key,
       fingerprint,
       dueAtMs,
@@ -104,15 +129,21 @@ export class IdempotencyTable implements SideTable {
   }
 
   #hold(row: RememberedRow): void {
-    this.#rows.set(row.key, row);
+    this.#rows.set(scopedName(row.tenant, row.key), row);
     this.#expiries.push(row);
-    this.#bytes += bytesOf(row);
+    this.#count(row.tenant, bytesOf(row));
+  }
+
+  #count(tenant: TenantId, bytes: number): void {
+    this.#bytes += bytes;
+    if (tenant === DEFAULT_TENANT) return;
+    this.#bytesByTenant.set(tenant, (this.#bytesByTenant.get(tenant) ?? 0) + bytes);
   }
 
   #remove(row: RememberedRow): void {
-    this.#rows.delete(row.key);
+    this.#rows.delete(scopedName(row.tenant, row.key));
     this.#expiries.remove(row);
-    this.#bytes -= bytesOf(row);
+    this.#count(row.tenant, -bytesOf(row));
     row.isRemoved = true;
     if (row.isFrozen) this.#deleted.push(row.id);
   }
@@ -124,6 +155,7 @@ export class IdempotencyTable implements SideTable {
     this.#stored = new CheckedTable(sql, "idempotency");
     this.#delete = sql.prepare("DELETE FROM idempotency WHERE id = ?");
     this.#rows = new Map();
+    this.#bytesByTenant.clear();
     this.#expiries = new ExpiryHeap();
     this.#bytes = this.#lastId = this.#written = 0;
     this.#added = [];
@@ -133,6 +165,7 @@ export class IdempotencyTable implements SideTable {
     for (const row of this.#stored.select("ORDER BY id")) {
       this.#lastId = Number(row.id);
       this.#hold({
+        tenant: Number(row.tenant),
         key: bytesFromSql(row.key),
         fingerprint: String(row.fingerprint),
         dueAtMs: Number(row.expire_at_ms),
@@ -180,8 +213,8 @@ export class IdempotencyTable implements SideTable {
     this.#written = 0;
   }
 
-  #write({ id, key, fingerprint, dueAtMs, reply }: RememberedRow): void {
-    this.#stored!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply));
+  #write({ id, key, fingerprint, dueAtMs, reply, tenant }: RememberedRow): void {
+    this.#stored!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply), tenant);
   }
 }
 

@@ -1,17 +1,23 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
+import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+
+export type Row = readonly [position: number, data: Bytes, tenant: TenantId];
 
 /** A table of numbered byte strings, all in memory too. The smaller side tables extend it. */
 export class RowsTable implements SideTable {
   /** Called when another state.db was loaded. */
   loaded: () => void = () => {};
+  /** No row has a higher position. */
+  #last = 0;
+  #bytes = 0;
   readonly #name: TableName;
-  #rows = new Map<number, Bytes>();
+  #rows = new Map<number, Row>();
   /** Positions changed since the last freeze. */
   #changed = new Set<number>();
-  #frozen: (readonly [position: number, data: Bytes | undefined])[] = [];
+  #frozen: (readonly [position: number, row: Row | undefined])[] = [];
   #written = 0;
   #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
@@ -22,36 +28,55 @@ export class RowsTable implements SideTable {
   }
 
   /** All rows, ordered by position. */
-  get rows(): readonly (readonly [position: number, data: Bytes])[] {
-    return [...this.#rows].sort(([a], [b]) => a - b);
+  get rows(): readonly Row[] {
+    return [...this.#rows.values()].sort(([a], [b]) => a - b);
   }
 
-  set(position: number, data: Bytes): void {
-    this.#rows.set(position, data);
-    this.#changed.add(position);
+  /** The size of the data of all rows. */
+  get dataBytes(): number {
+    return this.#bytes;
+  }
+
+  set(position: number, data: Bytes, tenant: TenantId = DEFAULT_TENANT): void {
+    this.delete(position);
+    this.#hold([position, data, tenant]);
+  }
+
+  /** Adds a row after all others. Returns its position. */
+  append(data: Bytes, tenant: TenantId): number {
+    this.set(this.#last + 1, data, tenant);
+    return this.#last;
   }
 
   delete(position: number): void {
+    this.#bytes -= this.#rows.get(position)?.[1].length ?? 0;
     this.#rows.delete(position);
     this.#changed.add(position);
+  }
+
+  #hold(row: Row): void {
+    const [position, data] = row;
+    this.#rows.set(position, row);
+    this.#last = Math.max(this.#last, position);
+    this.#bytes += data.length;
   }
 
   load(sql: SqlDatabase): void {
     const name = this.#name;
     sql.exec(
       `CREATE TABLE IF NOT EXISTS ${name}` +
-        "(position INTEGER PRIMARY KEY, data BLOB NOT NULL, checksum INTEGER)",
+        "(position INTEGER PRIMARY KEY, data BLOB NOT NULL, " +
+        "tenant INTEGER NOT NULL, checksum INTEGER)",
     );
     this.#stored = new CheckedTable(sql, name);
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
     this.#changed = new Set();
     this.#frozen = [];
-    this.#written = 0;
-    this.#rows = new Map(
-      this.#stored.select().map((row) =>
-        [Number(row.position), fromUint8Array(row.data as Uint8Array)] as const
-      ),
-    );
+    this.#written = this.#last = this.#bytes = 0;
+    this.#rows = new Map();
+    for (const { position, data, tenant } of this.#stored.select()) {
+      this.#hold([Number(position), fromUint8Array(data as Uint8Array), Number(tenant)]);
+    }
     this.loaded();
   }
 
@@ -65,10 +90,10 @@ export class RowsTable implements SideTable {
   writeSome(): boolean {
     const stop = Math.min(this.#frozen.length, this.#written + ROWS_PER_WRITE);
     for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
-      const [position, data] = this.#frozen[this.#written];
-      bytes += data?.length ?? 0;
-      if (data === undefined) this.#delete!.run(position);
-      else this.#stored!.put(position, toBuffer(data));
+      const [position, row] = this.#frozen[this.#written];
+      bytes += row?.[1].length ?? 0;
+      if (row === undefined) this.#delete!.run(position);
+      else this.#stored!.put(position, toBuffer(row[1]), row[2]);
     }
     return this.#written === this.#frozen.length;
   }

@@ -1,9 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import { NamedTable } from "./named_table.ts";
+
+/** The setting with the number of the default tenant's databases. It never decreases. */
+export const DATABASES_IN_EFFECT = "\0databases";
 
 /** The parameters that CONFIG SET has set for all nodes. They are part of the state. */
 export class SettingsTable extends NamedTable<Bytes> {
   constructor() {
     super("setting", "value");
+  }
+
+  get databaseCount(): number {
+    return Number(this.find(DATABASES_IN_EFFECT) ?? DATABASE_COUNT);
   }
 }

@@ -1,4 +1,5 @@
 import { damageOf } from "../errors.ts";
+import { SLOT_STRIDE } from "../row_ids.ts";
 import { type SqlDatabase, SqliteError, type SqlRow } from "../sqlite/types.ts";
 
 /** The result of a read, or undefined if damage prevents it. */
@@ -13,17 +14,21 @@ export function unlessDamaged<T>(read: () => T): T | undefined {
 }
 
 /**
- * The rows of a table with a row id in `range`, unverified. It yields undefined for each part that
+ * The rows of a table (for `keys`: of a slot), unverified. It yields undefined for each part that
  * cannot be read, and searches for the first row after it.
  */
 export function* readableRows(
   sql: SqlDatabase,
   { name, columns }: { readonly name: string; readonly columns: string },
-  [from, to]: readonly [number, number] = [0, Number.MAX_SAFE_INTEGER],
+  slot?: number,
 ): Generator<SqlRow | undefined> {
+  const base = BigInt(slot ?? 0) * BigInt(SLOT_STRIDE);
+  const to = slot === undefined ? Number.MAX_SAFE_INTEGER : SLOT_STRIDE - 1;
+  let from = 0;
   const statement = unlessDamaged(() =>
     sql.prepare(
-      `SELECT rowid AS row_id, ${columns} FROM ${name} WHERE rowid >= ? ORDER BY rowid LIMIT 1`,
+      `SELECT CAST(rowid - ${base} AS REAL) AS row_id, ${columns} FROM ${name} ` +
+        `WHERE rowid >= (${base} | ?) ORDER BY rowid LIMIT 1`,
     )
   );
   if (statement === undefined) return yield undefined;

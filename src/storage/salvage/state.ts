@@ -1,12 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT, INDEX_DATABASE } from "../../constants.ts";
 import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
+import { INDEX_DATABASE, isInternal, PERMANENT_DATABASES } from "../databases.ts";
 import { detailsFromSql } from "../flush/details.ts";
 import { PageRows } from "../flush/page_rows.ts";
-import { SLOT_STRIDE } from "../flush/schema.ts";
 import { EMPTY_DATABASE, StateTables, type StoredDatabase } from "../flush/tables.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
+import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
 import { StoredTrees } from "../verify/stored_tree.ts";
@@ -23,6 +23,7 @@ export interface StateLosses {
 const METADATA: Readonly<Partial<Record<TableName, string>>> = {
   acl_user: "users (check ACL LIST before clients connect)",
   setting: "settings of CONFIG SET",
+  tenant: "tenants (check balsa tenant list)",
   library: "function libraries",
   script: "cached scripts",
   waiter: "blocked commands",
@@ -66,13 +67,17 @@ class StateCopy {
     }
     const known = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
     const used = new Set(known.map((row) => row?.slot));
-    for (let db = 0; db <= INDEX_DATABASE; db++) {
-      const row = known.find((each) => each?.db === db);
-      let slot = Number(row?.slot ?? db);
+    const rows = new Map(known.flatMap((row) => row ? [[Number(row.db), row]] : []));
+    if (known.includes(undefined) && PERMANENT_DATABASES.every((db) => rows.has(db))) {
+      others.push("one or more databases of tenants, or with a number above 15");
+    }
+    for (const db of new Set([...PERMANENT_DATABASES, ...rows.keys()])) {
+      const row = rows.get(db);
+      let slot = Number(row?.slot ?? PERMANENT_DATABASES.indexOf(db));
       while (row === undefined && used.has(slot)) slot++;
       used.add(slot);
       const copied = this.#copyDatabase(db, slot, row);
-      if (row === undefined && db < DATABASE_COUNT) {
+      if (row === undefined && !isInternal(db)) {
         others.push(
           `the record of database ${db}: its ${copied} keys may be incomplete, or another's`,
         );
@@ -85,8 +90,8 @@ class StateCopy {
   }
 
   /** Yields undefined in place of damaged rows. */
-  *#intactRows(table: CheckedTable, range?: [number, number]): Generator<SqlRow | undefined> {
-    for (const row of readableRows(this.#source, table, range)) {
+  *#intactRows(table: CheckedTable, slot?: number): Generator<SqlRow | undefined> {
+    for (const row of readableRows(this.#source, table, slot)) {
       yield row && unlessDamaged(() => (table.verify(row), row));
     }
   }
@@ -104,16 +109,15 @@ class StateCopy {
 
   /** Returns the number of copied keys. */
   #copyDatabase(db: number, slot: number, stored: SqlRow | undefined): number {
-    const base = slot * SLOT_STRIDE;
     const [lastId, cursorEpoch] = [Number(stored?.last_id ?? 0), Number(stored?.turns ?? 0)];
     const sums = { ...EMPTY_DATABASE, slot, lastId, cursorEpoch };
-    for (const row of this.#intactRows(this.#keys[0], [base, base + SLOT_STRIDE - 1])) {
+    for (const row of this.#intactRows(this.#keys[0], slot)) {
       if (row !== undefined) this.#copyKey(row, sums);
     }
     const expected = Number(stored?.keys ?? sums.keys);
     const lost = sums.keys < expected ? this.#copyByIndex(sums) : [];
     const unnamed = expected - sums.keys - lost.length;
-    if (db < DATABASE_COUNT) {
+    if (!isInternal(db)) {
       for (const key of lost) this.#losses.keys.push({ db, key });
       if (unnamed > 0) {
         this.#losses.others.push(`${unnamed} keys of database ${db}, and their names`);
@@ -128,12 +132,15 @@ class StateCopy {
   /** Looks for the missing keys in the index of names. Returns those that stay lost. */
   #copyByIndex(sums: StoredDatabase): Bytes[] {
     const lost: Bytes[] = [];
-    const names = this.#source.prepare("SELECT id, key FROM keys WHERE slot = ? ORDER BY key");
-    const copied = this.#target.sql.prepare("SELECT 1 FROM keys WHERE id = ?");
+    const names = this.#source.prepare(
+      `SELECT ${ID_IN_SLOT} AS id, key FROM keys WHERE slot = ? ORDER BY key`,
+    );
+    const byId = `WHERE rowid = ${ROW_ID}`;
+    const copied = this.#target.sql.prepare(`SELECT 1 FROM keys ${byId}`);
     unlessDamaged(() => {
       for (const { id, key } of names.iterate(sums.slot)) {
-        if (copied.get(id) !== undefined || typeof key === "number") continue;
-        const row = unlessDamaged(() => this.#keys[0].select("WHERE id = ?", id)[0]);
+        if (copied.get(sums.slot, id) !== undefined || typeof key === "number") continue;
+        const row = unlessDamaged(() => this.#keys[0].select(byId, sums.slot, id)[0]);
         if (row === undefined || !this.#copyKey(row, sums)) lost.push(bytesFromSql(key));
       }
     });
@@ -150,7 +157,7 @@ class StateCopy {
     sums.expiring += Number(row.expire_at_ms !== null);
     sums.due += Number(row.due_at_ms !== null);
     sums.expiringHashes += Number(details !== undefined && details.nextExpiryMs !== NO_EXPIRY);
-    sums.lastId = Math.max(sums.lastId, Number(row.id) % SLOT_STRIDE);
+    sums.lastId = Math.max(sums.lastId, Number(row.id));
     sums.dataBytes += KEY_BYTES + bytesFromSql(row.key).length +
       (details?.elementBytes ?? bytesFromSql(row.value).length);
     this.#version = Math.max(this.#version, Number(row.version), Number(row.owner));

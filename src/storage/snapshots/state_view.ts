@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
+import { DEFAULT_TENANT } from "../databases.ts";
 import { SqlRedisOperations } from "../keys/sql_operations.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
@@ -41,16 +41,17 @@ export class StateView {
     return this.ops.applied;
   }
 
-  /** The databases with keys. */
+  /** The default tenant's databases with keys. */
   databases(): ViewedDatabase[] {
-    return Array.from({ length: DATABASE_COUNT }, (_, db) => {
+    return this.ops.databases(DEFAULT_TENANT).map((db) => {
       return { db, keys: this.ops.size(db), expiring: this.ops.sizeWithExpiry(db) };
     }).filter(({ keys }) => keys > 0);
   }
 
-  /** The sources of the libraries of functions. */
+  /** The sources of its libraries of functions. */
   libraries(): Bytes[] {
-    return new CheckedTable(this.#sql, "library").select("ORDER BY position")
+    return new CheckedTable(this.#sql, "library")
+      .select("WHERE tenant = ? ORDER BY position", DEFAULT_TENANT)
       .map(({ data }) => bytesFromSql(data));
   }
 

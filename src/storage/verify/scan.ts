@@ -1,10 +1,10 @@
-import { INDEX_DATABASE } from "../../constants.ts";
+import { INDEX_DATABASE } from "../databases.ts";
 import { CheckedTable, type TableName, tablesIn } from "../checksums/checked_table.ts";
 import { mix } from "../checksums/checksum.ts";
 import { assertStored } from "../errors.ts";
 import { detailsFromSql } from "../flush/details.ts";
-import { SLOT_STRIDE } from "../flush/schema.ts";
 import { StateTables } from "../flush/tables.ts";
+import { ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
@@ -29,6 +29,7 @@ export interface ScanOptions {
 const COMPARED: Readonly<Partial<Record<TableName, readonly string[]>>> = {
   acl_user: ["name", "rules"],
   setting: ["name", "value"],
+  tenant: ["name", "definition"],
   library: ["data"],
   script: ["data"],
   waiter: ["data"],
@@ -79,7 +80,7 @@ class StateScan {
     for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
       table.verify(row);
       const compared = COMPARED[name]?.map((column) => bytesFromSql(row[column]));
-      if (compared !== undefined) this.#add([name, ...compared]);
+      if (compared !== undefined) this.#add([name, row.tenant ?? null, ...compared]);
       this.#read(row.data);
     }
   }
@@ -88,13 +89,14 @@ class StateScan {
     const { sql } = this.#tables;
     const table = new CheckedTable(sql, "keys");
     const rows = sql.prepare(
-      `SELECT ${table.columns}, ${IS_INDEXED} AS is_indexed FROM keys AS k WHERE id > ? AND id < ?`,
+      `SELECT ${table.columns}, ${IS_INDEXED} AS is_indexed FROM keys AS k ` +
+        `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID}`,
     );
-    for (const [db, { slot, keys }] of this.#tables.databases().entries()) {
+    for (const [db, { slot, keys }] of this.#tables.databases()) {
       // Each node builds its search indexes at its own pace.
       const isCompared = this.#options.withDigest && db !== INDEX_DATABASE;
       let count = 0;
-      for (const row of rows.iterate(slot * SLOT_STRIDE, (slot + 1) * SLOT_STRIDE)) {
+      for (const row of rows.iterate(slot, 0, slot + 1, 0)) {
         table.verify(row);
         assertStored(row.slot === slot && row.is_indexed, "the indexes have each key");
         const value = row.owner === null ? row.value ?? "" : this.#scanTree(row, isCompared);

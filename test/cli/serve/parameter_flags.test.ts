@@ -36,6 +36,6 @@ test("what CONFIG SET refuses is refused", () => {
   expect(() => given(["--maxmemory", "1xb"]))
     .toThrow('--maxmemory: "1xb" argument must be a memory value');
   expect(() => given(["--appendonly", "maybe"])).toThrow("argument must be 'yes' or 'no'");
-  expect(() => given(["--databases", "17"])).toThrow("there are 16 databases");
+  expect(() => given(["--databases", "16385"])).toThrow("between 1 and 16384");
   expect(() => given([], {}, '{"maxmemory": []}')).toThrow("must be text, a number");
 });

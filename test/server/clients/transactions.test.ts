@@ -65,7 +65,9 @@ test("an EXEC that was given up and comes late does not let the next command go 
   for (const queued of [[set], [set, multi]]) {
     const session = new FakeSession();
     session.beginTransaction();
-    for (const command of queued) session.transaction!.push({ command, argv: ["X"], db: 0 }, 1);
+    for (const command of queued) {
+      session.transaction!.push({ command, argv: ["X"], db: 0 }, 1, { databaseCount: 16 });
+    }
     expect(transactions.take(session, exec, ["EXEC"])).toBe(true);
     session.onGiveUp?.();
     // A BLPOP begins: nothing may overtake it.

@@ -50,6 +50,7 @@ beforeEach(() => {
   time = fakeTime(clock, ops);
   reads = new Reads({
     admittedAt: 0,
+    countForTenant: () => {},
     memoryBytes: () => Infinity,
     raft: { readIndex } as Partial<RaftCore> as RaftCore,
     ops,

@@ -4,7 +4,6 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SLOT_STRIDE } from "../../../src/storage/flush/schema.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { readAppliedState, StateTables } from "../../../src/storage/flush/tables.ts";
 
@@ -39,7 +38,7 @@ test("StateTables: expiries go on after a position among equal times", () => {
   for (let id = 1; id <= 10; id++) {
     const expireAtMs = id === 10 ? -5 : 1000;
     new CheckedTable(sql, "keys")
-      .put(3 * SLOT_STRIDE + id, 3, `k${id}`, "string", 1, expireAtMs, "", expireAtMs, null, null);
+      .put(id, 3, `k${id}`, "string", 1, expireAtMs, "", expireAtMs, null, null);
   }
   const first = tables.expiries(3, -Infinity, 0, 4);
   expect(first.map(({ id }) => id)).toEqual([10, 1, 2, 3]);

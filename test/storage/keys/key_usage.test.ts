@@ -99,7 +99,7 @@ for (const [cacheBytes, wholeElementsMax] of [[1e9, 4096], [0, 4096], [0, 2]]) {
 test("draw finds all keys about equally often, in memory or not", () => {
   for (const [cacheBytes, keys] of [[1e9, 100], [1e9, 10_000], [0, 1000], [200_000, 1000]]) {
     const { ops, applied } = open(newPath(), cacheBytes);
-    ops.usage.use.configure(true, []);
+    ops.usage.use.configure(true, false);
     for (let i = 0; i < 4 * keys; i++) ops.set(0, `key${i}`, "x", i % 2 ? NO_EXPIRY : 1e12 + i);
     applied();
     ops.flushAll();
@@ -126,7 +126,7 @@ test("draw finds all keys about equally often, in memory or not", () => {
 
 test("the use of a key outlives its cache entry", () => {
   const { ops, applied } = open(newPath(), 0);
-  ops.usage.use.configure(true, [0]);
+  ops.usage.use.configure(true, true);
   const at = (seconds: number) => ops.setClock(seconds * 1000);
   at(0);
   for (let i = 0; i < 500; i++) ops.set(0, `key${i}`, "x", NO_EXPIRY);
@@ -146,7 +146,7 @@ test("the use of a key outlives its cache entry", () => {
 test("reads of other nodes count, by hashes", () => {
   const [one, other] = [open(newPath(), 1e9), open(newPath(), 1e9)];
   for (const { ops, applied } of [one, other]) {
-    ops.usage.use.configure(true, []);
+    ops.usage.use.configure(true, false);
     ops.setClock(0);
     for (const key of ["a", "b"]) ops.set(0, key, "x", NO_EXPIRY);
     applied();

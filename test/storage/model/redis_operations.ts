@@ -277,6 +277,14 @@ export class ModelRedisOperations implements RedisOperations {
     return [...this.keys(db)][Math.floor(random * this.size(db))];
   }
 
+  databases(): number[] {
+    return [...this.#databases.keys()];
+  }
+
+  deleteTenant(): void {
+    throw new Error("The model has only the default tenant");
+  }
+
   deleteAll(db: number): void {
     const { cursorEpoch, keys } = this.#databases[db];
     this.#databases[db] = new ModelDatabase();

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SLOT_STRIDE } from "../../../src/storage/flush/schema.ts";
+import { SLOT_STRIDE } from "../../../src/storage/row_ids.ts";
 import {
   balsaCommand,
   DEFAULT_RUNTIME,

@@ -186,7 +186,7 @@ test("a wrong --db is refused with the reason", async () => {
   for (
     const [value, reason] of [
       ["1", "must be like 1:maxmemory=100mb,policy=allkeys-lru"],
-      ["16:maxmemory=1mb", "databases are numbered from 0 to 15"],
+      ["16384:maxmemory=1mb", "databases are numbered from 0 to 16383"],
       ["1:maxmemory=1xb", "maxmemory of database 1: argument must be a memory value"],
       ["1:policy=lru", "policy of database 1: argument(s) must be one of"],
       ["1:size=3", "a database takes maxmemory=SIZE and policy=NAME"],

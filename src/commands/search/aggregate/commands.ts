@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { MapReply, OK, type Reply } from "../../../resp/reply.ts";
+import { tenantOf } from "../../../storage/databases.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
 import { readIndex } from "../lookup.ts";
@@ -73,7 +74,13 @@ function* readPart(
   const { heldBytes } = aggregation;
   return [
     reply,
-    node.search.cursors.put(id, { owner: ownerOf(local), aggregation, heldBytes, expiresAtMs }),
+    node.search.cursors.put(id, {
+      owner: ownerOf(local),
+      tenant: tenantOf(context.db),
+      aggregation,
+      heldBytes,
+      expiresAtMs,
+    }),
   ];
 }
 

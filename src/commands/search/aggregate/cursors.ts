@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import type { TenantId } from "../../../storage/databases.ts";
 import { SearchError } from "../arguments.ts";
 
 const CURSORS_MAX = 128;
@@ -7,6 +8,7 @@ const CURSORS_MAX = 128;
 export interface Cursor<T> {
   /** The database and the user that may read it. */
   readonly owner: Bytes;
+  readonly tenant: TenantId;
   readonly aggregation: T;
   readonly heldBytes: number;
   /** On the monotonic clock. */
@@ -29,7 +31,8 @@ export class Cursors<T> {
 
   /** Keeps a cursor under this id, or the next free one. Returns that. Throws SearchError. */
   put(id: number, cursor: Cursor<T>): number {
-    if (this.#cursors.size >= CURSORS_MAX) {
+    const own = [...this.#cursors.values()].filter(({ tenant }) => tenant === cursor.tenant);
+    if (own.length >= CURSORS_MAX) {
       throw new SearchError(
         `A node has at most ${CURSORS_MAX} cursors: read them to their end, or use FT.CURSOR DEL`,
       );

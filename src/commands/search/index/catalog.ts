@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import { DamagedStateError } from "../../../storage/errors.ts";
 import type { KeyObserver } from "../../../storage/keys/index_store.ts";
 import { SqliteError } from "../../../storage/sqlite/types.ts";
@@ -25,6 +26,7 @@ export class SearchCatalog implements KeyObserver {
   onDefect: (name: Bytes, error: unknown) => void = () => {};
   #ops: IndexedOperations | undefined;
   #indexes: readonly SearchIndex[] = [];
+  #byDatabase: ReadonlyMap<number, readonly SearchIndex[]> = new Map();
   #dangling: readonly DanglingAlias[] = [];
   /** The keys that the running entry has changed. */
   readonly #changed = new Map<SearchIndex, Set<Bytes>>();
@@ -41,14 +43,21 @@ export class SearchCatalog implements KeyObserver {
   }
 
   /** The indexes of a database. */
-  of(db: number): SearchIndex[] {
-    return this.all.filter(({ definition }) => definition.db === db);
+  of(db: number): readonly SearchIndex[] {
+    return this.#byDatabase.get(db) ?? [];
+  }
+
+  /** The number of indexes in all databases of a tenant. */
+  countOf(tenant: TenantId): number {
+    let count = 0;
+    for (const [db, { length }] of this.#byDatabase) if (tenantOf(db) === tenant) count += length;
+    return count;
   }
 
   /** Finds an index by its name or an alias. */
   find(db: number, name: Bytes): SearchIndex | undefined {
-    return this.all.find(({ definition: each }) =>
-      each.db === db && (each.name === name || each.aliases.includes(name))
+    return this.of(db).find(({ definition: each }) =>
+      each.name === name || each.aliases.includes(name)
     );
   }
 
@@ -84,7 +93,7 @@ export class SearchCatalog implements KeyObserver {
     definition = { ...definition, aliases: [...aliases, ...waiting] };
     const tree = this.#ops!.indexes.create(treeName(definition));
     const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
-    this.#indexes = [...all, SearchIndex.define(this.#ops!, tree, definition, progress)];
+    this.#replace([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
   }
 
   /** Gives an index other aliases or more fields. With `scans`, it will read all keys again. */
@@ -96,13 +105,13 @@ export class SearchCatalog implements KeyObserver {
     const changed = this.#changed.get(index);
     if (changed !== undefined) this.#changed.set(altered, changed);
     this.#close(index);
-    this.#indexes = this.all.map((each) => each === index ? altered : each);
+    this.#replace(this.all.map((each) => each === index ? altered : each));
   }
 
   drop(index: SearchIndex): void {
     this.#ops!.indexes.drop(treeName(index.definition));
     this.#close(index);
-    this.#indexes = this.all.filter((each) => each !== index);
+    this.#replace(this.all.filter((each) => each !== index));
   }
 
   #close(index: SearchIndex): void {
@@ -138,10 +147,10 @@ export class SearchCatalog implements KeyObserver {
   // --- KeyObserver ---------------------------------------------------------------------------
 
   changed(db: number, key: Bytes): void {
-    const indexes = this.#indexes;
+    const indexes = this.#indexes.length === 0 ? this.#indexes : this.of(db);
     for (let at = 0; at < indexes.length; at++) {
       const index = indexes[at];
-      if (index.definition.db !== db || !index.covers(key)) continue;
+      if (!index.covers(key)) continue;
       const keys = this.#changed.get(index);
       if (keys === undefined) this.#changed.set(index, new Set([key]));
       else keys.add(key);
@@ -174,12 +183,19 @@ export class SearchCatalog implements KeyObserver {
     const ops = this.#ops!;
     for (const index of this.#indexes) this.#close(index);
     this.#dangling = [];
-    this.#indexes = ops.indexes.trees().flatMap((tree) => {
-      const aliases = tree.valueAt(HEAD, ALIASES, "");
-      if (aliases === undefined) return [new SearchIndex(ops, tree)];
-      this.#dangling = JSON.parse(aliases);
-      return [];
-    });
+    this.#replace(
+      ops.indexes.trees().flatMap((tree) => {
+        const aliases = tree.valueAt(HEAD, ALIASES, "");
+        if (aliases === undefined) return [new SearchIndex(ops, tree)];
+        this.#dangling = JSON.parse(aliases);
+        return [];
+      }),
+    );
+  }
+
+  #replace(indexes: readonly SearchIndex[]): void {
+    this.#indexes = indexes;
+    this.#byDatabase = Map.groupBy(indexes, ({ definition }) => definition.db);
   }
 }
 

@@ -2,13 +2,14 @@
 
 import type { Bytes } from "../../../base/bytes.ts";
 import { ErrorReply, MapReply, type Reply } from "../../../resp/reply.ts";
+import { tenantOf } from "../../../storage/databases.ts";
 import type { DataContext } from "../../data_context.ts";
 import { globMatches } from "../../glob.ts";
 import { quoted } from "../../help.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
 import { catalogOf, createIndex, ftAliasdel, ftAliasupdate } from "../define.ts";
-import type { DanglingAlias, SearchCatalog } from "../index/catalog.ts";
+import type { DanglingAlias } from "../index/catalog.ts";
 import type { Definition, Field } from "../index/schema.ts";
 import { readCatalog } from "../info.ts";
 import { readIndexOr } from "./read.ts";
@@ -43,7 +44,7 @@ export function drop(context: DataContext, [, name]: readonly Bytes[]): Reply {
   const index = catalog.find(db, name);
   if (index?.definition.name !== name) return 0;
   const left = index.definition.aliases.map((alias) => ({ db, alias, target: name }));
-  if (left.length > 0) setDangling(catalog, [...catalog.danglingAliases, ...left]);
+  if (left.length > 0) setDangling(context, [...catalog.danglingAliases, ...left]);
   catalog.drop(index);
   return 1;
 }
@@ -70,13 +71,14 @@ export function addAlias(context: DataContext, argv: readonly Bytes[]): Reply {
   const existed = present !== undefined || others.length < catalog.danglingAliases.length;
   if (catalog.find(db, target) !== undefined) ftAliasupdate(context, argv);
   else {
-    setDangling(catalog, [...others, { db, alias, target }]);
+    setDangling(context, [...others, { db, alias, target }]);
     ftAliasdel(context, argv);
   }
   return existed ? 2 : 1;
 }
 
-function setDangling(catalog: SearchCatalog, aliases: readonly DanglingAlias[]): void {
+function setDangling(context: DataContext, all: readonly DanglingAlias[]): void {
+  const aliases = all.filter(({ db }) => tenantOf(db) === context.tenantId);
   const bytes = aliases.reduce((sum, { alias, target }) => sum + alias.length + target.length, 0);
   if (aliases.length > DANGLING_ALIASES_MAX || bytes > DANGLING_BYTES_MAX) {
     throw new SearchError(
@@ -84,7 +86,7 @@ function setDangling(catalog: SearchCatalog, aliases: readonly DanglingAlias[]):
         "have no index: delete some with SEARCH.ALIASDEL",
     );
   }
-  catalog.setDanglingAliases(aliases);
+  catalogOf(context).setDanglingAliases(all);
 }
 
 /** SEARCH.ALIASDEL alias */

@@ -1,0 +1,124 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { TENANTS_MAX } from "../../constants.ts";
+import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import { TENANT_IDS_MAX, type TenantId } from "../../storage/databases.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { DataCommand } from "../command.ts";
+import type { DataContext } from "../data_context.ts";
+import { errQuoting, quoted } from "../help.ts";
+import { since } from "../since.ts";
+import { DEFAULT_LIMITS } from "../tenants/limits.ts";
+
+/** Names the log command that changes a tenant. No client can send it. */
+export const TENANT_NAME = "\0tenant";
+/** The setting with the latest id of a tenant. */
+const LAST_ID = "\0last-tenant";
+/** The passwords that a tenant may have at a time. */
+const CREDENTIALS_MAX = 16;
+
+type Step = (context: DataContext, tenant: Tenant, words: readonly Bytes[]) => Reply;
+
+/** The steps that change an existing tenant. */
+const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
+
+/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
+export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
+  name: "tenant",
+  arity: -3,
+  path: "write",
+  refusedOnReplica: false,
+  isStep: true,
+  run(context, [, step, name, ...words]) {
+    const { tenants } = context;
+    assert(tenants !== undefined, "it runs where the state is changed");
+    if (step === "add") return add(context, name, words);
+    const tenant = name[0] === "#" ? tenants.withId(Number(name.slice(1))) : tenants.find(name);
+    return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, words);
+  },
+});
+
+export function noSuchTenant(name: Bytes): ErrorReply {
+  return errQuoting(`No such tenant '${quoted(name, 128)}': balsa tenant list shows all`);
+}
+
+/** `add name hash (parameter value) …` */
+function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes[]): Reply {
+  const [tenants, settings] = [context.tenants!, context.settings!];
+  if (context.isReplica) {
+    return err("A cluster that follows another server has no tenants: run REPLICAOF NO ONE first");
+  }
+  if (tenants.find(name) !== undefined) {
+    return err(`Tenant '${name}' already exists: balsa tenant rotate gives it a new password`);
+  }
+  if (tenants.size >= TENANTS_MAX) {
+    return err(`A cluster has at most ${TENANTS_MAX} tenants: remove one first`);
+  }
+  const id = Number(settings.find(LAST_ID) ?? 0) + 1;
+  if (id > TENANT_IDS_MAX) return err(`A cluster can add at most ${TENANT_IDS_MAX} tenants in all`);
+  settings.set(LAST_ID, String(id));
+  const credentials = [{ hash, isReadOnly: false }];
+  return set(context, { id, name, credentials, limits: DEFAULT_LIMITS, settings: {} }, pairs);
+}
+
+/** `set tenant (parameter value) …`, with limits and settings in their canonical forms. */
+function set(context: DataContext, tenant: Tenant, pairs: readonly Bytes[]): Reply {
+  let { limits, settings } = tenant;
+  for (let at = 0; at < pairs.length; at += 2) {
+    const [name, value] = [pairs[at], pairs[at + 1]];
+    if (Object.hasOwn(limits, name)) limits = { ...limits, [name]: Number(value) };
+    else settings = { ...settings, [name]: value };
+  }
+  return store(context, { ...tenant, limits, settings });
+}
+
+/** `rotate tenant hash [readonly] [keep]` */
+function rotate(context: DataContext, tenant: Tenant, [hash, ...options]: readonly Bytes[]): Reply {
+  const isReadOnly = options.includes("readonly");
+  const kept = tenant.credentials
+    .filter((each) => options.includes("keep") || each.isReadOnly !== isReadOnly);
+  if (kept.length >= CREDENTIALS_MAX) {
+    return err(`A tenant has at most ${CREDENTIALS_MAX} passwords: revoke the old ones first`);
+  }
+  return store(context, { ...tenant, credentials: [...kept, { hash, isReadOnly }] });
+}
+
+/** `revoke tenant old|readonly`. Returns the number of revoked passwords. */
+function revoke(context: DataContext, tenant: Tenant, [which]: readonly Bytes[]): Reply {
+  const credentials = tenant.credentials.filter(({ isReadOnly }, at, all) =>
+    which === "old"
+      ? all.findLastIndex((each) => each.isReadOnly === isReadOnly) === at
+      : !isReadOnly
+  );
+  store(context, { ...tenant, credentials });
+  return tenant.credentials.length - credentials.length;
+}
+
+/** `remove tenant` */
+function remove(context: DataContext, { id, name }: Tenant): Reply {
+  deleteData(context, id);
+  context.tenants!.delete(name);
+  return OK;
+}
+
+/** `replace tenant source`: the tenant takes the id of the source, and so all its data. */
+function replace(context: DataContext, tenant: Tenant, [name]: readonly Bytes[]): Reply {
+  const source = context.tenants!.find(name);
+  if (source === undefined) return noSuchTenant(name);
+  if (source === tenant) return err("A tenant cannot replace itself");
+  deleteData(context, tenant.id);
+  context.tenants!.delete(name);
+  return store(context, { ...tenant, id: source.id });
+}
+
+function deleteData({ ops, scripting, idempotency }: DataContext, id: TenantId): void {
+  ops.deleteTenant(id);
+  scripting!.deleteTenant(id);
+  idempotency!.clear(id);
+}
+
+function store({ tenants }: DataContext, tenant: Tenant): Reply {
+  tenants!.set(tenant.name, tenant);
+  return OK;
+}

@@ -1,0 +1,85 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { COMMAND_UNITS_MAX, DATABASE_COUNT } from "../../constants.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import type { Tenant, TenantLimits } from "../../storage/metadata/tenants.ts";
+import { ACCEPTED_PARAMETERS } from "../config/accepted.ts";
+import { CONFIG_PARAMETERS } from "../config/parameters.ts";
+import { type ConfigParameter, type ConfigType, integer, memory } from "../config/types.ts";
+import { errQuoting, quoted } from "../help.ts";
+import { UNITS_PER_MS } from "../tenants/work.ts";
+
+const LIMIT_TYPES: Readonly<Record<keyof TenantLimits, ConfigType>> = {
+  maxmemory: memory(0n, BigInt(Number.MAX_SAFE_INTEGER)),
+  maxclients: integer(0n, 2n ** 31n - 1n),
+  "max-rate": integer(0n, 2n ** 31n - 1n),
+  "max-indexes": integer(0n, 256n),
+  "max-work": integer(1n, BigInt(COMMAND_UNITS_MAX / UNITS_PER_MS)),
+};
+
+/** The parameters that have an effect, and a value for each tenant. */
+const SETTINGS = [
+  "maxmemory-policy",
+  "notify-keyspace-events",
+  "slowlog-log-slower-than",
+  "slowlog-max-len",
+] as const;
+const VALUE_BYTES_MAX = 256;
+
+/** The cluster's parameters that a tenant may read. None is a secret or a path. */
+const READABLE = new RegExp(
+  "^(timeout|tcp-keepalive|port|tls-port|proto-max-bulk-len|client-.*-limit|maxmemory-samples|" +
+    "command-memory-limit|lfu-.*|(hash|list|set|zset|hll|stream|search)-.*|latency-.*|" +
+    "slowlog-.*|cluster-(enabled|preferred-endpoint-type)|availability-zone|min-replicas-.*)$",
+);
+
+const BY_NAME: ReadonlyMap<string | undefined, ConfigParameter> = new Map(
+  CONFIG_PARAMETERS.flatMap((each) => [[each.name, each], [each.alias, each]]),
+);
+
+/** Whether each tenant has its own value: also of the parameters without effect, such as `save`. */
+function isOfTenant(parameter: ConfigParameter): boolean {
+  return SETTINGS.some((name) => name === parameter.name) ||
+    (ACCEPTED_PARAMETERS.includes(parameter) && !parameter.immutable);
+}
+
+/** A tenant's value of a parameter. It never depends on the default tenant's. */
+export function settingOf({ settings }: Tenant, name: typeof SETTINGS[number]): Bytes {
+  return settings[name] ?? BY_NAME.get(name)!.value;
+}
+
+/** What CONFIG GET shows a tenant in place of the cluster's `value`; undefined: nothing. */
+export function shownValue(tenant: Tenant, asked: Bytes, value: Bytes): Bytes | undefined {
+  const parameter = BY_NAME.get(asked.toLowerCase())!;
+  const { name } = parameter;
+  if (name === "databases") return String(DATABASE_COUNT);
+  if (name === "maxmemory") return String(tenant.limits.maxmemory);
+  if (name === "maxclients") return String(tenant.limits.maxclients || value);
+  if (!isOfTenant(parameter)) return READABLE.test(name) ? value : undefined;
+  return tenant.settings[name] ?? (parameter.type.parse(parameter.value) as { value: Bytes }).value;
+}
+
+/** Whether a tenant may give a parameter this value by CONFIG SET. */
+export function maySet(parameter: ConfigParameter, value: Bytes): boolean {
+  return isOfTenant(parameter) && value.length <= VALUE_BYTES_MAX;
+}
+
+/** Parses an administrator's `parameter value …` for a tenant. Returns the canonical forms. */
+export function parseTenantParameters(words: readonly Bytes[]): Bytes[] | ErrorReply {
+  const types = new Map([
+    ...Object.entries(LIMIT_TYPES),
+    ...SETTINGS.map((name) => [name, BY_NAME.get(name)!.type] as const),
+  ]);
+  const pairs: Bytes[] = [];
+  for (let at = 0; at < words.length; at += 2) {
+    const name = words[at].toLowerCase();
+    const type = types.get(name);
+    if (type === undefined) {
+      const known = [...types.keys()].join(", ");
+      return errQuoting(`A tenant has no parameter '${quoted(words[at], 128)}': use ${known}`);
+    }
+    const parsed = at + 1 < words.length ? type.parse(words[at + 1]) : { error: "it has no value" };
+    if ("error" in parsed) return errQuoting(`Invalid ${name}: ${parsed.error}`);
+    pairs.push(name, parsed.value);
+  }
+  return pairs;
+}

@@ -1,0 +1,25 @@
+import { ErrorReply } from "../../resp/reply.ts";
+import type { Tenant, TenantLimits } from "../../storage/metadata/tenants.ts";
+
+/** The limits of a new tenant. */
+export const DEFAULT_LIMITS: TenantLimits = {
+  maxmemory: 0,
+  maxclients: 1000,
+  "max-rate": 0,
+  "max-indexes": 32,
+  "max-work": 200,
+};
+
+export const TENANT_REMOVED: ErrorReply = new ErrorReply(
+  "NOAUTH The tenant of this connection, or its password, no longer exists",
+);
+
+/** Names a limit and its remedy, for the end of an error. */
+export function describeLimit({ name, limits }: Tenant, limit: keyof TenantLimits): string {
+  return `tenant '${name}' has ${limit} ${limits[limit]} (balsa tenant set ${name} --${limit})`;
+}
+
+/** An error that begins with `text`, and names the limit. */
+export function limitError(text: string, tenant: Tenant, limit: keyof TenantLimits): ErrorReply {
+  return new ErrorReply(`${text}: ${describeLimit(tenant, limit)}`);
+}

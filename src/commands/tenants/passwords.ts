@@ -1,0 +1,18 @@
+import type { Bytes } from "../../base/bytes.ts";
+
+const PREFIX = "balsa_";
+const DIGITS = 40;
+const FORM = new RegExp(`^${PREFIX}[0-9a-f]{${DIGITS}}$`);
+
+export function newTenantPassword(randomHex: (digits: number) => Bytes): Bytes {
+  return PREFIX + randomHex(DIGITS);
+}
+
+/**
+ * Whether a password or token has the form of a tenant's. Such a password never authenticates as
+ * the default user, even where that user accepts any password: the application of a removed tenant
+ * would continue on the default tenant's data.
+ */
+export function isTenantPassword(text: Bytes): boolean {
+  return FORM.test(text);
+}

@@ -1,0 +1,82 @@
+import type { RunnableCommand } from "../command.ts";
+
+/** Who may run a command: any client of a tenant, one that may write, or no tenant. */
+export type TenantPermission = "read" | "write" | "none";
+
+/**
+ * All local commands, and the data commands without key positions. `config|` stands for the
+ * container's subcommands after it. Those for tenants reach shared state only through the selected
+ * database or the tenant's NodeView.
+ */
+const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
+  read: [
+    "ping echo auth hello quit reset select info time lolwut wait waitaof role monitor lastsave",
+    "command readonly readwrite asking multi exec discard watch unwatch",
+    "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe",
+    "client| id getname setname setinfo capa info list no-touch consistency reply tracking",
+    "client| caching getredir trackinginfo",
+    "command| count docs getkeys getkeysandflags info list",
+    "acl| cat genpass whoami users list getuser",
+    "script| kill debug show exists",
+    "function| kill list stats dump",
+    "config| get",
+    "module| list",
+    "slowlog| get len",
+    "memory| doctor malloc-stats purge stats",
+    "sentinel| get-master-addr-by-name masters master replicas slaves sentinels ckquorum myid",
+    "cluster| info keyslot myid myshardid nodes replicas shards slaves slots",
+    "cluster| countkeysinslot getkeysinslot",
+    "pubsub| channels numsub numpat shardchannels shardnumsub",
+    "himport| prepare discard discardall",
+    "eval_ro evalsha_ro fcall_ro randomkey dbsize keys scan scannames xread json.debug",
+    "sintercard sunioncard sdiffcard zunion zinter zdiff zintercard vsim vlinks",
+    "ft._list ft.info ft.search ft.aggregate ft.hybrid ft.cursor ft.tagvals",
+    "search.listaliases search.listindexes search.describe search.waitindexing",
+    "search.query search.count search.aggregate",
+  ],
+  write: [
+    "publish spublish idempotent eval evalsha fcall flushdb flushall swapdb sflush",
+    "msetex lmpop blmpop zmpop bzmpop xreadgroup",
+    "client| kill unblock",
+    "script| load flush",
+    "function| load delete flush restore",
+    "config| set resetstat",
+    "slowlog| reset",
+    "ft.create ft.alter ft.dropindex ft.drop ft.aliasadd ft.aliasupdate ft.aliasdel",
+    "ft._createifnx ft._alterifnx ft._dropindexifx ft._dropifx ft._aliasaddifnx ft._aliasdelifx",
+    "search.create search.drop search.reindex search.aliasadd search.aliasdel",
+  ],
+  none: [
+    "shutdown save bgsave bgrewriteaof replicaof slaveof psync sync replconf failover migrate",
+    "debug pfselftest raft.transfer_leader raft.snapshot raft.backup",
+    "client| pause unpause no-evict",
+    "acl| setuser deluser dryrun load save log resttoken",
+    "config| rewrite",
+    "commandlog| get len reset",
+    "hotkeys| start stop get reset",
+    "latency| doctor graph histogram history latest reset",
+    "raft.cluster| init join status verify",
+    "raft.node| add list promote remove",
+    "sentinel| failover reset pending-scripts flushconfig monitor remove set",
+    "cluster| count-failure-reports failover links saveconfig addslots addslotsrange bumpepoch",
+    "cluster| delslots delslotsrange flushslots forget meet replicate reset set-config-epoch setslot",
+    "tenant| add list set rotate revoke remove replace use",
+  ],
+};
+
+const BY_NAME = new Map<string, TenantPermission>();
+for (const [permission, lines] of Object.entries(PERMISSIONS)) {
+  for (const names of lines.map((line) => line.split(" "))) {
+    const container = names[0].endsWith("|") ? names.shift() : "";
+    for (const name of names) BY_NAME.set(container + name, permission as TenantPermission);
+  }
+}
+
+/** Undefined for a command that is not classified yet, which no tenant may run. */
+export function tenantPermission(
+  { name, path, keys }: RunnableCommand,
+): TenantPermission | undefined {
+  // DEBUG OBJECT and DEBUG DIGEST are reads.
+  if (path !== "local" && (keys !== undefined || name === "debug")) return path;
+  return BY_NAME.get(name) ?? (name.endsWith("|help") ? "read" : undefined);
+}

@@ -1,0 +1,33 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { ClientView } from "../client_view.ts";
+
+/** What a tenant uses. All but the first three count this node's clients, since its start. */
+export interface TenantUsage {
+  readonly keys: number;
+  /** As `maxmemory` counts it, in bytes. */
+  readonly usedBytes: number;
+  readonly indexes: number;
+  readonly connections: number;
+  readonly commands: number;
+  /** Requests that were refused before they ran. */
+  readonly rejected: number;
+}
+
+/** The tenants, for AUTH and TENANT. */
+export interface TenantsView {
+  /** Makes a client the tenant's that has this password. `user` is its name, or "default". */
+  login(
+    client: ClientView,
+    user: Bytes,
+    password: Bytes,
+  ): ErrorReply | undefined | Promise<ErrorReply | undefined>;
+  /** Makes an administrator's client a tenant's. */
+  use(client: ClientView, name: Bytes): Promise<Reply>;
+  /** All tenants, once this node has applied the writes that the client's read level needs. */
+  list(client: ClientView): Promise<readonly Tenant[] | ErrorReply>;
+  usage(tenant: Tenant): TenantUsage;
+  /** Runs a step of CHANGE_TENANT. */
+  change(words: readonly Bytes[]): Promise<Reply>;
+}

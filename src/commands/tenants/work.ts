@@ -1,0 +1,61 @@
+import type { ErrorReply } from "../../resp/reply.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
+import { limitError } from "./limits.ts";
+
+/** The units of WorkMeter in a millisecond of `max-work`. */
+export const UNITS_PER_MS = 10_000;
+
+/** The units that one command of a tenant may spend. */
+export function unitsOf({ limits }: Tenant): number {
+  return limits["max-work"] * UNITS_PER_MS;
+}
+
+/** The reply to a command that has exceeded `max-work`. */
+export function tooMuchWork(tenant: Tenant): ErrorReply {
+  return limitError("ERR The command takes too long and was not carried out", tenant, "max-work");
+}
+
+/**
+ * The work of each tenant in a batch of commands that no other client can interrupt: the writes of
+ * an entry, or the reads of a round. Once it exceeds `max-work`, the tenant's other commands in the
+ * batch are refused. So a pipeline takes at most twice as long as one command may.
+ */
+export class TenantWork {
+  readonly spent: Map<TenantId, number> = new Map();
+
+  beginBatch(): void {
+    if (this.spent.size > 0) this.spent.clear();
+  }
+
+  /** The reply to the tenant's next command, if that must not run. */
+  refusal(tenant: Tenant): ErrorReply | undefined {
+    if ((this.spent.get(tenant.id) ?? 0) <= unitsOf(tenant)) return undefined;
+    const text = "BUSY The command was not carried out, as those sent with it took too long";
+    return limitError(text, tenant, "max-work");
+  }
+
+  /** Counts a command. Without `units`, it has spent all that it may. */
+  charge(tenant: Tenant, units = Infinity): void {
+    if (units === 0) return;
+    this.spent.set(tenant.id, (this.spent.get(tenant.id) ?? 0) + Math.min(units, unitsOf(tenant)));
+  }
+
+  /** Runs a read within the limit. */
+  read<T>(tenant: Tenant, work: WorkMeter, run: () => T): T | ErrorReply {
+    const refusal = this.refusal(tenant);
+    if (refusal !== undefined) return refusal;
+    const { left } = work;
+    work.left = unitsOf(tenant);
+    try {
+      return run();
+    } catch (error) {
+      if (error instanceof TooMuchWork) return tooMuchWork(tenant);
+      throw error;
+    } finally {
+      this.charge(tenant, unitsOf(tenant) - work.left);
+      work.left = left;
+    }
+  }
+}

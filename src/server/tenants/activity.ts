@@ -1,0 +1,76 @@
+import type { RunnableCommand } from "../../commands/command.ts";
+import type { CountedEvent } from "../../commands/data_context.ts";
+import type { NodeView } from "../../commands/local_context.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { Session } from "../clients/session.ts";
+import type { CallCounts } from "../monitoring/info.ts";
+import { CommandLog } from "../monitoring/slow_log.ts";
+import { RateLimit } from "./rate_limit.ts";
+import { TenantShare } from "./share.ts";
+
+/** Scripts can make up error codes, so their number and length are limited. */
+const ERROR_CODES_MAX = 32;
+const ERROR_CODE = /^\w{1,32}(?= |$)/;
+
+/** What INFO counts for a tenant. */
+export class TenantStatistics {
+  connections = 0;
+  rejectedConnections = 0;
+  errorReplies = 0;
+  readonly events: Record<CountedEvent, number> = { hits: 0, misses: 0, expired: 0, evicted: 0 };
+  readonly commands: Map<string, CallCounts> = new Map();
+  readonly errors: Map<string, number> = new Map();
+
+  ran({ name }: RunnableCommand, durationMs: number, reply: Reply): void {
+    const counts = this.#countsOf(name);
+    counts.calls++;
+    counts.totalMs += durationMs;
+    if (!(reply instanceof ErrorReply)) return;
+    counts.failed++;
+    this.#countError(reply);
+  }
+
+  rejected(command: RunnableCommand | undefined, reply: ErrorReply): void {
+    if (command !== undefined) this.#countsOf(command.name).rejected++;
+    this.#countError(reply);
+  }
+
+  #countsOf(name: string): CallCounts {
+    let counts = this.commands.get(name);
+    if (counts === undefined) {
+      this.commands.set(name, counts = { calls: 0, totalMs: 0, rejected: 0, failed: 0 });
+    }
+    return counts;
+  }
+
+  #countError({ text }: ErrorReply): void {
+    this.errorReplies++;
+    const code = ERROR_CODE.exec(text)?.[0] ?? "ERR";
+    const count = this.errors.get(code) ?? 0;
+    if (count > 0 || this.errors.size < ERROR_CODES_MAX) this.errors.set(code, count + 1);
+  }
+}
+
+/** What this node knows of a tenant besides the state. It exists from the tenant's first use. */
+export class TenantActivity {
+  /** The latest definition, which stays when the tenant is removed. */
+  tenant: Tenant;
+  /** The connections that have authenticated with one of its passwords. */
+  readonly connections: Set<Session> = new Set();
+  readonly share: TenantShare = new TenantShare();
+  readonly rate: RateLimit = new RateLimit();
+  readonly slowLog: CommandLog = new CommandLog();
+  /** CONFIG RESETSTAT replaces it … */
+  statistics: TenantStatistics = new TenantStatistics();
+  /** … but not these counts for the administrator. */
+  commands = 0;
+  rejected = 0;
+  /** The most memory that INFO has shown. */
+  peakBytes = 0;
+  view: NodeView | undefined;
+
+  constructor(tenant: Tenant) {
+    this.tenant = tenant;
+  }
+}

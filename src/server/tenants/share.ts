@@ -1,0 +1,84 @@
+import type { Session } from "../clients/session.ts";
+
+/** A tenant has commands of about this duration in progress at a time, and at least one. */
+const SHARE_MS = 5;
+/** What a request and each of its bytes take besides the command itself. */
+const REQUEST_MS = 0.004;
+const BYTE_MS = 1 / 100_000;
+/** After a longer command, the tenant pauses for as long as that took. */
+const LONG_MS = 50;
+const PAUSE_MS_MAX = 2000;
+/** The weight of a command in the average duration. */
+const WEIGHT = 1 / 16;
+
+/**
+ * A tenant's share of the loop, whatever the number of its connections. No command is interrupted,
+ * so it limits the work that is admitted, by the duration of the tenant's latest commands.
+ */
+export class TenantShare {
+  /** Until this time, no request is admitted. */
+  pausedUntilMs = 0;
+  #averageMs = 0.05;
+  /** The expected duration of the commands that were in progress at the end of the last turn … */
+  #earlierMs = 0;
+  /** … and of those admitted since. */
+  #admittedMs = 0;
+  /** The sessions that may have commands in progress. */
+  readonly #active = new Set<Session>();
+  /** The sessions that wait for the share, longest first. */
+  readonly #waiting = new Set<Session>();
+
+  /** Whether `endTurn` has nothing to do. */
+  get isIdle(): boolean {
+    return this.#active.size + this.#waiting.size === 0;
+  }
+
+  /**
+   * Whether a request must wait. Its session is then resumed. Local commands do not wait for those
+   * of earlier turns: PING and SENTINEL must answer while there is no leader.
+   */
+  holdsBack(session: Session, isLocal: boolean, nowMs: number): boolean {
+    const takenMs = this.#admittedMs + (isLocal ? 0 : this.#earlierMs);
+    if (takenMs < SHARE_MS && nowMs >= this.pausedUntilMs) return false;
+    this.#waiting.add(session);
+    return true;
+  }
+
+  admitted(session: Session, bytes: number): void {
+    this.#admittedMs += this.#averageMs + REQUEST_MS + bytes * BYTE_MS;
+    this.#active.add(session);
+  }
+
+  /** A command has taken this long. */
+  ran(durationMs: number): void {
+    this.#averageMs += (Math.min(durationMs, LONG_MS * 2) - this.#averageMs) * WEIGHT;
+  }
+
+  /** Pauses the tenant if its work has held up the others. */
+  pauseAfter(durationMs: number, now: () => number): void {
+    if (durationMs < LONG_MS) return;
+    this.pausedUntilMs = Math.max(this.pausedUntilMs, now() + Math.min(durationMs, PAUSE_MS_MAX));
+  }
+
+  /**
+   * Resumes waiting sessions, before those that were just answered can take the share again.
+   * Returns whether it needs another turn.
+   */
+  endTurn(nowMs: number): boolean {
+    this.#earlierMs = this.#admittedMs = 0;
+    for (const session of this.#active) {
+      // A client that does not read its replies holds up only itself.
+      const count = session.pendingLog + session.pendingReads - session.deferredReads.length;
+      if (count === 0) this.#active.delete(session);
+      this.#earlierMs += count * (this.#averageMs + REQUEST_MS) +
+        Math.min(session.unansweredBytes * BYTE_MS, SHARE_MS / 2);
+    }
+    if (this.#waiting.size === 0 || nowMs < this.pausedUntilMs) return false;
+    for (const session of [...this.#waiting]) {
+      if (this.#earlierMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
+      this.#waiting.delete(session);
+      if (!session.closed) session.resume();
+    }
+    return this.#admittedMs > 0;
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Every database of every tenant has an id, which code calls `db`. Clients know only its number
+ * within their tenant. For the default tenant both are equal. Logs and state.db contain these ids.
+ *
+ * | ids                            | databases                                              |
+ * | ------------------------------ | ------------------------------------------------------ |
+ * | 0 to 16,383                    | the default tenant's                                   |
+ * | 16,384 to 32,767               | their staging areas, into which a full sync is loaded  |
+ * | 32,768                         | the search indexes of all tenants                      |
+ * | 65,536 + 16 × tenant + number  | the other tenants'                                     |
+ */
+
+import { DATABASE_COUNT, DATABASES_MAX } from "../constants.ts";
+
+/** The id of a tenant. It is never used again after the tenant is removed. */
+export type TenantId = number;
+
+/** Holds all data of a cluster without tenants. Its users administer the cluster. */
+export const DEFAULT_TENANT: TenantId = 0;
+export const INDEX_DATABASE: number = 2 * DATABASES_MAX;
+const TENANTS_BASE = 4 * DATABASES_MAX;
+/** With this many ids, those of databases fit in 31 bits. */
+export const TENANT_IDS_MAX: number = 2 ** 26;
+/** In logs and changes an id takes one byte, or this byte and four more. */
+export const WIDE_DATABASE = 255;
+
+export function databaseId(tenant: TenantId, number: number): number {
+  return tenant === DEFAULT_TENANT ? number : TENANTS_BASE + tenant * DATABASE_COUNT + number;
+}
+
+export function tenantOf(db: number): TenantId {
+  return db < TENANTS_BASE ? DEFAULT_TENANT : Math.floor((db - TENANTS_BASE) / DATABASE_COUNT);
+}
+
+/** The number by which clients select a database. */
+export function databaseNumber(db: number): number {
+  return db < TENANTS_BASE ? db : db % DATABASE_COUNT;
+}
+
+/**
+ * The database with this number of the tenant that `db` belongs to; undefined if there is none.
+ * `defaultCount`: how many databases the default tenant has.
+ */
+export function siblingOf(db: number, number: number, defaultCount: number): number | undefined {
+  const tenant = tenantOf(db);
+  const count = tenant === DEFAULT_TENANT ? defaultCount : DATABASE_COUNT;
+  return number >= 0 && number < count ? databaseId(tenant, number) : undefined;
+}
+
+/** The staging area of a database of the default tenant. */
+export function stagingOf(db: number): number {
+  return DATABASES_MAX + db;
+}
+
+/** Whether no client can select the database. */
+export function isInternal(db: number): boolean {
+  return db >= DATABASES_MAX && db < TENANTS_BASE;
+}
+
+/** The databases that every state.db has a row for. Others get one with their first key. */
+export const PERMANENT_DATABASES: readonly number[] = [
+  ...Array.from({ length: DATABASE_COUNT }, (_, db) => db),
+  ...Array.from({ length: DATABASE_COUNT }, (_, db) => stagingOf(db)),
+  INDEX_DATABASE,
+];
+
+/** No string of bytes has this character. */
+const SEPARATOR = "\u0100";
+
+/** A tenant's name for something, as the key of a map in memory that all tenants share. */
+export function scopedName(tenant: TenantId, name: string): string {
+  return tenant === DEFAULT_TENANT ? name : `${tenant}${SEPARATOR}${name}`;
+}
+
+/** The inverse of `scopedName`. */
+export function splitScopedName(scoped: string): [tenant: TenantId, name: string] {
+  const at = scoped.indexOf(SEPARATOR);
+  return at < 0 ? [DEFAULT_TENANT, scoped] : [Number(scoped.slice(0, at)), scoped.slice(at + 1)];
+}
