@@ -198,6 +198,7 @@ function open(
       checkpointer: outside.checkpointer(state, driver, disk),
       now: () => clock.monotonicMs(),
       hashSeed: randomUint32(outside.entropy),
+      hasTenants: () => metadata.tenants.size > 0,
       sideTables: sideTablesOf(metadata),
       changes: metadata.changes.recorder,
     });

@@ -1,5 +1,7 @@
 /** A flush starts when applying the unflushed entries again would take about this long. */
 const REPLAY_MS_MAX = 4000;
+/** The same with tenants, since an undo of one tenant's command is a replay that delays all. */
+const SHARED_REPLAY_MS_MAX = 400;
 /** The time that a replay needs to read an entry from the log. */
 const ENTRY_READ_MS = 0.02;
 
@@ -61,6 +63,7 @@ export const FLUSH_LIMITS: FlushLimits = {
 
 export interface FlushScheduleOptions extends FlushLimits {
   readonly cacheBytes: number;
+  readonly hasTenants?: () => boolean;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
 }
@@ -104,7 +107,9 @@ export class FlushSchedule {
       this.#lastChangeMs = nowMs;
     }
     if (isUnfinished) return Math.max(0, this.#firstChangeMs + UNFINISHED_AGE_MS - nowMs);
-    if (this.#replayMs >= REPLAY_MS_MAX) return 0;
+    if (this.#replayMs >= (this.#options.hasTenants?.() ? SHARED_REPLAY_MS_MAX : REPLAY_MS_MAX)) {
+      return 0;
+    }
     const dueMs = Math.min(
       this.#lastChangeMs + (isThrifty ? THRIFTY_IDLE_MS : flushIdleMs),
       this.#firstChangeMs + (isThrifty ? THRIFTY_AGE_MS : flushAgeMs),

@@ -20,6 +20,7 @@ export interface WorkLimits {
 export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimits> {
   /** The memory for keys and pages in bytes. Unflushed changes may exceed it for a while. */
   readonly cacheBytes: number;
+  readonly hasTenants?: () => boolean;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
   /** The seed for the index of the cache: 32 bits that clients do not know. */

@@ -45,11 +45,13 @@ test("a segment comes back as it was, also from the middle of a buffer", () => {
   }
 });
 
-test("a segment of another node names no database beyond the last", () => {
+test("a segment of another node names no internal database", () => {
   const inDb = (db: number) =>
     bytesOf(encodeSegment({ ...segments[0], commands: [{ db, argv: ["DEL", "a"] }] }));
-  expect(decodeSegment(inDb(15)).commands[0].db).toBe(15);
-  expect(() => decodeSegment(inDb(16))).toThrow(BatchFormatError);
+  for (const db of [15, 254, 255, 16_383, 2 ** 30]) {
+    expect(decodeSegment(inDb(db)).commands[0].db).toBe(db);
+  }
+  expect(() => decodeSegment(inDb(16_384))).toThrow(BatchFormatError);
 });
 
 test("commandBytes is what a command adds to its segment", () => {

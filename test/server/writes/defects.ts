@@ -104,6 +104,8 @@ export class Defects {
     this.#position = position;
     const defect = this.#planted.get(position);
     if (defect === undefined || defect.times === 0) return undefined;
+    // A replay has less in memory, and so reaches points that the first run did not. It must not throw.
+    if (this.machine.isSilent) return undefined;
     if (defect.times === Infinity && !isEverywhere) return undefined;
     return ++this.#passed === defect.at ? defect : undefined;
   }
