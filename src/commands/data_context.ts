@@ -6,6 +6,7 @@ import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { DEFAULT_TENANT, siblingOf, type TenantId, tenantOf } from "../storage/databases.ts";
 import type { Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
+import { TENANT_UNITS } from "../storage/meters/work_meter.ts";
 import {
   dueMs,
   expiryAt,
@@ -412,6 +413,7 @@ export class DataContext {
    * Returns the record unless it has expired. Counts reads, and sends an event for a missing key.
    */
   #counted(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
+    this.ops.work.spendOfTenant(db, TENANT_UNITS.lookup);
     const found = this.#living(record);
     if (!this.isLocal) return found;
     this.countEvent(db, found === undefined ? "misses" : "hits");
@@ -426,6 +428,7 @@ export class DataContext {
 
   /** `findWithoutUse` that is not counted as a read and sends no event for a missing key. */
   findSilently(key: Bytes): KeyRecord | undefined {
+    this.ops.work.spendOfTenant(this.db, TENANT_UNITS.lookup);
     return this.#living(this.ops.findWithoutUse(this.db, key));
   }
 

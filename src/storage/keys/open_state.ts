@@ -14,7 +14,7 @@ import {
 import { StateTables } from "../flush/tables.ts";
 import { UnwrittenData } from "../flush/unwritten_data.ts";
 import type { FlushWriter } from "../flush/writer.ts";
-import type { WorkMeter } from "../meters/work_meter.ts";
+import { TENANT_UNITS, type WorkMeter } from "../meters/work_meter.ts";
 import { PageStore } from "../pages/page_store.ts";
 import { TreeCursor } from "../pages/tree.ts";
 import type { AppliedState } from "../redis_operations.ts";
@@ -90,6 +90,7 @@ export class OpenState implements KeyspaceContext {
     this.work.step();
     if (isInternal(db)) return;
     this.#options.changes?.touch(kind, db, key);
+    this.work.spendOfTenant(db, TENANT_UNITS.change);
     if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);
   }
 

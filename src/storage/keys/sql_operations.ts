@@ -17,7 +17,7 @@ import { FlushRetry } from "../flush/retry.ts";
 import { FLUSH_LIMITS, type FlushSchedule } from "../flush/schedule.ts";
 import type { UnwrittenData } from "../flush/unwritten_data.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
-import { WorkMeter } from "../meters/work_meter.ts";
+import { TENANT_UNITS, WorkMeter } from "../meters/work_meter.ts";
 import {
   type AppliedState,
   type KeyName,
@@ -320,7 +320,10 @@ export class SqlRedisOperations implements RedisOperations {
     let cursor = 0;
     do {
       const page = this.scan(db, cursor, KEYS_PER_PAGE);
-      yield* page.keys;
+      for (const key of page.keys) {
+        this.work.spendOfTenant(db, TENANT_UNITS.listedKey);
+        yield key;
+      }
       cursor = page.cursor;
     } while (cursor !== 0);
   }
@@ -330,6 +333,7 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
+    this.work.spendOfTenant(db, Math.min(request.count, this.size(db)) * TENANT_UNITS.listedKey);
     return this.#state.keyspaces.get(db).pages.down(request);
   }
 

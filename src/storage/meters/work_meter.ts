@@ -1,4 +1,5 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
+import { DEFAULT_TENANT, tenantOf } from "../databases.ts";
 import { MemoryMeter } from "./memory_meter.ts";
 
 /** The number of items sorted at a time, which takes some ten milliseconds. */
@@ -6,6 +7,9 @@ const SORTED_AT_ONCE = 32_768;
 
 /** The units for storing an element of many. */
 export const STORED_UNITS = 4;
+
+/** The units of steps that only the tight limit of a tenant counts. */
+export const TENANT_UNITS = { lookup: 15, listedKey: 15, change: 30, indexedChange: 200 } as const;
 
 /** Thrown when a command of the log has done more work than one may. */
 export class TooMuchWork extends Error {}
@@ -47,6 +51,11 @@ export class WorkMeter {
     this.left -= units;
     if (this.left < 0) throw new TooMuchWork("The command does more work than one may");
     this.step(units);
+  }
+
+  /** `spend`, unless the database is the default tenant's. */
+  spendOfTenant(db: number, units: number): void {
+    if (tenantOf(db) !== DEFAULT_TENANT) this.spend(units);
   }
 
   /** Runs what this node does for its own clients only, without a limit. */

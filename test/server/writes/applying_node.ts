@@ -34,6 +34,8 @@ export class ApplyingNode {
   readonly node: number;
   readonly #limits: WorkLimits & { cacheBytes?: number };
   readonly replies = new Map<number, Reply>();
+  /** The units that tenants have spent in each entry. */
+  readonly tenantUnits: number[] = [];
   readonly #waiting = new Map<number, Pending>();
   storage!: NodeStorage;
   machine!: StateMachine;
@@ -71,6 +73,7 @@ export class ApplyingNode {
         reply: ({ startMs }, reply) => this.replies.set(startMs, reply),
         expired: () => {},
         applied: () => {},
+        tenantWorked: (_tenant, units) => this.tenantUnits.push(units),
         monotonicMs: () => 0,
       },
       { log, logger: { debug() {}, info() {}, warn() {}, error() {} } },

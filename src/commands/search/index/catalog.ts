@@ -2,6 +2,7 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import { DamagedStateError } from "../../../storage/errors.ts";
 import type { KeyObserver } from "../../../storage/keys/index_store.ts";
+import { TENANT_UNITS } from "../../../storage/meters/work_meter.ts";
 import { SqliteError } from "../../../storage/sqlite/types.ts";
 import { ALIASES, HEAD } from "./layout.ts";
 import type { Definition } from "./schema.ts";
@@ -151,6 +152,7 @@ export class SearchCatalog implements KeyObserver {
     for (let at = 0; at < indexes.length; at++) {
       const index = indexes[at];
       if (!index.covers(key)) continue;
+      this.#ops!.work.spendOfTenant(db, TENANT_UNITS.indexedChange);
       const keys = this.#changed.get(index);
       if (keys === undefined) this.#changed.set(index, new Set([key]));
       else keys.add(key);
