@@ -68,10 +68,11 @@ async function list({ node, client }: LocalContext, argv: readonly Bytes[]): Pro
   if (all instanceof ErrorReply) return all;
   const listed = all.filter(({ name }) => argv.length === 2 || name === argv[2]);
   if (argv.length === 3 && listed.length === 0) return noSuchTenant(argv[2]);
-  return listed.sort((a, b) => a.name < b.name ? -1 : 1).map((each) => describe(node, each));
+  return listed.sort((a, b) => a.name < b.name ? -1 : 1).map((each) => describeTenant(node, each));
 }
 
-function describe(node: NodeView, tenant: Tenant): Reply {
+/** A tenant's entry in TENANT LIST. */
+export function describeTenant(node: Pick<NodeView, "tenants">, tenant: Tenant): MapReply {
   const { keys, usedBytes, indexes, connections, commands, rejected } = node.tenants.usage(tenant);
   const readOnly = tenant.credentials.filter(({ isReadOnly }) => isReadOnly).length;
   return new MapReply(Object.entries({

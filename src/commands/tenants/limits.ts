@@ -14,6 +14,9 @@ export const TENANT_REMOVED: ErrorReply = new ErrorReply(
   "NOAUTH The tenant of this connection, or its password, no longer exists",
 );
 
+/** The beginning of the error for `max-rate`. */
+export const RATE_EXCEEDED = "BUSY Too many commands a second";
+
 /** Names a limit and its remedy, for the end of an error. */
 export function describeLimit({ name, limits }: Tenant, limit: keyof TenantLimits): string {
   return `tenant '${name}' has ${limit} ${limits[limit]} (balsa tenant set ${name} --${limit})`;

@@ -1,6 +1,7 @@
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { CountedEvent } from "../../commands/data_context.ts";
 import type { NodeView } from "../../commands/local_context.ts";
+import { limitError } from "../../commands/tenants/limits.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Tenant } from "../../storage/metadata/tenants.ts";
 import type { Session } from "../clients/session.ts";
@@ -58,6 +59,8 @@ export class TenantActivity {
   tenant: Tenant;
   /** The connections that have authenticated with one of its passwords. */
   readonly connections: Set<Session> = new Set();
+  /** Its open event streams over HTTP. They count as connections. */
+  streams = 0;
   readonly share: TenantShare = new TenantShare();
   readonly rate: RateLimit = new RateLimit();
   readonly slowLog: CommandLog = new CommandLog();
@@ -72,5 +75,15 @@ export class TenantActivity {
 
   constructor(tenant: Tenant) {
     this.tenant = tenant;
+  }
+
+  /** Counts a new connection, or returns the error if it would exceed `maxclients`. */
+  admitConnection(): ErrorReply | undefined {
+    if (this.connections.size + this.streams < (this.tenant.limits.maxclients || Infinity)) {
+      this.statistics.connections++;
+      return undefined;
+    }
+    this.statistics.rejectedConnections++;
+    return limitError("ERR max number of clients reached", this.tenant, "maxclients");
   }
 }

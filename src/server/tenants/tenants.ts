@@ -8,7 +8,7 @@ import { readCommand } from "../../commands/define.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { CHANGE_TENANT, noSuchTenant, TENANT_NAME } from "../../commands/tenant_admin/change.ts";
 import { settingOf } from "../../commands/tenant_admin/parameters.ts";
-import { limitError, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
+import { limitError, RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import type { TenantsView, TenantUsage } from "../../commands/tenants/view.ts";
 import { UNITS_PER_MS } from "../../commands/tenants/work.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
@@ -97,14 +97,12 @@ export class Tenants implements TenantsView, TenantObserver {
       return WRONG_PASSWORD;
     }
     if (session.closed) return undefined;
-    const { tenant, connections, statistics } = this.#activityOf(login.tenant)!;
-    if (!connections.has(session)) {
-      if (connections.size >= (tenant.limits.maxclients || Infinity)) {
-        statistics.rejectedConnections++;
-        session.close();
-        return limitError("ERR max number of clients reached", tenant, "maxclients");
-      }
-      statistics.connections++;
+    const activity = this.#activityOf(login.tenant)!;
+    const { connections } = activity;
+    const refusal = connections.has(session) ? undefined : activity.admitConnection();
+    if (refusal !== undefined) {
+      session.close();
+      return refusal;
     }
     session.enter(login);
     session.authenticated = true;
@@ -112,6 +110,16 @@ export class Tenants implements TenantsView, TenantObserver {
     connections.add(session);
     session.uncount = () => connections.delete(session);
     return undefined;
+  }
+
+  /** Counts an event stream among a tenant's connections, until the result is called. */
+  openStream(id: TenantId): (() => void) | ErrorReply {
+    const activity = this.#activityOf(id);
+    if (activity === undefined) return TENANT_REMOVED;
+    const refusal = activity.admitConnection();
+    if (refusal !== undefined) return refusal;
+    activity.streams++;
+    return () => activity.streams--;
   }
 
   async use(session: Session, name: Bytes): Promise<Reply> {
@@ -141,7 +149,7 @@ export class Tenants implements TenantsView, TenantObserver {
       keys: ops.databases(id).reduce((sum, db) => sum + ops.size(db), 0),
       usedBytes: dataLimits.usedBytes({ tenant: id }),
       indexes: metadata.search.countOf(id),
-      connections: activity?.connections.size ?? 0,
+      connections: activity === undefined ? 0 : activity.connections.size + activity.streams,
       commands: activity?.commands ?? 0,
       rejected: activity?.rejected ?? 0,
     };
@@ -170,7 +178,7 @@ export class Tenants implements TenantsView, TenantObserver {
     if (refusal !== undefined || !isRated(session, command)) return refusal;
     const { rate } = this.#activityOf(tenant.id)!;
     if (!rate.isExceeded(tenant.limits["max-rate"], deadlines.nowMs)) return undefined;
-    return limitError("BUSY Too many commands a second", tenant, "max-rate");
+    return limitError(RATE_EXCEEDED, tenant, "max-rate");
   }
 
   /** Whether such a request must wait for its tenant's share. Its session is then resumed. */
