@@ -31,14 +31,32 @@ import {
   nodeHeaders,
   preflight,
   rawRequest,
+  refuseTenants,
 } from "./http/middleware.ts";
 import { monitoringRoutes, probeRoutes } from "./http/monitoring_routes.ts";
 import type { HttpRequest } from "./http/protocol/request_body.ts";
 import type { HttpResponse } from "./http/protocol/response.ts";
 import { HttpResponses } from "./http/response.ts";
 import { Senders } from "./http/senders.ts";
+import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
 import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
 import { OutputScheduler } from "./output_scheduler.ts";
+
+/** The routes that confine a tenant's token to its tenant. All others refuse it. */
+const ROUTES_FOR_TENANTS: ReadonlySet<string> = new Set([
+  "/health",
+  "/ready",
+  "/*",
+  ...JSON_PATHS,
+  "/changes",
+  "/subscribe/:channels",
+  "/monitor",
+  "/console/api/commands",
+  "/console/api/versions",
+  "/console/api/edit",
+  "/console/api/session",
+]);
+const ROUTE_METHODS: readonly string[] = [...PATH_METHODS, "PATCH", "DELETE"];
 
 export interface HttpOptions {
   /** Tokens with full access. Without any, only ACL users can authenticate. */
@@ -133,6 +151,7 @@ export class HttpApp {
     this.#mount(monitoringRoutes(executor, senders, this.#cluster));
     this.#mount(backupRoutes(parts));
     this.#mount(restoreRoutes({ ...parts, restores: options.restores }));
+    this.#mount(tenantRoutes(parts));
     this.#mount(eventRoutes(parts));
     this.#mount(consoleApiRoutes({ ...parts, services: options.console }));
     this.#mount(jsonCommandRoutes(this.#requests));
@@ -167,17 +186,21 @@ export class HttpApp {
     return new Promise((resolve) => this.#onQuiet = resolve);
   }
 
-  /** Ends the streams that the current users' rules and passwords do not allow. */
+  /** Ends the streams that the current users, tenants and passwords do not allow. */
   usersChanged(): void {
     this.#streams.endRevoked();
   }
 
   /** Adds routes, and answers other methods for their paths with 405. */
   #mount(routes: Hono<HttpEnv>): void {
+    const byPath = Map.groupBy(routes.routes, (route) => route.path);
+    for (const path of byPath.keys()) {
+      if (!ROUTES_FOR_TENANTS.has(path)) this.hono.use(path, refuseTenants);
+    }
     this.hono.route("/", routes);
-    for (const [path, ofPath] of Map.groupBy(routes.routes, (route) => route.path)) {
+    for (const [path, ofPath] of byPath) {
       const has = (name: string) => ofPath.some(({ method }) => method === name);
-      const methods = PATH_METHODS.filter(has).join(", ").replace("GET", "GET, HEAD");
+      const methods = ROUTE_METHODS.filter(has).join(", ").replace("GET", "GET, HEAD");
       const allow = `${methods}, OPTIONS`;
       this.#methods.set(path, allow);
       this.hono.all(path, (c) => {
@@ -232,5 +255,6 @@ export class HttpApp {
 function routePathOf(target: string): string {
   const mark = target.indexOf("?");
   const path = mark < 0 ? target : target.slice(0, mark);
-  return path === "*" ? "/*" : streamRouteOf(path) ?? withoutTrailingSlash(path);
+  if (path === "*") return "/*";
+  return streamRouteOf(path) ?? tenantRouteOf(path) ?? withoutTrailingSlash(path);
 }

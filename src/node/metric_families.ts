@@ -10,6 +10,7 @@ import type { CommandMetrics } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
+import type { TenantSeries } from "./metric_tenants.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 
 export interface MetricSources {
@@ -22,6 +23,8 @@ export interface MetricSources {
   readonly cluster: ClusterStatus;
   readonly raft: RaftStatus;
   readonly http: HttpCounts | undefined;
+  /** By the label `tenant`. */
+  readonly tenants: () => ReadonlyMap<string, Readonly<TenantSeries>>;
   readonly snapshots: SnapshotCounts;
   /** How late the node's periodic work began, in milliseconds. */
   readonly loopDelayMs: Histogram;
@@ -81,6 +84,11 @@ function byPeer(
       const measured = member.id === cluster.nodeId ? undefined : value(member);
       return measured === undefined ? [] : [{ labels: { peer: member.id }, value: measured }];
     });
+}
+
+function byTenant(field: keyof TenantSeries): (sources: MetricSources) => readonly Sample[] {
+  return ({ tenants }) =>
+    [...tenants()].map(([tenant, series]) => ({ labels: { tenant }, value: series[field] }));
 }
 
 const ROLES = ["leader", "follower", "candidate", "pre_candidate", "learner", "replica"];
@@ -343,6 +351,20 @@ const OF_HEALTH: readonly MetricFamily[] = [
   ),
 ];
 
+const OF_TENANTS: readonly MetricFamily[] = [
+  gauge("tenants", "Number of tenants.", ({ storage }) => storage.metadata.tenants.size || []),
+  gauge("tenant_keys", "Keys, by tenant.", byTenant("keys")),
+  gauge("tenant_used_bytes", "Size as the tenant's maxmemory counts it.", byTenant("usedBytes")),
+  gauge("tenant_maxmemory_bytes", "The tenant's maxmemory; 0: none.", byTenant("maxBytes")),
+  gauge("tenant_connections", "Connections and event streams.", byTenant("connections")),
+  counter("tenant_commands_total", "Commands that have run.", byTenant("commands")),
+  counter(
+    "tenant_commands_rejected_total",
+    "Commands that were refused before they ran.",
+    byTenant("rejected"),
+  ),
+];
+
 const OF_PROCESS: readonly MetricFamily[] = [
   gauge("info", "1; what runs, in labels.", ({ sqliteVersion, cluster }) => [{
     labels: {
@@ -377,5 +399,6 @@ export const FAMILIES: readonly MetricFamily[] = [
   ...OF_CLIENTS,
   ...OF_RAFT,
   ...OF_STORAGE,
+  ...OF_TENANTS,
   ...OF_PROCESS,
 ];

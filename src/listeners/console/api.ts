@@ -1,20 +1,16 @@
 import { Hono } from "hono";
-import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
-import { allDatabases } from "../../commands/acl/databases.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
-import { decodeText } from "../../base/decode_text.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
-import { type Access, type Authorizer, bearerToken } from "../http/auth.ts";
+import { type Access, type Authorizer, bearerToken, isReader, loginOf } from "../http/auth.ts";
 import type { BodyReader } from "../http/body.ts";
 import type { HttpCommands } from "../http/commands.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
-import { boundsProblem } from "../http/json.ts";
+import { jsonOf } from "../http/json.ts";
 import { noPermission, refusedToReaders } from "../http/permissions.ts";
 import type { HttpResponses } from "../http/response.ts";
 import type { Sender, Senders } from "../http/senders.ts";
@@ -23,6 +19,7 @@ import {
   HttpProblem,
   NO_BACKUPS,
   NO_CLUSTER,
+  NOT_FOR_TENANTS,
   type Refusal,
 } from "../http/types.ts";
 import type {
@@ -33,7 +30,7 @@ import type {
   VersionsRequest,
 } from "./api_types.ts";
 import { type Configuration, configure } from "./configure.ts";
-import { edit } from "./edit.ts";
+import { edit, type EditOptions } from "./edit.ts";
 
 const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test(text)));
 const ArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(1));
@@ -104,7 +101,7 @@ export interface ConsoleApiOptions {
 
 /** The routes under /console/api/, which only the console of the same release uses. */
 export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
-  const { executor: { execute }, commands, responses, senders, bodies } = options;
+  const { commands, responses, senders, bodies } = options;
   const api = new ConsoleApi(options);
   const app = new Hono<HttpEnv>().basePath("/console/api");
   const resp2 = (c: HttpContext, reply: Reply) => send(c, responses.reply(reply, "resp2"));
@@ -139,13 +136,10 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
     return resp2(c, await api.versions(request, c.get("sender"), configuration));
   });
   post("/configure", ConfigureSchema, async (c, request, { configuration }) => {
-    return resp2(
-      c,
-      await configure(request, { execute, ...api.scopeOf(c.get("sender")) }, configuration),
-    );
+    return resp2(c, await configure(request, api.scopeOf(c.get("sender")), configuration));
   });
   post("/edit", EditSchema, async (c, request) => {
-    return resp2(c, await edit(request, { execute, ...api.scopeOf(c.get("sender")) }));
+    return resp2(c, await edit(request, api.scopeOf(c.get("sender"))));
   });
   post("/session", CommandsSchema, (c, request) => {
     const authorization = c.get("incoming").headers.get("authorization");
@@ -162,17 +156,20 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
 
 /** Answers the console's requests, within the permissions of their senders. */
 class ConsoleApi {
-  readonly #options: Pick<ConsoleApiOptions, "executor" | "authorizer">;
+  readonly #options: Pick<ConsoleApiOptions, "executor" | "authorizer" | "senders">;
 
   constructor(options: ConsoleApiOptions) {
     this.#options = options;
   }
 
-  /** The sender's database, and the check of a command in it. */
-  scopeOf(
-    { access, requestOptions: { db } }: Sender,
-  ): { db: number; refusal: (argv: Argv) => ErrorReply | undefined } {
-    return { db, refusal: (argv) => this.#refusal(access, argv, db) };
+  /** The sender's database, and how commands are checked and run in it. */
+  scopeOf({ access, requestOptions: { db } }: Sender): EditOptions {
+    const login = loginOf(access);
+    return {
+      db,
+      refusal: (argv) => this.#refusal(access, argv, db),
+      execute: (commands, how) => this.#options.executor.execute(commands, { ...how, login }),
+    };
   }
 
   /** Who the sender is, and which of `commands` are refused. `authorization` is the header. */
@@ -182,15 +179,19 @@ class ConsoleApi {
     const refusals = commands.map((argv) => refusal(argv)?.text ?? null);
     const moduleTypes = MODULE_TYPES
       .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
-    const databases = typeof access === "string" ? allDatabases(DATABASE_COUNT) : access.databases;
-    return { ...this.#identity(access, authorization), refusals, databases, moduleTypes };
+    const databaseCount = this.#options.senders.databaseCount(access);
+    const hasAll = typeof access === "string" || access.databases.length === databaseCount;
+    const databases = hasAll ? undefined : access.databases;
+    const identity = this.#identity(access, authorization);
+    return { ...identity, refusals, databaseCount, databases, moduleTypes };
   }
 
   #refusal(access: Access, argv: Argv, db = 0): ErrorReply | undefined {
     if (access === "all") return undefined;
     if (access === "none") return noPermission(argv[0]);
     if (access === "read") return refusedToReaders(argv);
-    return this.#options.executor.users.refusal(access, argv, db);
+    return (isReader(access) ? refusedToReaders(argv) : undefined) ??
+      this.#options.executor.users.refusal(access, argv, db);
   }
 
   async versions(
@@ -198,20 +199,26 @@ class ConsoleApi {
     sender: Sender,
     configuration: Configuration,
   ): Promise<Reply> {
-    const { executor } = this.#options;
-    const { access, requestOptions: { db } } = sender;
+    const { execute, db, refusal } = this.scopeOf(sender);
+    // These versions are hashes of the cluster's users and settings.
+    if (kind !== "key" && loginOf(sender.access) !== undefined) throw new Refused(NOT_FOR_TENANTS);
     for (const name of names) {
-      const refused = this.#refusal(access, [...READS_OF_KIND[kind], name], db);
+      const refused = refusal([...READS_OF_KIND[kind], name]);
       if (refused !== undefined) return refused;
     }
     if (kind !== "key") return names.map((name) => configuration.versionOf(kind, name));
     const reads = names.map((key) => [VERSION_NAME, key]);
-    const { replies } = await executor.execute(reads, { db, readsVersions: true });
+    const { replies } = await execute(reads, { db, readsVersions: true });
     return replies.find((reply) => reply instanceof ErrorReply) ?? replies;
   }
 
-  #identity(access: Access, authorization: string | null): Pick<SessionInfo, "kind" | "user"> {
-    const { executor: { users }, authorizer } = this.#options;
+  #identity(
+    access: Access,
+    authorization: string | null,
+  ): Pick<SessionInfo, "kind" | "user" | "tenant"> {
+    const { executor: { users, tenants }, authorizer } = this.#options;
+    const login = loginOf(access);
+    if (login !== undefined) return { kind: "tenant", user: "", tenant: tenants.report(login) };
     if (access === "read") return { kind: "readonly_token", user: "" };
     const token = bearerToken(authorization ?? "");
     if (token !== "" && users.ofToken(token) !== "none") {
@@ -245,16 +252,6 @@ class ConsoleApi {
     return this.#refusal(access, ["raft.backup"]) ??
       this.#refusal(access, ["dump", request.key], db) ??
       values?.find(request, db) ?? NO_BACKUPS;
-  }
-}
-
-/** Parses a body; undefined if it is not JSON or exceeds the bounds. */
-function jsonOf(body: Buffer): unknown {
-  try {
-    const text = decodeText(body);
-    return boundsProblem(text) === undefined ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
   }
 }
 

@@ -1,6 +1,8 @@
 // The requests and responses between the console and its node. Strings hold one byte in each
 // character.
 
+import type { TenantReport } from "../http/tenant_types.ts";
+
 export type Argv = readonly string[];
 
 /** In an edit, `KEY_VERSION key` reads a number that changes with each write to the key; 0: none. */
@@ -56,14 +58,17 @@ export interface ConfigureRequest {
 
 /** The answer of POST /console/api/session. */
 export interface SessionInfo {
-  /** How the request was authenticated: by an ACL user's credentials, by a flag's token, or not. */
-  readonly kind: "user" | "token" | "readonly_token" | "anonymous";
-  /** The ACL user; "" for the token of a flag. */
+  /** How the request was authenticated: as an ACL user, as a tenant, by a flag's token, or not. */
+  readonly kind: "user" | "tenant" | "token" | "readonly_token" | "anonymous";
+  /** The ACL user; "" for the token of a flag or a tenant. */
   readonly user: string;
+  /** Only for a tenant's token. */
+  readonly tenant?: TenantReport;
   /** For each command of the request, why the user may not run it; null if the user may. */
   readonly refusals: readonly (string | null)[];
-  /** The databases that the user may use. */
-  readonly databases: readonly number[];
+  readonly databaseCount: number;
+  /** The databases that the user may use; absent for all. */
+  readonly databases?: readonly number[];
   readonly moduleTypes: readonly TypeDescription[];
 }
 

@@ -1,6 +1,5 @@
 import { Hono } from "hono";
 import { type Bytes, fromUint8Array, utf8Decode } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { queryArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
 import { mayBackUp } from "../http/backup_routes.ts";
@@ -49,6 +48,7 @@ export function restoreRoutes({ restores, senders, bodies }: RestoreRoutesOption
       const given = orRefuse(
         parametersOf(`${target.query}&${fromUint8Array(body)}`, PARAMETERS[page]),
       );
+      orRefuse(databaseProblem(given.get("db") ?? "", senders.databaseCount(sender.access)));
       orRefuse(ask(restores, page, given, access));
       return c.json(restores.state);
     });
@@ -77,7 +77,6 @@ function ask(
   const key = given.get("key") ?? "";
   if (key === "") return NO_KEY;
   const db = textOf("db");
-  if (db !== undefined && !(/^\d{1,9}$/.test(db) && Number(db) < DATABASE_COUNT)) return WRONG_DB;
   const cluster = textOf("cluster");
   if (cluster !== undefined && !/^[0-9a-f]+$/.test(cluster)) return WRONG_CLUSTER;
   const chain = textOf("chain");
@@ -90,6 +89,12 @@ function ask(
     ...chain !== undefined && { chain: Number(chain) },
   };
   return restores.find(choice, access);
+}
+
+/** The empty text stands for all databases. */
+function databaseProblem(db: Bytes, count: number): HttpProblem | undefined {
+  if (/^\d{0,9}$/.test(db) && Number(db) < count) return undefined;
+  return new HttpProblem(400, `ERR db is a number from 0 to ${count - 1}`);
 }
 
 /** The parameters by name. Each has a value, is known, and is there once. */
@@ -113,6 +118,5 @@ function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes>
 const NO_ID = new HttpProblem(400, "ERR id is missing: GET /backups/restore returns it");
 const NO_KEY = new HttpProblem(400, "ERR key is missing: a pattern, as for KEYS");
 const WRONG_EXISTING = new HttpProblem(400, "ERR existing is keep or replace, or unchanged");
-const WRONG_DB = new HttpProblem(400, `ERR db is a number from 0 to ${DATABASE_COUNT - 1}`);
 const WRONG_CHAIN = new HttpProblem(400, "ERR chain is a number, as GET /backups shows it");
 const WRONG_CLUSTER = new HttpProblem(400, "ERR cluster is the beginning of a cluster's id");

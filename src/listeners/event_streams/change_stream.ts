@@ -1,5 +1,6 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Change, EntryChanges } from "../../server/monitoring/change_feed.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import type { EventSource } from "./event_stream.ts";
 import { type ChangeSource, HttpProblem } from "../http/types.ts";
 
@@ -13,7 +14,8 @@ export interface ChangeCursor {
 /** The changes that a reader receives. */
 export interface ChangeFilter {
   readonly prefix: Bytes;
-  readonly databases: readonly number[];
+  /** Whether the reader sees the database with this id. */
+  readonly sees: (db: number) => boolean;
 }
 
 /** SSE text is returned in pieces of about this size. */
@@ -131,17 +133,18 @@ function formatted(entry: EntryChanges): readonly string[] {
 }
 
 /** Whether a change passes the filter. A change of a whole database concerns every prefix. */
-function concerns({ db, kind, key }: Change, { prefix, databases }: ChangeFilter): boolean {
-  if (kind === "swap") return databases.includes(db) || databases.includes(Number(key));
-  return databases.includes(db) && (kind === "flush" || key.startsWith(prefix));
+function concerns({ db, kind, key }: Change, { prefix, sees }: ChangeFilter): boolean {
+  if (kind === "swap") return sees(db) || sees(Number(key));
+  return sees(db) && (kind === "flush" || key.startsWith(prefix));
 }
 
 /** `{"index":7,"time":1769860800000,"db":0,"kind":"set","command":"incr","key":"visits"}` */
 function changeJson({ index, timeMs }: EntryChanges, change: Change): string {
-  const { db, kind, command, key } = change;
+  const { kind, command, key } = change;
+  const db = databaseNumber(change.db);
   const head = { index, time: timeMs, db, kind, ...(command === "" ? {} : { command }) };
   if (kind === "flush") return JSON.stringify(head);
-  if (kind === "swap") return JSON.stringify({ ...head, with: Number(key) });
+  if (kind === "swap") return JSON.stringify({ ...head, with: databaseNumber(Number(key)) });
   const text = utf8Decode(key);
   if (utf8Encode(text) === key) return JSON.stringify({ ...head, key: text });
   return JSON.stringify({ ...head, key: text, keyBase64: toBuffer(key).toString("base64") });

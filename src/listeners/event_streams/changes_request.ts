@@ -14,7 +14,7 @@ export function changesSource(
   query: string,
   headers: HttpRequest["headers"],
   appliedIndex: number,
-  databases: readonly number[],
+  sees: (db: number) => boolean,
 ): ((wake: () => void) => EventSource) | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
   const given = parameters(query);
@@ -29,7 +29,7 @@ export function changesSource(
   const gone = goneProblem(changes, cursor);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
-  return (wake) => new ChangeStream(changes, cursor, { prefix, databases }, changes.follow(wake));
+  return (wake) => new ChangeStream(changes, cursor, { prefix, sees }, changes.follow(wake));
 }
 
 function parameters(query: string): Map<string, string> | HttpProblem {

@@ -1,14 +1,15 @@
 import { Hono } from "hono";
-import { allDatabases } from "../../commands/acl/databases.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { databaseNumber, DEFAULT_TENANT, isInternal, tenantOf } from "../../storage/databases.ts";
 import { pathArguments } from "../http/arguments.ts";
-import type { Access } from "../http/auth.ts";
+import { type Access, isReader, loginOf } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
+import type { BodyStream } from "../http/protocol/response.ts";
 import type { HttpResponses } from "../http/response.ts";
-import type { Senders } from "../http/senders.ts";
-import { type HttpExecutor, NOT_STARTED } from "../http/types.ts";
+import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
+import { type HttpExecutor, HttpProblem, NOT_STARTED } from "../http/types.ts";
 import { changesSource } from "./changes_request.ts";
 import { channelStream } from "./channel_stream.ts";
 import type { EventSource } from "./event_stream.ts";
@@ -16,7 +17,10 @@ import { monitorStream } from "./monitor_stream.ts";
 import type { EventStreams } from "./streams.ts";
 
 export interface EventRoutesOptions {
-  readonly executor: Pick<HttpExecutor, "users" | "state" | "changes" | "pubsub" | "monitors">;
+  readonly executor: Pick<
+    HttpExecutor,
+    "users" | "tenants" | "state" | "changes" | "pubsub" | "monitors"
+  >;
   readonly senders: Senders;
   readonly responses: HttpResponses;
   readonly streams: EventStreams;
@@ -46,29 +50,37 @@ export function eventRoutes(options: EventRoutesOptions): Hono<HttpEnv> {
 function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const { executor } = options;
   const { incoming: { headers }, target: { query }, sender } = c.var;
-  const sees = (access: Access, db: number) =>
-    typeof access === "string" ? access !== "none" : executor.users.readsAllKeys(access, db);
-  const databases = allDatabases(DATABASE_COUNT).filter((db) => sees(sender.access, db));
-  if (databases.length === 0) throw new Refused(noPermission("changes"));
+  const tenant = loginOf(sender.access)?.tenant ?? DEFAULT_TENANT;
+  const readableBy = (access: Access): "all" | ReadonlySet<number> => {
+    if (access === "none") return new Set();
+    return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
+  };
+  const readable = readableBy(sender.access);
+  if (readable !== "all" && readable.size === 0) throw new Refused(noPermission("changes"));
+  const sees = (db: number) =>
+    tenantOf(db) === tenant && !isInternal(db) &&
+    (readable === "all" || readable.has(databaseNumber(db)));
   const { index } = executor.state();
-  const make = orRefuse(changesSource(executor.changes, query, headers, index, databases));
+  const make = orRefuse(changesSource(executor.changes, query, headers, index, sees));
   return stream(c, options, make, () => {
-    const current = sender.accessNow();
-    return databases.every((db) => sees(current, db));
+    const now = readableBy(sender.accessNow());
+    return now === "all" || (readable !== "all" && [...readable].every((db) => now.has(db)));
   });
 }
 
 function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
-  const { executor: { pubsub, monitors }, senders } = options;
+  const { executor, senders } = options;
   const { access, accessNow } = c.get("sender");
   const argv = orRefuse(pathArguments(c.get("target").path));
   orRefuse(senders.refusal(access, argv));
   const isAllowed = () => senders.refusal(accessNow(), argv) === undefined;
+  const tenant = loginOf(access)?.tenant ?? DEFAULT_TENANT;
+  const [pubsub, monitors] = [executor.pubsub(tenant), executor.monitors];
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
-    if (access === "read") throw new Refused(noPermission(name));
-    return stream(c, options, (wake) => monitorStream(monitors, wake), isAllowed);
+    if (isReader(access)) throw new Refused(noPermission(name));
+    return stream(c, options, (wake) => monitorStream(monitors, tenant, wake), isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
   return stream(c, options, (wake) => channelStream(pubsub, space, argv.slice(1), wake), isAllowed);
@@ -76,11 +88,29 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
 
 function stream(
   c: HttpContext,
-  { streams, responses }: EventRoutesOptions,
+  options: EventRoutesOptions,
   make: (wake: () => void) => EventSource,
   isAllowed: () => boolean,
 ): Response {
-  const body = c.req.method === "HEAD" ? undefined : orRefuse(streams.open(make, isAllowed));
+  const body = c.req.method === "HEAD" ? undefined : open(c, options, make, isAllowed);
+  const response = options.responses.stream(body, EVENT_STREAM_TYPE);
   // Without X-Accel-Buffering, nginx would hold events back until its buffer is full.
-  return send(c, responses.stream(body, EVENT_STREAM_TYPE).with({ "X-Accel-Buffering": "no" }));
+  return send(c, response.with({ "X-Accel-Buffering": "no" }));
+}
+
+/** Opens a stream. That of a tenant counts towards its `maxclients`. */
+function open(
+  c: HttpContext,
+  { streams, executor }: EventRoutesOptions,
+  make: (wake: () => void) => EventSource,
+  isAllowed: () => boolean,
+): BodyStream {
+  if (!isAllowed()) throw new Refused(UNAUTHORIZED);
+  const login = loginOf(c.get("sender").access);
+  if (login === undefined) return orRefuse(streams.open(make, isAllowed));
+  const uncount = executor.tenants.openStream(login.tenant);
+  if (uncount instanceof ErrorReply) throw new Refused(new HttpProblem(429, uncount.text));
+  const body = streams.open(make, isAllowed, { tenant: login.tenant, onClose: uncount });
+  if (body instanceof HttpProblem) uncount();
+  return orRefuse(body);
 }

@@ -1,3 +1,4 @@
+import type { TenantId } from "../../storage/databases.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { type EventSource, EventStream } from "./event_stream.ts";
 import type { HttpCounts } from "../http/counts.ts";
@@ -6,6 +7,12 @@ import { HttpProblem } from "../http/types.ts";
 export interface EventStreamsOptions {
   readonly streamsMax: number;
   readonly heartbeatMs: number;
+}
+
+/** The tenant that a stream belongs to. */
+export interface StreamOwner {
+  readonly tenant: TenantId;
+  readonly onClose: () => void;
 }
 
 /** The number of checks per heartbeat interval. */
@@ -18,6 +25,7 @@ export class EventStreams {
   readonly #options: EventStreamsOptions;
   /** The streams with the checks of their permissions. */
   readonly #streams = new Map<EventStream, () => boolean>();
+  readonly #byTenant = new Map<TenantId, number>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #isClosed = false;
   readonly #counts: HttpCounts;
@@ -30,22 +38,31 @@ export class EventStreams {
   /**
    * Opens a stream for the source that `make` returns, or returns the error. The source calls
    * `wake` when it has new events. `isAllowed`: whether the client may still receive them.
+   * A tenant gets at most half of the streams that others leave, so that it cannot take them all.
    */
   open(
     make: (wake: () => void) => EventSource,
     isAllowed: () => boolean,
+    owner?: StreamOwner,
   ): BodyStream | HttpProblem {
     if (this.#isClosed) return STOPPING;
-    if (this.#streams.size >= this.#options.streamsMax) return TOO_MANY;
+    const own = owner === undefined ? 0 : this.#byTenant.get(owner.tenant) ?? 0;
+    if (this.#streams.size + own >= this.#options.streamsMax) return TOO_MANY;
     // The source may call `wake` before the stream exists. Its events are then read at the first
     // pull.
     let stream: EventStream | undefined = undefined;
     const source = make(() => (stream as EventStream | undefined)?.wake());
     stream = new EventStream(source, {
       sent: (bytes) => this.#counts.bytesOut += bytes,
-      closed: (which, isDropped) => this.#forget(which, isDropped),
+      closed: (which, isDropped) => {
+        this.#forget(which, isDropped);
+        if (owner === undefined) return;
+        this.#countFor(owner.tenant, -1);
+        owner.onClose();
+      },
     });
     this.#streams.set(stream, isAllowed);
+    if (owner !== undefined) this.#countFor(owner.tenant, 1);
     this.#counts.streams++;
     this.#timer ??= setInterval(() => this.#beat(), this.#options.heartbeatMs / BEATS);
     return stream;
@@ -62,6 +79,12 @@ export class EventStreams {
     for (const [stream, isAllowed] of [...this.#streams]) {
       if (!isAllowed()) stream.finish(RULES_CHANGED);
     }
+  }
+
+  #countFor(tenant: TenantId, change: 1 | -1): void {
+    const count = (this.#byTenant.get(tenant) ?? 0) + change;
+    if (count === 0) this.#byTenant.delete(tenant);
+    else this.#byTenant.set(tenant, count);
   }
 
   #beat(): void {

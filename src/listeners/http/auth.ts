@@ -1,11 +1,15 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import type { TenantLogin } from "../../server/clients/session.ts";
 
-/** A user whom ACL rules limit. */
+/** A user whom ACL rules limit, or a tenant's client. */
 export interface UserAccess {
   readonly user: Bytes;
-  /** The databases that the rules give the user. */
+  /** The numbers of the databases that the user may use. */
   readonly databases: readonly number[];
+  /** Only for a tenant's token. ACL rules do not apply to it. */
+  readonly login?: TenantLogin;
 }
 
 /** The permissions of a request's sender. */
@@ -15,12 +19,22 @@ export type Access = "all" | "read" | "none" | UserAccess;
 export interface HttpUsers {
   /** The permissions of requests without a token, on a node that has no tokens configured. */
   anonymous(): Access;
-  /** The permissions for a user's token; "none" for an unknown token. */
+  /** The permissions for a user's or tenant's token; "none" for an unknown token. */
   ofToken(token: Bytes): Access;
   /** Returns the error if the user may not run the command in `db`. */
   refusal(access: UserAccess, argv: readonly Bytes[], db: number): ErrorReply | undefined;
-  /** Whether the user may list and read all keys of a database. */
-  readsAllKeys(access: UserAccess, db: number): boolean;
+  /** The numbers of the databases in which the user may list and read all keys. */
+  readableDatabases(access: UserAccess): "all" | ReadonlySet<number>;
+}
+
+/** Undefined unless the sender has a tenant's token. */
+export function loginOf(access: Access): TenantLogin | undefined {
+  return typeof access === "string" ? undefined : access.login;
+}
+
+/** Whether the sender has `--readonly-token`, or a tenant's read-only token. */
+export function isReader(access: Access): boolean {
+  return access === "read" || loginOf(access)?.credential?.isReadOnly === true;
 }
 
 /** The database of requests that name none: the user's only one, or else 0. */
@@ -39,6 +53,7 @@ export interface Tokens {
  * Checks the credentials of a request. The query parameter `_token` takes precedence over the
  * Authorization header, which is `Bearer TOKEN` in any case, or just the token. On a node without
  * tokens, requests without a known token run as the default user, if that user needs no password.
+ * A request with a token of a tenant's form never does.
  */
 export class Authorizer {
   readonly #full: readonly Bytes[];
@@ -57,13 +72,17 @@ export class Authorizer {
   }
 
   accessOf(header: string | null, queryToken: Bytes | undefined): Access {
-    if (queryToken !== undefined) return this.#ofToken(queryToken) ?? this.anonymous();
-    if (header === null) return this.anonymous();
+    const known = queryToken === undefined ? this.#ofHeader(header) : this.#ofToken(queryToken);
+    return known ?? (hasTenantToken(header, queryToken) ? "none" : this.anonymous());
+  }
+
+  #ofHeader(header: string | null): Access | undefined {
+    if (header === null) return undefined;
     const credential = bearerToken(header);
     // Runtimes decode headers as Latin-1 or as UTF-8, so both are tried.
     const asUtf8 = utf8Encode(credential);
     return this.#ofToken(asUtf8) ??
-      (asUtf8 === credential ? undefined : this.#ofToken(credential)) ?? this.anonymous();
+      (asUtf8 === credential ? undefined : this.#ofToken(credential));
   }
 
   #ofToken(candidate: Bytes): Access | undefined {
@@ -73,6 +92,12 @@ export class Authorizer {
     const access = this.#users.ofToken(candidate);
     return access === "none" ? undefined : access;
   }
+}
+
+/** Whether a request has a token of a tenant's form, valid or not. */
+export function hasTenantToken(header: string | null, queryToken: Bytes | undefined): boolean {
+  return (queryToken !== undefined && isTenantPassword(queryToken)) ||
+    (header !== null && isTenantPassword(bearerToken(header)));
 }
 
 /** The token in an Authorization header. */

@@ -57,6 +57,7 @@ export class BatchSession extends Session {
     this.#onUsersChanged = () => this.#runAs(user ??= options.userNow?.());
     this.protocol = 3;
     this.db = options.db ?? 0;
+    if (options.login !== undefined) this.enter(options.login);
     this.#readsVersions = options.readsVersions ?? false;
     if (options.watched !== undefined && options.watched.length > 0) {
       this.watches = new Watches(server.watchers);

@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "./protocol/response.ts";
-import { ErrorReply, TransactionReply } from "../../resp/reply.ts";
-import type { Access } from "./auth.ts";
+import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { type Access, isReader, loginOf } from "./auth.ts";
 import type { ReplyFormat, RequestOptions } from "./request_options.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
@@ -31,6 +31,12 @@ export class HttpCommands {
     return this.#executor.execute([command], how(requestOptions, access, accessNow)).then((
       { replies, position },
     ) => this.#responses.reply(replies[0], requestOptions.format, position));
+  }
+
+  /** Runs one command for a route that makes its own response. */
+  async run(argv: readonly Bytes[], { requestOptions, access, accessNow }: Sender): Promise<Reply> {
+    return refusal(argv, access) ??
+      (await this.#executor.execute([argv], how(requestOptions, access, accessNow))).replies[0];
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
@@ -88,7 +94,7 @@ export class HttpCommands {
 }
 
 function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined {
-  return refusedOverHttp(argv) ?? (access === "read" ? refusedToReaders(argv) : undefined);
+  return refusedOverHttp(argv) ?? (isReader(access) ? refusedToReaders(argv) : undefined);
 }
 
 /** Returns the options for running the commands of a request. */
@@ -97,6 +103,8 @@ function how(
   access: Access,
   accessNow: () => Access,
 ): ExecuteOptions {
+  const login = loginOf(access);
+  if (login !== undefined) return { consistency, db, login };
   return { consistency, db, user: userOf(access), userNow: () => userOf(accessNow()) };
 }
 

@@ -5,7 +5,15 @@ import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 
 /** Converts between the messages of the socket reader and those of the Fetch API, for Hono. */
 
-const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "OPTIONS"]);
+const METHODS: ReadonlySet<string> = new Set([
+  "GET",
+  "HEAD",
+  "POST",
+  "PUT",
+  "PATCH",
+  "DELETE",
+  "OPTIONS",
+]);
 export const EVENT_STREAM_TYPE = "text/event-stream";
 
 /** Returns the request for Hono. Its body stays with the socket reader: see `BodyReader`. */
@@ -13,7 +21,7 @@ export function toRequest({ method, target, headers }: HttpRequest): Request {
   const all = new Headers();
   headers.forEach((value, name) => all.append(name, value));
   // Request throws for TRACE and accepts "get". All methods without a route get the same answer.
-  const known = METHODS.has(method) ? method : "DELETE";
+  const known = METHODS.has(method) ? method : "PURGE";
   return new Request(`http://localhost${target === "*" ? "/*" : target}`, {
     method: known,
     headers: all,

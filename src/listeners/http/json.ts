@@ -172,3 +172,13 @@ const LOCATED_LENGTH_MAX = 64 * 1024;
 /** The most items in a JSON body: the arguments of all its commands. */
 export const JSON_ITEMS_MAX = 1024 * 1024;
 const DEPTH_MAX = 16;
+
+/** Parses a body; undefined if it is not JSON or exceeds the bounds. */
+export function jsonOf(body: Uint8Array): unknown {
+  try {
+    const text = decodeText(body);
+    return boundsProblem(text) === undefined ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,11 +1,12 @@
 import type { ErrorHandler, MiddlewareHandler } from "hono";
 import { splitTarget } from "./arguments.ts";
+import { loginOf } from "./auth.ts";
 import { type HttpEnv, orRefuse, Refused, send } from "./context.ts";
 import type { CorsPolicy } from "./cors.ts";
 import { fromRequest, isStreamed } from "./fetch_adapter.ts";
 import type { HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";
-import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./types.ts";
+import { type HttpExecutor, HttpProblem, INTERNAL_ERROR, NOT_FOR_TENANTS } from "./types.ts";
 
 type Middleware = MiddlewareHandler<HttpEnv>;
 
@@ -58,7 +59,7 @@ export function authenticate(
   executor: Pick<HttpExecutor, "reached">,
 ): Middleware {
   return async (c, next) => {
-    let sender = orRefuse(senders.identify(c.get("incoming"), c.get("target").query));
+    let sender = orRefuse(await senders.identifyLatest(c.get("incoming"), c.get("target").query));
     const { minIndex } = sender.requestOptions;
     if (minIndex > 0) {
       if (!await executor.reached(minIndex)) throw new Refused(notReached(minIndex));
@@ -68,6 +69,12 @@ export function authenticate(
     await next();
   };
 }
+
+/** Refuses the tokens of tenants. */
+export const refuseTenants: Middleware = async (c, next) => {
+  if (loginOf(c.get("sender").access) !== undefined) throw new Refused(NOT_FOR_TENANTS);
+  await next();
+};
 
 /** Answers a refusal with its status, and any other error with 500. */
 export function errors(responses: HttpResponses): ErrorHandler<HttpEnv> {

@@ -2,7 +2,6 @@ import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { parseConsistency } from "../../commands/read_level.ts";
 import { type Consistency } from "../../commands/client_view.ts";
 import {
-  DATABASE_COUNT,
   IDEMPOTENCY_KEY_BYTES_MAX,
   IDEMPOTENCY_TTL_DEFAULT_MS,
   IDEMPOTENCY_TTL_MAX_MS,
@@ -28,7 +27,7 @@ export interface RequestOptions {
   /** The log index that this node must have applied before the request runs. */
   readonly minIndex: number;
   readonly idempotency: Idempotency | undefined;
-  /** The database of the commands. */
+  /** The id of the commands' database. It depends on the sender, so `Senders` sets it. */
   readonly db: number;
 }
 
@@ -38,8 +37,8 @@ export class ParsedHeaders {
   /** Why the request is refused on a server that asks for no token. */
   readonly foreign: HttpProblem | undefined;
   readonly requestOptions: RequestOptions | HttpProblem;
-  /** Whether the request has the header Balsa-Database. */
-  readonly namesDatabase: boolean;
+  /** The header Balsa-Database. */
+  readonly database: Bytes | null;
   readonly clusterId: string;
   readonly readLevel: Consistency;
 
@@ -52,7 +51,7 @@ export class ParsedHeaders {
     this.authorization = headers.get("authorization");
     this.foreign = foreign;
     this.requestOptions = optionsOf(headers, clusterId, readLevel);
-    this.namesDatabase = headers.get("balsa-database") !== null;
+    this.database = headers.get("balsa-database");
     this.clusterId = clusterId;
     this.readLevel = readLevel;
   }
@@ -75,9 +74,7 @@ export function optionsOf(
   if (minIndex instanceof HttpProblem) return minIndex;
   const idempotency = idempotencyOf(headers);
   if (idempotency instanceof HttpProblem) return idempotency;
-  const db = databaseOf(headers);
-  if (db instanceof HttpProblem) return db;
-  return { format, consistency, minIndex, idempotency, db };
+  return { format, consistency, minIndex, idempotency, db: 0 };
 }
 
 /** Parses the headers Upstash-Encoding and Upstash-Response-Format. */
@@ -108,13 +105,11 @@ function readLevel(headers: HttpRequest["headers"]): Consistency | HttpProblem |
 }
 
 /** Parses the header Balsa-Database. SELECT is refused, as each request has its own session. */
-function databaseOf(headers: HttpRequest["headers"]): number | HttpProblem {
-  const header = headers.get("balsa-database");
-  if (header === null) return 0;
-  if (/^\d{1,2}$/.test(header.trim()) && Number(header) < DATABASE_COUNT) return Number(header);
+export function parseDatabase(header: Bytes, count: number): number | HttpProblem {
+  if (/^\d{1,5}$/.test(header.trim()) && Number(header) < count) return Number(header);
   return new HttpProblem(
     400,
-    `ERR Balsa-Database is not a number from 0 to ${DATABASE_COUNT - 1}: ${header}`,
+    `ERR Balsa-Database is not a number from 0 to ${count - 1}: ${header}`,
   );
 }
 

@@ -1,4 +1,5 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -75,7 +76,8 @@ export class HttpResponses {
   /** Returns the response to one command: 200 with its result, or the status for its error. */
   reply(reply: Reply, format: ReplyFormat, position?: Position): HttpResponse {
     const status = reply instanceof ErrorReply ? errorStatus(reply) : 200;
-    const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    let lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
+    if (status !== 200) lines += STATUS_LINES[status] ?? "";
     if (isLong(reply)) return this.#long([reply], format, lines, false);
     if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
     return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));
@@ -102,7 +104,7 @@ export class HttpResponses {
     const { status, text, allow, members } = refusal;
     let lines = this.#lines();
     if (allow !== undefined) lines += `Allow: ${allow}\r\n`;
-    if (status === 401) lines += "WWW-Authenticate: Bearer\r\n";
+    lines += STATUS_LINES[status] ?? "";
     return new HttpResponse(status, lines, utf8Encode(errorJson(text, members)));
   }
 
@@ -123,13 +125,22 @@ export class HttpResponses {
 }
 
 /**
- * Returns 503 if the same command may succeed later or on another node, and 400 for all other
- * errors.
+ * Returns 503 if the same command may succeed later or on another node, 429 above a tenant's
+ * `max-rate`, 401 if the tenant is gone, and 400 for all other errors.
  */
 function errorStatus(reply: ErrorReply): HttpStatus {
+  // A refused EXEC gives its cause after EXECABORT.
+  const cause = reply.text.replace(/^EXECABORT [^:]*: /, "");
+  if (cause.startsWith(RATE_EXCEEDED)) return 429;
+  if (cause === TENANT_REMOVED.text) return 401;
   const space = reply.text.indexOf(" ");
   return UNAVAILABLE_CODES.has(space < 0 ? reply.text : reply.text.slice(0, space)) ? 503 : 400;
 }
+
+const STATUS_LINES: Readonly<Partial<Record<HttpStatus, Bytes>>> = {
+  401: "WWW-Authenticate: Bearer\r\n",
+  429: "Retry-After: 1\r\n",
+};
 
 const UNAVAILABLE_CODES: ReadonlySet<string> = new Set([
   "BUSY",

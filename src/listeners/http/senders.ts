@@ -1,12 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
+import { databaseId } from "../../storage/databases.ts";
 import { queryToken } from "./arguments.ts";
-import { type Access, type Authorizer, defaultDatabase } from "./auth.ts";
+import { type Access, type Authorizer, defaultDatabase, hasTenantToken, loginOf } from "./auth.ts";
 import type { CorsPolicy } from "./cors.ts";
 import { HostNames } from "./host_names.ts";
 import { noPermission } from "./permissions.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
-import { ParsedHeaders, type RequestOptions } from "./request_options.ts";
+import { parseDatabase, ParsedHeaders, type RequestOptions } from "./request_options.ts";
 import { type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
 
 /** The sender of a request, and the response format that it asks for. */
@@ -19,7 +21,10 @@ export interface Sender {
 }
 
 export interface SendersOptions {
-  readonly executor: Pick<HttpExecutor, "state" | "readLevel" | "users">;
+  readonly executor: Pick<
+    HttpExecutor,
+    "state" | "readLevel" | "users" | "tenants" | "databaseCount"
+  >;
   readonly authorizer: Authorizer;
   readonly cors: CorsPolicy;
   /** Host names that are allowed without a token, in addition to private names. */
@@ -43,17 +48,39 @@ export class Senders {
   /** Checks the credentials, the origin and the headers of a request. */
   identify({ headers }: HttpRequest, query: Bytes): Sender | Refusal {
     const parsed = this.#parsed(headers);
-    const accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
+    let accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
     const access = accessNow();
-    if (access === "none") return UNAUTHORIZED;
-    if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
+    if (access === "none") {
+      return hasTenantToken(parsed.authorization, queryToken(query)) ? NO_TENANT : UNAUTHORIZED;
+    }
+    const login = loginOf(access);
+    if (login !== undefined) {
+      // After TENANT REPLACE the token is still valid, but for other databases.
+      accessNow = () => this.#executor.tenants.isValid(login) ? access : "none";
+    } else if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
       return parsed.foreign;
     }
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
-    const db = parsed.namesDatabase ? requestOptions.db : defaultDatabase(access);
+    const number = parsed.database === null
+      ? defaultDatabase(access)
+      : parseDatabase(parsed.database, this.databaseCount(access));
+    if (typeof number !== "number") return number;
+    const db = login === undefined ? number : databaseId(login.tenant, number);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
     return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow };
+  }
+
+  /** As `identify`, but also accepts a tenant's token that another node has just issued. */
+  async identifyLatest(request: HttpRequest, query: Bytes): Promise<Sender | Refusal> {
+    const sender = this.identify(request, query);
+    if (sender !== NO_TENANT) return sender;
+    return await this.#executor.tenants.catchUp() ?? this.identify(request, query);
+  }
+
+  /** How many databases the sender's tenant has. */
+  databaseCount(access: Access): number {
+    return loginOf(access) === undefined ? this.#executor.databaseCount() : DATABASE_COUNT;
   }
 
   /** Returns the sender of a request that has waited, with the permissions that it has now. */
@@ -76,7 +103,7 @@ export class Senders {
 
   /** Choosing a database needs the permission for SELECT. Each command is checked besides. */
   #selectRefusal(access: Access, db: number): ErrorReply | undefined {
-    if (db === 0 || db === defaultDatabase(access)) return undefined;
+    if (db === 0 || db === defaultDatabase(access) || loginOf(access)) return undefined;
     return this.refusal(access, ["select", `${db}`]);
   }
 
@@ -101,6 +128,7 @@ export class Senders {
 }
 
 export const UNAUTHORIZED = new HttpProblem(401, "WRONGPASS invalid or missing auth token");
+const NO_TENANT = new HttpProblem(401, "WRONGPASS no tenant has this token");
 const FOREIGN_HOST = new HttpProblem(
   403,
   "ERR without a token this server is not served under the name in the header Host: " +

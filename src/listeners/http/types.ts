@@ -9,13 +9,18 @@ import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import type { TenantLogin } from "../../server/clients/session.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import type { TenantReport } from "./tenant_types.ts";
 
 /** How the commands of a request are run. */
 export interface ExecuteOptions {
   /** The consistency of reads; linearizable when absent. */
   readonly consistency?: Consistency;
-  /** The database of the commands; 0 when absent. */
+  /** The id of the commands' database; 0 when absent. */
   readonly db?: number;
+  /** The tenant that runs the commands, in place of `user`. */
+  readonly login?: TenantLogin;
   /** The user who runs the commands; when absent, everything is allowed. */
   readonly user?: Bytes;
   /**
@@ -77,10 +82,13 @@ export interface HttpExecutor {
   /** What can be restored, as the JSON of GET /backups; undefined if no backups are kept. */
   backups(): Promise<{ readonly json: string } | { readonly error: string }> | undefined;
   readonly users: HttpUsers;
+  readonly tenants: HttpTenants;
+  /** How many databases the default tenant has. */
+  databaseCount(): number;
   /** The replies that clients have not read yet; undefined while this node is in no cluster. */
   readonly unread: UnreadReplies | undefined;
-  /** The Pub/Sub channels; undefined while this node is in no cluster. */
-  readonly pubsub: PubSub | undefined;
+  /** A tenant's Pub/Sub channels; undefined while this node is in no cluster. */
+  pubsub(tenant: TenantId): PubSub | undefined;
   /** The MONITOR feed of this node; undefined while it is in no cluster. */
   readonly monitors: Monitors | undefined;
   /** Copies of the data; undefined while this node is in no cluster. */
@@ -89,10 +97,22 @@ export interface HttpExecutor {
   readonly changes: ChangeSource | undefined;
 }
 
+/** The tenants, for HTTP requests. */
+export interface HttpTenants {
+  /** Resolves once this node knows all tokens that were issued before, or to the error. */
+  catchUp(): Promise<ErrorReply | undefined>;
+  /** False once the tenant is removed or replaced, or the token revoked. */
+  isValid(login: TenantLogin): boolean;
+  /** Counts an event stream among a tenant's connections, until the result is called. */
+  openStream(tenant: TenantId): (() => void) | ErrorReply;
+  /** Undefined for a login that is not valid. */
+  report(login: TenantLogin): TenantReport | undefined;
+}
+
 /** The changes of the latest log entries. */
 export type ChangeSource = Pick<ChangeFeed, "trimmedIndex" | "read" | "follow">;
 
-export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 500 | 503;
+export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 429 | 500 | 503;
 
 /** An error for a request that is refused before any command runs. */
 export class HttpProblem {
@@ -122,5 +142,9 @@ export type Refusal = HttpProblem | ErrorReply;
 export const NOT_STARTED = new HttpProblem(503, "LOADING This node has not joined its cluster yet");
 export const NO_CLUSTER = new HttpProblem(503, "not ready: in no cluster yet");
 export const NO_BACKUPS = new HttpProblem(404, "ERR this node keeps no backups: see --backup-to");
+export const NOT_FOR_TENANTS: HttpProblem = new HttpProblem(
+  403,
+  "NOPERM A tenant has no permissions for this request: it needs an administrator's token",
+);
 /** The commands of the request may have run before the error. */
 export const INTERNAL_ERROR = new HttpProblem(500, "UNKNOWN internal error");

@@ -1,5 +1,5 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
-import { DEFAULT_TENANT } from "../../storage/databases.ts";
+import { makeHttpTenants } from "./tenants.ts";
 import { makeHttpUsers } from "./users.ts";
 import { BatchSession } from "../../listeners/http/batch_session.ts";
 import type { HttpExecutor, NodeState, Outcome } from "../../listeners/http/types.ts";
@@ -21,13 +21,14 @@ const READY_WAIT_MS = 1000;
 
 /** Runs the commands of HTTP requests in sessions of their own, once `core` has a server. */
 export function makeHttpExecutor(
-  { core, changes, page, history, backups, nodePassword }: {
+  { core, changes, page, history, backups, nodePassword, databaseCount }: {
     readonly core: NodeCore;
     readonly changes: ChangeFeed;
     readonly page: MetricsPage;
     readonly history: History;
     readonly backups: BackupOverview | undefined;
     readonly nodePassword: Bytes;
+    readonly databaseCount: () => number;
   },
 ): HttpExecutor {
   return {
@@ -55,15 +56,15 @@ export function makeHttpExecutor(
         (error) => ({ error: error instanceof Error ? error.message : String(error) }),
       ),
     users: makeHttpUsers(() => core.connections, nodePassword),
+    tenants: makeHttpTenants(core),
+    databaseCount,
     get unread() {
       return core.server?.answers.unread;
     },
     get monitors() {
       return core.connections?.monitors;
     },
-    get pubsub() {
-      return core.connections?.channels.of(DEFAULT_TENANT);
-    },
+    pubsub: (tenant) => core.connections?.channels.of(tenant),
     get copies() {
       return core.clusterView?.copies;
     },
@@ -91,6 +92,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       localAddress: "",
       passwordRequired: NEVER,
       readLevel: options?.consistency,
+      login: options?.login,
       user: options?.user,
       userNow: options?.userNow,
       db: options?.db,

@@ -22,6 +22,7 @@ import { KeyRestorer, type KeyRestorerOptions } from "../restores/key_restorer.t
 import { makeHttpExecutor } from "./executor.ts";
 import { MetricsPage } from "../metrics_page.ts";
 import type { MetricSources } from "../metric_families.ts";
+import { TenantMetrics } from "../metric_tenants.ts";
 import type { NodeCore } from "../core.ts";
 
 /** How long the last responses may take to be sent when the node stops. */
@@ -75,7 +76,8 @@ export class HttpGateway {
     const { config, core, storage } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
     const feed = new ChangeFeed(storage.metadata.changes);
-    const page = new MetricsPage(() => metricSources(options, app));
+    const tenantMetrics = new TenantMetrics();
+    const page = new MetricsPage(() => metricSources(options, app, tenantMetrics));
     const executor = makeHttpExecutor({
       core,
       changes: feed,
@@ -83,6 +85,7 @@ export class HttpGateway {
       history: options.history,
       backups: backupsOf(options),
       nodePassword: utf8Encode(password),
+      databaseCount: () => storage.metadata.settings.databaseCount,
     });
     const restoring = restoreOptionsOf(options, executor);
     const restores = restoring && new KeyRestorer(restoring);
@@ -116,7 +119,7 @@ export class HttpGateway {
     return new HttpGateway(servers, app, [restores, earlierValues]);
   }
 
-  /** The rules or passwords of users have changed. */
+  /** The rules or passwords of users or tenants have changed. */
   usersChanged(): void {
     this.#app.usersChanged();
   }
@@ -175,16 +178,21 @@ function restoreOptionsOf(
   };
 }
 
-function metricSources(options: HttpGatewayOptions, app: HttpApp): MetricSources | undefined {
+function metricSources(
+  options: HttpGatewayOptions,
+  app: HttpApp,
+  tenantMetrics: TenantMetrics,
+): MetricSources | undefined {
   const { core, storage, sqliteVersion, startedMs, loopDelayMs } = options;
-  const { server, group } = core;
-  if (server === undefined || group === undefined) return undefined;
+  const { server, group, tenants } = core;
+  if (server === undefined || group === undefined || tenants === undefined) return undefined;
   return {
     server,
     group,
     storage,
     cluster: core.cluster.view(group).status(),
     raft: group.raft.status(),
+    tenants: () => tenantMetrics.read(tenants),
     http: app.counts,
     snapshots: core.cluster.snapshotCounts,
     loopDelayMs,

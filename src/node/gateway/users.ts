@@ -1,27 +1,40 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { databasesOf } from "../../commands/acl/databases.ts";
+import { allDatabases, databasesOf } from "../../commands/acl/databases.ts";
 import { resolve } from "../../commands/table.ts";
+import { isTenantPassword } from "../../commands/tenants/passwords.ts";
+import { DATABASE_COUNT } from "../../constants.ts";
 import { type Access, equalInConstantTime, type HttpUsers } from "../../listeners/http/auth.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { Connections } from "../../server/connections.ts";
+import { permissionRefusal } from "../../server/tenants/permissions.ts";
+import type { User } from "../../storage/metadata/users.ts";
 
 const DEFAULT = "default";
+const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
+/** No rule names this database, so only `alldbs` allows it. */
+const UNNAMED_DATABASE = -1;
 
 /**
- * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user by its
- * password as a token. `connections` returns undefined until the node runs; then the node's own
- * password counts.
+ * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user and
+ * tenants by their passwords as tokens. `connections` returns undefined until the node runs; then
+ * the node's own password counts.
  */
 export function makeHttpUsers(
   connections: () => Pick<Connections, "access" | "restTokens"> | undefined,
   nodePassword: Bytes,
 ): HttpUsers {
   const access = () => connections()?.access;
+  // There may be thousands of databases, so they are listed once for each version of a user.
+  const listed = new WeakMap<User, { readonly count: number; readonly all: readonly number[] }>();
   const accessOf = (name: Bytes): Access => {
     const rules = access()?.restrictionOf(name);
-    return rules === undefined
-      ? "all"
-      : { user: name, databases: databasesOf(rules, access()!.databaseCount) };
+    if (rules === undefined) return "all";
+    const count = access()!.databaseCount;
+    let known = listed.get(rules);
+    if (known?.count !== count) {
+      listed.set(rules, known = { count, all: databasesOf(rules, count) });
+    }
+    return { user: name, databases: known.all };
   };
   return {
     anonymous() {
@@ -30,6 +43,10 @@ export function makeHttpUsers(
     },
     ofToken(token) {
       const control = access();
+      if (isTenantPassword(token)) {
+        const login = control?.loginOf(token);
+        return login === undefined ? "none" : { user: DEFAULT, databases: TENANT_DATABASES, login };
+      }
       if (control === undefined || !control.hasUsers) {
         const password = control?.nodePassword ?? nodePassword;
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
@@ -41,13 +58,19 @@ export function makeHttpUsers(
         control.checkPassword(DEFAULT, token);
       return isPassword ? accessOf(DEFAULT) : "none";
     },
-    refusal({ user }, argv, db) {
+    refusal({ user, login }, argv, db) {
       const command = resolve(argv);
       if (command instanceof ErrorReply) return command;
+      if (login !== undefined) return permissionRefusal(login, command, argv);
       const control = access();
       const restriction = control?.restrictionOf(user);
       return control?.refusal({ user, restriction }, command, argv, db)?.reply;
     },
-    readsAllKeys: ({ user }, db) => access()?.readsAllKeys(user, db) ?? false,
+    readableDatabases({ user, login }) {
+      const control = access();
+      if (login !== undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
+      const named = control?.user(user)?.selectors.flatMap(({ databases }) => databases ?? []);
+      return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));
+    },
   };
 }

@@ -7,6 +7,7 @@ import { Monitors } from "../../../src/server/monitoring/monitors.ts";
 import { PubSub } from "../../../src/server/clients/pubsub.ts";
 import { fakeExecutor } from "./fake_app.ts";
 
+const pubsub = new PubSub();
 const fake = fakeExecutor({ reason: "" });
 const executor: HttpExecutor = {
   ...fake,
@@ -15,7 +16,7 @@ const executor: HttpExecutor = {
     await new Promise((resolve) => setTimeout(resolve, 2500));
     return fake.execute([["ok"]]);
   },
-  pubsub: new PubSub(),
+  pubsub: () => pubsub,
   monitors: new Monitors(() => 0, () => {}),
 };
 const app = new HttpApp(executor, {

@@ -26,7 +26,7 @@ async function start(restores: KeyRestores | undefined) {
   const executor = fakeExecutor({ reason: "" });
   const users = {
     ...executor.users,
-    readsAllKeys: () => false,
+    readableDatabases: () => new Set<number>(),
     ofToken: (token: string) => token === "ann" ? { user: "ann", databases: [0] } : "none" as const,
     refusal: () => new ErrorReply("NOPERM not for ann"),
   };

@@ -65,6 +65,7 @@ export function encodeHead({ status, lines }: HttpResponse, framing: Bytes): Byt
 
 const REASONS: Readonly<Record<number, string>> = {
   200: "OK",
+  201: "Created",
   204: "No Content",
   304: "Not Modified",
   400: "Bad Request",
@@ -76,6 +77,7 @@ const REASONS: Readonly<Record<number, string>> = {
   409: "Conflict",
   410: "Gone",
   413: "Content Too Large",
+  429: "Too Many Requests",
   431: "Request Header Fields Too Large",
   500: "Internal Server Error",
   501: "Not Implemented",

@@ -1,0 +1,128 @@
+import { Hono } from "hono";
+import * as v from "valibot";
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
+import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
+import { pathArguments } from "./arguments.ts";
+import type { BodyReader } from "./body.ts";
+import type { HttpCommands } from "./commands.ts";
+import { type HttpContext, type HttpEnv, orRefuse, Refused } from "./context.ts";
+import { jsonOf } from "./json.ts";
+import type { Senders } from "./senders.ts";
+import type { TenantCredentials, TenantReport } from "./tenant_types.ts";
+import { type HttpExecutor, HttpProblem } from "./types.ts";
+
+const ParameterSchema = v.union([v.string(), v.number()]);
+const AddSchema = v.objectWithRest({ name: v.string() }, ParameterSchema);
+const SetSchema = v.pipe(v.record(v.string(), ParameterSchema), v.minEntries(1));
+const RotateSchema = v.strictObject({
+  readonly: v.optional(v.boolean()),
+  keep: v.optional(v.boolean()),
+});
+const RevokeSchema = v.strictObject({ passwords: v.picklist(["old", "readonly"]) });
+
+export interface TenantRoutesOptions {
+  readonly executor: Pick<HttpExecutor, "cluster">;
+  readonly commands: HttpCommands;
+  readonly senders: Senders;
+  readonly bodies: BodyReader;
+}
+
+/** Returns the route for a path with a tenant's name; undefined for other paths. */
+export function tenantRouteOf(path: string): string | undefined {
+  if (!path.startsWith("/tenants/")) return undefined;
+  const match = /^\/tenants\/[^/]+(\/rotate|\/revoke)?\/?$/.exec(path);
+  return match === null ? undefined : `/tenants/:name${match[1] ?? ""}`;
+}
+
+/** The routes under /tenants. Each runs one TENANT command as its sender, so ACL rules apply. */
+export function tenantRoutes(options: TenantRoutesOptions): Hono<HttpEnv> {
+  const { executor, commands, senders, bodies } = options;
+
+  async function run(c: HttpContext, words: readonly Bytes[]): Promise<Reply> {
+    const sender = orRefuse(senders.renew(c.get("sender")));
+    const reply = await commands.run(["TENANT", ...words], sender);
+    if (reply instanceof ErrorReply) throw new Refused(withStatus(reply));
+    return reply;
+  }
+
+  /** An empty body is an empty object. */
+  async function read<Schema extends v.GenericSchema>(
+    c: HttpContext,
+    schema: Schema,
+    example: string,
+  ): Promise<v.InferOutput<Schema>> {
+    const body = orRefuse(await bodies.read(c.get("incoming").body));
+    const given = body.length === 0 ? {} : jsonOf(body);
+    const result = v.safeParse(schema, given, { abortEarly: true });
+    if (result.success && !Array.isArray(given)) return result.output;
+    throw new Refused(new HttpProblem(400, `ERR the body must be JSON such as ${example}`));
+  }
+
+  async function issue(c: HttpContext, words: readonly Bytes[]): Promise<TenantCredentials> {
+    const { name, password, token } = Object.fromEntries((await run(c, words) as MapReply).entries);
+    const url = redisUrl(password, c.get("incoming").headers.get("host"), executor.cluster());
+    return { name, password, url, token };
+  }
+
+  async function list(c: HttpContext, names: readonly Bytes[]): Promise<TenantReport[]> {
+    return (await run(c, ["LIST", ...names]) as MapReply[]).map(reportOf);
+  }
+
+  return new Hono<HttpEnv>()
+    .get("/tenants", async (c) => c.json(await list(c, [])))
+    .post("/tenants", async (c) => {
+      const { name, ...limits } = await read(c, AddSchema, '{"name":"shop","maxmemory":"500mb"}');
+      return c.json(await issue(c, ["ADD", utf8Encode(name), ...wordsOf(limits)]), 201);
+    })
+    .get("/tenants/:name", async (c) => c.json((await list(c, [nameOf(c)]))[0]))
+    .patch("/tenants/:name", async (c) => {
+      const limits = await read(c, SetSchema, '{"maxmemory":"500mb"}');
+      await run(c, ["SET", nameOf(c), ...wordsOf(limits)]);
+      return c.json({ name: nameOf(c) });
+    })
+    .delete("/tenants/:name", async (c) => {
+      await run(c, ["REMOVE", nameOf(c)]);
+      return c.json({ name: nameOf(c) });
+    })
+    .post("/tenants/:name/rotate", async (c) => {
+      const given = await read(c, RotateSchema, '{"readonly":false,"keep":true}');
+      const flags = (["readonly", "keep"] as const).filter((flag) => given[flag]);
+      return c.json(await issue(c, ["ROTATE", nameOf(c), ...flags]));
+    })
+    .post("/tenants/:name/revoke", async (c) => {
+      const example = '{"passwords":"old"} or {"passwords":"readonly"}';
+      const { passwords } = await read(c, RevokeSchema, example);
+      const revoked = Number(await run(c, ["REVOKE", nameOf(c), passwords]));
+      return c.json({ name: nameOf(c), revoked });
+    });
+}
+
+/** An entry of TENANT LIST as an object. */
+export function reportOf({ entries }: MapReply): TenantReport {
+  return Object.fromEntries(entries);
+}
+
+function nameOf(c: HttpContext): Bytes {
+  return orRefuse(pathArguments(c.get("target").path))[1];
+}
+
+function wordsOf(parameters: Readonly<Record<string, string | number>>): Bytes[] {
+  return Object.entries(parameters).flat().map((word) => utf8Encode(String(word)));
+}
+
+function withStatus(error: ErrorReply): HttpProblem | ErrorReply {
+  const text = utf8Decode(error.text);
+  if (text.startsWith("NOPERM ")) return new HttpProblem(403, text);
+  if (text.startsWith("ERR No such tenant ")) return new HttpProblem(404, text);
+  return /^ERR Tenant \S+ already exists/.test(text) ? new HttpProblem(409, text) : error;
+}
+
+/** This node's RESP port, at the host that the request was sent to. TLS is preferred. */
+function redisUrl(password: Bytes, host: Bytes | null, status: ClusterStatus | undefined): string {
+  const own = status?.members.find(({ id }) => id === status.nodeId);
+  const name = (host || own?.address || "127.0.0.1").replace(/:\d*$/, "");
+  return own?.clientTlsPort
+    ? `rediss://:${password}@${name}:${own.clientTlsPort}`
+    : `redis://:${password}@${name}:${own?.clientPort ?? 6379}`;
+}

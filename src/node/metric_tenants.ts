@@ -1,0 +1,51 @@
+import type { TenantUsage } from "../commands/tenants/view.ts";
+import type { TenantId } from "../storage/databases.ts";
+import type { Tenant } from "../storage/metadata/tenants.ts";
+
+/** The most tenants that have a label of their own. */
+const LABELS_MAX = 100;
+/** The label of all other tenants together. It is not a valid name. */
+const OTHERS = "(other)";
+const NO_GAUGES = { keys: 0, usedBytes: 0, maxBytes: 0, connections: 0 };
+
+/** The values of one label. */
+export type TenantSeries = Record<keyof typeof NO_GAUGES | "commands" | "rejected", number>;
+
+interface TenantSource {
+  readonly table: { readonly all: Iterable<Tenant> };
+  usage(tenant: Tenant): TenantUsage;
+}
+
+/**
+ * The metrics with the label `tenant`. A free label goes to the oldest tenant without one, which
+ * keeps it until it is removed. Counters grow by the difference since the last read, so they do not
+ * fall when a tenant is replaced, or leaves OTHERS.
+ */
+export class TenantMetrics {
+  #series = new Map<string, TenantSeries>();
+  #lastUsage = new Map<TenantId, TenantUsage>();
+
+  /** The current values, by label. */
+  read(source: TenantSource): ReadonlyMap<string, Readonly<TenantSeries>> {
+    const tenants = [...source.table.all].sort((a, b) => a.id - b.id);
+    const [earlier, lastUsage] = [this.#series, this.#lastUsage];
+    this.#series = new Map();
+    this.#lastUsage = new Map();
+    let free = LABELS_MAX - tenants.filter(({ name }) => earlier.has(name)).length;
+    for (const tenant of tenants) {
+      const label = earlier.has(tenant.name) || free-- > 0 ? tenant.name : OTHERS;
+      const series = this.#series.get(label) ??
+        { commands: 0, rejected: 0, ...earlier.get(label), ...NO_GAUGES };
+      const [usage, last] = [source.usage(tenant), lastUsage.get(tenant.id)];
+      series.keys += usage.keys;
+      series.usedBytes += usage.usedBytes;
+      series.connections += usage.connections;
+      if (label !== OTHERS) series.maxBytes = tenant.limits.maxmemory;
+      series.commands += Math.max(0, usage.commands - (last?.commands ?? 0));
+      series.rejected += Math.max(0, usage.rejected - (last?.rejected ?? 0));
+      this.#series.set(label, series);
+      this.#lastUsage.set(tenant.id, usage);
+    }
+    return this.#series;
+  }
+}
