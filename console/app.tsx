@@ -15,14 +15,18 @@ import { Prompt } from "./pages/prompt.tsx";
 import { Search } from "./pages/search.tsx";
 import { Settings } from "./pages/settings.tsx";
 import { Storage } from "./pages/storage.tsx";
+import { Tenants } from "./pages/tenants.tsx";
+import { Usage } from "./pages/usage.tsx";
 import { Users } from "./pages/users.tsx";
 import { Pending } from "./parts.tsx";
 import { needsToken, offlineSince } from "./server.ts";
-import { readSession, type Session, session, signOut } from "./session.ts";
+import { isTenant, readSession, type Session, session, signOut } from "./session.ts";
 import { useShared } from "./shared.ts";
 import { SignIn } from "./sign_in.tsx";
 
-const PAGES: readonly (readonly [path: string, title: string, page: ComponentType])[] = [
+type Pages = readonly (readonly [path: string, title: string, page: ComponentType])[];
+
+const PAGES: Pages = [
   ["/cluster", "Cluster", Cluster],
   ["/metrics", "Metrics", Metrics],
   ["/live", "Diagnostics", Diagnostics],
@@ -31,11 +35,18 @@ const PAGES: readonly (readonly [path: string, title: string, page: ComponentTyp
   ["/storage", "Storage", Storage],
   ["/prompt", "Prompt", Prompt],
   ["/backups", "Backups", Backups],
+  ["/tenants", "Tenants", Tenants],
   ["/users", "Users", Users],
   ["/settings", "Settings", Settings],
 ];
+const TENANT_PAGES: Pages = [
+  ["/usage", "Usage", Usage],
+  ...PAGES.filter(([path]) => ["/live", "/data", "/search", "/storage", "/prompt"].includes(path)),
+];
 /** An administrator may change the user's rules at any time. */
 const SESSION_EVERY_MS = 30_000;
+/** A tenant's session has its usage, and is the only sign that the node still answers. */
+const TENANT_SESSION_EVERY_MS = 3000;
 
 /** The console: navigation, and the page that the address names. */
 export function App() {
@@ -43,7 +54,8 @@ export function App() {
   const route = useRoute().replace(/^\/now/, "/metrics");
   const isSigningIn = useShared(needsToken);
   const user = useShared(session);
-  const [path, title, Page] = PAGES.find(([each]) => route.startsWith(each)) ?? PAGES[0];
+  const pages = isTenant() ? TENANT_PAGES : PAGES;
+  const [path, title, Page] = pages.find(([each]) => route.startsWith(each)) ?? pages[0];
   useEffect(() => {
     document.title = `${title} · Balsa`;
   }, [title]);
@@ -53,12 +65,12 @@ export function App() {
         Skip to the page
       </button>
       <nav class="pages" aria-label="Pages">
-        <a class="brand" href="#/cluster">
+        <a class="brand" href={`#${pages[0][0]}`}>
           <img src="/console/icon.svg" alt="" width="24" height="24" />
           <span>Balsa</span>
         </a>
         <div class="links">
-          {PAGES.map(([each, name]) => (
+          {pages.map(([each, name]) => (
             <a key={each} href={`#${each}`} aria-current={each === path ? "page" : undefined}>
               {name}
             </a>
@@ -70,7 +82,7 @@ export function App() {
         </div>
       </nav>
       <main id="main" tabIndex={-1}>
-        {isSigningIn ? <SignIn /> : <SignedIn Page={Page} />}
+        {isSigningIn ? <SignIn /> : <SignedIn Page={Page} user={user} />}
       </main>
       <Undo />
       <Dialogs />
@@ -78,13 +90,15 @@ export function App() {
   );
 }
 
-function SignedIn({ Page }: { readonly Page: ComponentType }) {
-  useClusterWatch();
-  const { error } = usePolled(async () => session.set(await readSession()), SESSION_EVERY_MS);
-  const user = useShared(session);
+function SignedIn(
+  { Page, user }: { readonly Page: ComponentType; readonly user: Session | undefined },
+) {
+  const everyMs = isTenant() ? TENANT_SESSION_EVERY_MS : SESSION_EVERY_MS;
+  const { error } = usePolled(async () => session.set(await readSession()), everyMs);
   const sinceMs = useShared(offlineSince);
   return (
     <>
+      {user !== undefined && !isTenant() && <ClusterWatch />}
       {sinceMs !== undefined ? <Offline sinceMs={sinceMs} /> : Page !== Cluster && <HealthWatch />}
       <div class={`${sinceMs === undefined ? "" : "stale"} ${user?.mayWrite ? "" : "reads-only"}`}>
         {user === undefined ? <Pending error={error} /> : <Page />}
@@ -93,9 +107,15 @@ function SignedIn({ Page }: { readonly Page: ComponentType }) {
   );
 }
 
-function Account({ user: { kind, user, mayWrite } }: { readonly user: Session }) {
+function ClusterWatch(): null {
+  useClusterWatch();
+  return null;
+}
+
+function Account({ user: { kind, user, tenant, mayWrite } }: { readonly user: Session }) {
   const name = {
     user: shown(user),
+    tenant: `tenant ${tenant?.name}`,
     anonymous: "default user",
     token: "admin token",
     readonly_token: "token",

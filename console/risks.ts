@@ -8,6 +8,8 @@ const RISKS: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^sflush /, "SFLUSH deletes all keys of these slots, on all nodes."],
   [/^swapdb /, "SWAPDB exchanges two databases for all clients."],
   [/^(replicaof|slaveof) (?!no$)/, "The data of the other server replace all data of the cluster."],
+  [/^tenant (remove|replace)$/, "All data of the tenant are deleted, on all nodes."],
+  [/^tenant (rotate|revoke)$/, "Applications may rely on the present passwords."],
   [/^shutdown /, "SHUTDOWN ends this node."],
   [/^debug sleep$/, "The node answers nobody while it sleeps."],
   [/^(script|function) flush$/, "Applications may rely on these scripts."],

@@ -75,6 +75,11 @@ export async function askJson<Value>(path: string, signal?: AbortSignal): Promis
   return jsonOf(await ask(path, { signal }));
 }
 
+/** Sends JSON, and returns the JSON of the answer. */
+export async function sendJson<Value>(method: string, path: string, body?: object): Promise<Value> {
+  return jsonOf(await ask(path, { method, body: JSON.stringify(body) }));
+}
+
 /** Sends values as a form does, and returns the JSON of the answer. */
 export async function postForm<Value>(
   path: string,

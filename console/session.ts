@@ -13,9 +13,14 @@ const ACTIONS = {
   publish: ["PUBLISH", "", ""],
   configure: ["CONFIG", "SET", "maxmemory", "0"],
   users: ["ACL", "SETUSER", "name"],
+  addTenant: ["TENANT", "ADD", "name"],
+  setTenant: ["TENANT", "SET", "name", "maxmemory", "0"],
+  rotateTenant: ["TENANT", "ROTATE", "name"],
+  revokeTenant: ["TENANT", "REVOKE", "name", "OLD"],
+  removeTenant: ["TENANT", "REMOVE", "name"],
 } as const;
 
-export interface Session extends Pick<SessionInfo, "kind" | "user" | "databases" | "moduleTypes"> {
+export interface Session extends Omit<SessionInfo, "refusals"> {
   readonly allowed: ReadonlySet<string>;
   readonly mayWrite: boolean;
 }
@@ -61,8 +66,19 @@ export async function readSession(): Promise<Session> {
 
 /** The databases that the user may use; 0 alone for a user without any. */
 export function databases(): readonly number[] {
-  const allowed = session.value?.databases ?? [];
+  const allowed = session.value?.databases ??
+    Array.from({ length: databaseCount() }, (_, db) => db);
   return allowed.length === 0 ? [0] : allowed;
+}
+
+/** How many databases there are, including those that the user may not use. */
+export function databaseCount(): number {
+  return session.value?.databaseCount ?? 16;
+}
+
+/** Whether the console is signed in with a tenant's token, and so shows nothing of the cluster. */
+export function isTenant(): boolean {
+  return session.value?.kind === "tenant";
 }
 
 export function may(action: keyof typeof ACTIONS): boolean {

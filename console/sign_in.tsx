@@ -27,8 +27,8 @@ export function SignIn() {
       <h1>Sign in</h1>
       <p>
         Enter the value of{" "}
-        <code>--token</code>, the server's password, or a user's token from the page Users or{" "}
-        <code>ACL RESTTOKEN</code>.
+        <code>--token</code>, the server's password, a tenant's token, or a user's token from the
+        page Users or <code>ACL RESTTOKEN</code>.
       </p>
       <label>
         Token

@@ -7,7 +7,7 @@ import { useRead } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { ReplyError, Status } from "../reply.ts";
 import { pipeline, versionsOf } from "../server.ts";
-import { refusalsOf, writesTo } from "../session.ts";
+import { isTenant, refusalsOf, writesTo } from "../session.ts";
 import { useShared } from "../shared.ts";
 import { HashView, ListView, SetView, SortedSetView } from "./collections.tsx";
 import { commit, keysVersion, readAgain, unchanged } from "./commit.tsx";
@@ -100,7 +100,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
       {(facts !== undefined || error !== "") && (
         <div class="row">
           <button type="button" class="quiet" onClick={readAgain}>Refresh</button>
-          {facts !== undefined && (
+          {facts !== undefined && !isTenant() && (
             <button
               type="button"
               class="quiet"

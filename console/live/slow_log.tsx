@@ -3,7 +3,8 @@ import { type Bytes, shown } from "../bytes.ts";
 import { count, dateAndTime, duration, timeOfDay } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { Choice, Pending } from "../parts.tsx";
-import { runOnAllNodes } from "../server.ts";
+import { type NodeReplies, run, runOnAllNodes } from "../server.ts";
+import { isTenant } from "../session.ts";
 import { latenciesBetween, type Sample, sampleOf } from "./latencies.ts";
 import { MissingNodes } from "./missing_nodes.tsx";
 
@@ -23,13 +24,14 @@ const EVERY_MS = 2500;
 const WINDOW_MS = 60_000;
 const COMMANDS_SHOWN = 12;
 const ENTRIES = 128;
+const THRESHOLD = "slowlog-log-slower-than";
 const SPANS = [["5 min", 300], ["1 h", 3600], ["All", Infinity]] as const;
 
 /** Which commands are slow now, and the slow logs of all nodes. */
 export function SlowLog() {
   return (
     <>
-      <Latencies />
+      {!isTenant() && <Latencies />}
       <Entries />
     </>
   );
@@ -111,9 +113,15 @@ function Latencies() {
   );
 }
 
+/** A tenant can ask this node only. */
+async function readEntries(): Promise<NodeReplies> {
+  const command = ["SLOWLOG", "GET", `${ENTRIES}`];
+  return isTenant() ? new Map([[0, await run(command)]]) : await runOnAllNodes(command);
+}
+
 function Entries() {
   const [span, setSpan] = useState<number>(SPANS[0][1]);
-  const { value, error } = usePolled(() => runOnAllNodes(["SLOWLOG", "GET", `${ENTRIES}`]), 5000);
+  const { value, error } = usePolled(readEntries, 5000);
   const all = [...value ?? []]
     .flatMap(([node, reply]) =>
       Array.isArray(reply) ? (reply as Entry[]).map((entry) => ({ node, entry })) : []
@@ -126,14 +134,16 @@ function Entries() {
   return (
     <section class="card scroll" aria-label="Slow log">
       <div class="row apart">
-        <h2>Slow log of all nodes</h2>
+        <h2>Slow log of {isTenant() ? "this node" : "all nodes"}</h2>
         <Choice label="Time" options={SPANS} value={span} onChange={setSpan} />
       </div>
       {(value === undefined || error !== "") && <Pending error={error} />}
       {value !== undefined && <MissingNodes replies={value} />}
       {value !== undefined && rows.length === 0 && (
         <p class="dim">
-          No command ran longer than <a href="#/settings">slowlog-log-slower-than</a> in this time.
+          No command ran longer than {isTenant() ? THRESHOLD : <a href="#/settings">{THRESHOLD}</a>}
+          {" "}
+          in this time.
           {all.length > 0 && ` Older entries: ${all.length}.`}
         </p>
       )}
@@ -142,7 +152,7 @@ function Entries() {
           <thead>
             <tr>
               <th>Time</th>
-              <th class="number">Node</th>
+              {!isTenant() && <th class="number">Node</th>}
               <th class="number">Duration</th>
               <th>Command</th>
               <th>Client</th>
@@ -154,7 +164,7 @@ function Entries() {
                 <td data-label="Time">
                   {(span === Infinity ? dateAndTime : timeOfDay)(seconds * 1000)}
                 </td>
-                <td class="number" data-label="Node">{node}</td>
+                {!isTenant() && <td class="number" data-label="Node">{node}</td>}
                 <td class="number" data-label="Duration">{duration(microseconds / 1000)}</td>
                 <td class="bytes">{argv.map(shown).join(" ")}</td>
                 <td data-label="Client">{shown(`${client} ${name}`.trim()) || "HTTP"}</td>

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { followArrows } from "../arrow_keys.ts";
 import { type Bytes, encode } from "../bytes.ts";
+import { DatabaseField } from "../database_field.tsx";
 import { askUser } from "../dialogs.tsx";
 import { count } from "../format.ts";
 import { useRoute } from "../hooks.ts";
@@ -61,14 +62,11 @@ export function Data() {
         <div class="row">
           <label class="inline">
             Database{" "}
-            <select
-              value={number}
-              onChange={({ currentTarget }) => choose(undefined, Number(currentTarget.value))}
-            >
-              {databases().map((each) => (
-                <option key={each} value={each}>{nameOf(each, contents)}</option>
-              ))}
-            </select>
+            <DatabaseField
+              value={`${number}`}
+              onChange={(db) => choose(undefined, Number(db))}
+              nameOf={(db) => nameOf(db, contents)}
+            />
           </label>
           {create}
         </div>

@@ -7,7 +7,7 @@ import { HotKeys } from "../live/hot_keys.tsx";
 import { SlowLog } from "../live/slow_log.tsx";
 import { Stream } from "../live/stream.tsx";
 import { run } from "../server.ts";
-import { may } from "../session.ts";
+import { isTenant, may } from "../session.ts";
 
 const TABS: readonly (readonly [tab: string, name: string])[] = [
   ["slow", "Slow commands"],
@@ -20,13 +20,15 @@ const TABS: readonly (readonly [tab: string, name: string])[] = [
 
 /** What is slow, who is there, and what happens at this moment. */
 export function Diagnostics() {
-  const [, , tab = "slow"] = useRoute().split("/");
+  const [, , asked] = useRoute().split("/");
+  const tabs = TABS.filter(([each]) => each !== "keys" || !isTenant());
+  const [tab] = tabs.find(([each]) => each === asked) ?? tabs[0];
   return (
     <>
       <header>
         <h1>Diagnostics</h1>
         <nav class="choice" aria-label="View">
-          {TABS.map(([each, name]) => (
+          {tabs.map(([each, name]) => (
             <a key={each} href={`#/live/${each}`} aria-current={each === tab ? "page" : undefined}>
               {name}
             </a>

@@ -7,13 +7,12 @@ import { messageOf } from "../hooks.ts";
 import { type Reply, ReplyError, Status } from "../reply.ts";
 import { hasSecret, riskOf } from "../risks.ts";
 import { pipeline, transaction } from "../server.ts";
-import { databases } from "../session.ts";
+import { databaseCount, databases } from "../session.ts";
 import { splitLine } from "../split_line.ts";
 
 const HISTORY = "balsa.history";
 const HISTORY_MAX = 200;
 const LINES_MAX = 200;
-const DATABASES = 16;
 
 interface Line {
   readonly id: number;
@@ -127,7 +126,7 @@ async function runLine(
     }
     if (name === "select" && argv.length === 2) {
       // Each request names its database.
-      const isThere = /^\d{1,2}$/.test(argv[1]) && Number(argv[1]) < DATABASES;
+      const isThere = /^\d{1,5}$/.test(argv[1]) && Number(argv[1]) < databaseCount();
       if (!isThere) return same(new ReplyError("ERR DB index is out of range"));
       return { reply: new Status("OK"), db: Number(argv[1]), queued };
     }

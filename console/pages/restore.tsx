@@ -1,5 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode, shown } from "../bytes.ts";
+import { DatabaseField } from "../database_field.tsx";
 import { dateAndTime, duration, size } from "../format.ts";
 import { usePolled, useRoute } from "../hooks.ts";
 import {
@@ -14,7 +15,6 @@ import type { Reply } from "../reply.ts";
 import { Restoring } from "./restoring.tsx";
 import { askJson, pipeline } from "../server.ts";
 
-const DATABASES = Array.from({ length: 16 }, (_, db) => db);
 const AGO_MS = 15 * 60_000;
 
 /** What can be restored, and the command that does it for the keys and the moment chosen here. */
@@ -105,10 +105,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
         </label>
         <label>
           Database
-          <select value={db} onChange={({ currentTarget }) => setDb(currentTarget.value)}>
-            <option value="">all</option>
-            {DATABASES.map((each) => <option key={each} value={each}>{each}</option>)}
-          </select>
+          <DatabaseField value={db} onChange={setDb} offersAll />
         </label>
         <label>
           As they were at

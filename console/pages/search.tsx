@@ -1,4 +1,5 @@
 import { shown } from "../bytes.ts";
+import { DatabaseField } from "../database_field.tsx";
 import { count, counted } from "../format.ts";
 import { usePolled, useRoute } from "../hooks.ts";
 import { Copyable, Pending } from "../parts.tsx";
@@ -19,13 +20,10 @@ export function Search() {
         <h1>Search</h1>
         <label class="inline">
           Database{" "}
-          <select
-            value={address.db}
-            onChange={({ currentTarget }) =>
-              location.hash = linkTo({ db: Number(currentTarget.value) })}
-          >
-            {databases().map((each) => <option key={each} value={each}>{each}</option>)}
-          </select>
+          <DatabaseField
+            value={`${address.db}`}
+            onChange={(db) => location.hash = linkTo({ db: Number(db) })}
+          />
         </label>
       </header>
       <Indexes key={address.db} address={address} />

@@ -8,7 +8,7 @@ import { typeClass, typeName } from "../keys/key_types.ts";
 import { Type } from "../keys/tree.tsx";
 import { Fact, Pending, PendingPage } from "../parts.tsx";
 import { pipeline, run } from "../server.ts";
-import { databases as allowedDatabases } from "../session.ts";
+import { databases as allowedDatabases, isTenant } from "../session.ts";
 import { measure, type Measured } from "../storage/measure.ts";
 import { type Group, partsOf, type SizedKey } from "../storage/usage.ts";
 
@@ -41,7 +41,7 @@ export function Storage() {
           </label>
         )}
       </header>
-      <Disk files={files} />
+      {!isTenant() && <Disk files={files} />}
       <Sizes
         key={turn}
         databases={databases}

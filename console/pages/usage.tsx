@@ -1,0 +1,48 @@
+import type { JSX } from "preact";
+import { count, size } from "../format.ts";
+import { Fact, PendingPage } from "../parts.tsx";
+import { session } from "../session.ts";
+import { useShared } from "../shared.ts";
+import { ofLimit } from "../tenants/format.ts";
+
+/** The usage and limits of the tenant that is signed in. */
+export function Usage(): JSX.Element {
+  const tenant = useShared(session)?.tenant;
+  if (tenant === undefined) return <PendingPage title="Usage" error="" />;
+  const limit = (value: number, format = count) => value === 0 ? "no limit" : format(value);
+  return (
+    <>
+      <header>
+        <h1>Usage of {tenant.name}</h1>
+      </header>
+      <section class="card" aria-label="Data">
+        <h2>Data</h2>
+        <dl class="facts">
+          <Fact name="Keys">{count(tenant.keys)}</Fact>
+          <Fact name="Size">{ofLimit(tenant["used-memory"], tenant.maxmemory, size)}</Fact>
+          <Fact name="Search indexes">{count(tenant.indexes)}</Fact>
+        </dl>
+      </section>
+      <section class="card" aria-label="This node">
+        <h2>On this node, since its start</h2>
+        <dl class="facts">
+          <Fact name="Open connections">{count(tenant.connections)}</Fact>
+          <Fact name="Commands">{count(tenant.commands)}</Fact>
+          <Fact name="Rejected commands">{count(tenant.rejected)}</Fact>
+        </dl>
+      </section>
+      <section class="card" aria-label="Limits">
+        <h2>Limits</h2>
+        <dl class="facts">
+          <Fact name="Size">{limit(tenant.maxmemory, size)}</Fact>
+          <Fact name="Eviction policy">{tenant["maxmemory-policy"]}</Fact>
+          <Fact name="Connections">{limit(tenant.maxclients)}</Fact>
+          <Fact name="Commands / s">{limit(tenant["max-rate"])}</Fact>
+          <Fact name="Search indexes">{count(tenant["max-indexes"])}</Fact>
+          <Fact name="Work of a command">{`${count(tenant["max-work"])} ms`}</Fact>
+        </dl>
+        <p class="dim">An administrator of the cluster can change these limits.</p>
+      </section>
+    </>
+  );
+}
