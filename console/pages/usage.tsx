@@ -1,9 +1,8 @@
 import type { JSX } from "preact";
-import { count, size } from "../format.ts";
+import { count, percent, size } from "../format.ts";
 import { Fact, PendingPage } from "../parts.tsx";
 import { session } from "../session.ts";
 import { useShared } from "../shared.ts";
-import { ofLimit } from "../tenants/format.ts";
 
 /** The usage and limits of the tenant that is signed in. */
 export function Usage(): JSX.Element {
@@ -19,7 +18,12 @@ export function Usage(): JSX.Element {
         <h2>Data</h2>
         <dl class="facts">
           <Fact name="Keys">{count(tenant.keys)}</Fact>
-          <Fact name="Size">{ofLimit(tenant["used-memory"], tenant.maxmemory, size)}</Fact>
+          <Fact name="Size">{size(tenant["used-memory"])}</Fact>
+          {tenant.maxmemory > 0 && (
+            <Fact name="Share of the limit">
+              {percent(tenant["used-memory"] / tenant.maxmemory)}
+            </Fact>
+          )}
           <Fact name="Search indexes">{count(tenant.indexes)}</Fact>
         </dl>
       </section>

@@ -1,5 +1,4 @@
 import type { TenantUsage } from "../commands/tenants/view.ts";
-import type { TenantId } from "../storage/databases.ts";
 import type { Tenant } from "../storage/metadata/tenants.ts";
 
 /** The most tenants that have a label of their own. */
@@ -23,7 +22,8 @@ interface TenantSource {
  */
 export class TenantMetrics {
   #series = new Map<string, TenantSeries>();
-  #lastUsage = new Map<TenantId, TenantUsage>();
+  /** By id and name: the counts of a tenant begin again when it is replaced. */
+  #lastUsage = new Map<string, TenantUsage>();
 
   /** The current values, by label. */
   read(source: TenantSource): ReadonlyMap<string, Readonly<TenantSeries>> {
@@ -36,7 +36,8 @@ export class TenantMetrics {
       const label = earlier.has(tenant.name) || free-- > 0 ? tenant.name : OTHERS;
       const series = this.#series.get(label) ??
         { commands: 0, rejected: 0, ...earlier.get(label), ...NO_GAUGES };
-      const [usage, last] = [source.usage(tenant), lastUsage.get(tenant.id)];
+      const key = `${tenant.id} ${tenant.name}`;
+      const [usage, last] = [source.usage(tenant), lastUsage.get(key)];
       series.keys += usage.keys;
       series.usedBytes += usage.usedBytes;
       series.connections += usage.connections;
@@ -44,7 +45,7 @@ export class TenantMetrics {
       series.commands += Math.max(0, usage.commands - (last?.commands ?? 0));
       series.rejected += Math.max(0, usage.rejected - (last?.rejected ?? 0));
       this.#series.set(label, series);
-      this.#lastUsage.set(tenant.id, usage);
+      this.#lastUsage.set(key, usage);
     }
     return this.#series;
   }
