@@ -1,6 +1,6 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Change, EntryChanges } from "../../server/monitoring/change_feed.ts";
-import { databaseNumber } from "../../storage/databases.ts";
+import { databaseNumber } from "../../server/tenants/ids.ts";
 import type { EventSource } from "./event_stream.ts";
 import { type ChangeSource, HttpProblem } from "../http/types.ts";
 

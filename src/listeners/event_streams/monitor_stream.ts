@@ -1,5 +1,5 @@
 import type { Monitors } from "../../server/monitoring/monitors.ts";
-import type { TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../server/tenants/ids.ts";
 import { LineStream } from "./line_stream.ts";
 
 /** Streams a tenant's commands on this node, in MONITOR's format. The first line is `"OK"`. */

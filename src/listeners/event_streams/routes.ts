@@ -1,6 +1,6 @@
 import { Hono } from "hono";
 import { ErrorReply } from "../../resp/reply.ts";
-import { databaseNumber, DEFAULT_TENANT, isInternal, tenantOf } from "../../storage/databases.ts";
+import { databaseNumber, DEFAULT_TENANT, isInternal, tenantOf } from "../../server/tenants/ids.ts";
 import { pathArguments } from "../http/arguments.ts";
 import { type Access, isReader, loginOf } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";

@@ -1,4 +1,4 @@
-import type { TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../server/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { type EventSource, EventStream } from "./event_stream.ts";
 import type { HttpCounts } from "../http/counts.ts";

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { databaseId } from "../../storage/databases.ts";
+import { databaseId } from "../../server/tenants/ids.ts";
 import { queryToken } from "./arguments.ts";
 import { type Access, type Authorizer, defaultDatabase, hasTenantToken, loginOf } from "./auth.ts";
 import type { CorsPolicy } from "./cors.ts";

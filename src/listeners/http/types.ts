@@ -10,7 +10,7 @@ import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { TenantLogin } from "../../server/clients/session.ts";
-import type { TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
 
 /** How the commands of a request are run. */
