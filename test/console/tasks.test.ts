@@ -181,7 +181,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await page.getByRole("link", { name: "Diagnostics" }).click();
     await page.getByRole("link", { name: "Pub/Sub" }).waitFor();
     const tabs = await page.getByRole("navigation").getByRole("link").all();
-    expect(tabs.length).toBe(17);
+    expect(tabs.length).toBe(18);
     for (const tab of tabs) {
       const { x, width } = (await tab.boundingBox())!;
       expect([await tab.innerText(), x >= 0 && x + width <= 360]).toEqual([
