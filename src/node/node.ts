@@ -506,6 +506,8 @@ export class Node implements RunningServer {
       log: this.#storage.log,
       sqlite: this.#driver,
       respPort: this.respAddress.port,
+      httpPorts: () => ({ httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }),
+      tenantCount: () => this.#storage.metadata.tenants.size,
       startedMs: this.#bornMs,
       limits: this.#limits,
       stateBytes: this.#storage.stateBytes,

@@ -169,7 +169,7 @@ export interface CopiesView {
   /**
    * Makes a copy with all that this node has applied, and opens it. Never rejects.
    */
-  open(format?: CopyFormat, target?: RdbTarget): Promise<
+  open(format?: CopyFormat, target?: RdbTarget, tenant?: Bytes): Promise<
     | ({ readonly ok: true } & CopyView)
     | { readonly ok: false; readonly error: string }
   >;

@@ -183,18 +183,18 @@ async function snapshot({ node }: LocalContext): Promise<Reply> {
 
 /**
  * RAFT.BACKUP: makes a copy of this node's data. Replies its id, its size and its log index.
- * RAFT.BACKUP RDB [target]: the same as an RDB file. Adds the numbers of WrittenCounts.
+ * RAFT.BACKUP RDB [target [tenant]]: one tenant as an RDB file. Adds the numbers of WrittenCounts.
  * RAFT.BACKUP id offset: replies the next bytes of the copy from there, "" at the end.
  */
 async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
   const { copies } = node.cluster;
-  const isRdb = (argv.length === 2 || argv.length === 3) && optionName(argv[1]) === "rdb";
+  const isRdb = argv.length >= 2 && argv.length <= 4 && optionName(argv[1]) === "rdb";
   if (argv.length === 1 || isRdb) {
     const target = RDB_TARGETS.find((name) => name === optionName(argv[2] ?? DEFAULT_TARGET));
     if (target === undefined) {
       return errQuoting(`the target must be one of ${RDB_TARGETS.join(", ")}`);
     }
-    const copy = await copies.open(isRdb ? "rdb" : "backup", target);
+    const copy = await copies.open(isRdb ? "rdb" : "backup", target, argv[3]);
     if (!copy.ok) return failureReply(copy);
     const { id, bytes, index, counts } = copy;
     if (counts === undefined) return [id, bytes, index];

@@ -49,14 +49,19 @@ export class Copies implements CopiesView {
     this.#options = options;
   }
 
-  async open(format: CopyFormat = "backup", target?: RdbTarget): ReturnType<CopiesView["open"]> {
+  async open(
+    format: CopyFormat = "backup",
+    target?: RdbTarget,
+    tenant?: Bytes,
+  ): ReturnType<CopiesView["open"]> {
     const { logger } = this.#options;
     if (this.#open.size + this.#opening >= COPIES_MAX) {
       return { ok: false, error: `${COPIES_MAX} backups are being read, try again later` };
     }
     this.#opening++;
     try {
-      return { ok: true, ...await (format === "rdb" ? this.#openRdb(target) : this.#openBackup()) };
+      const copy = format === "rdb" ? this.#openRdb(target, tenant) : this.#openBackup();
+      return { ok: true, ...await copy };
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("backup failed", { reason });
@@ -75,9 +80,9 @@ export class Copies implements CopiesView {
     return { id, bytes: header.length + info.bytes, index: info.index };
   }
 
-  async #openRdb(target: RdbTarget | undefined): Promise<CopyView> {
+  async #openRdb(target: RdbTarget | undefined, tenant?: Bytes): Promise<CopyView> {
     const { disk, rdb } = this.#options.storage;
-    const file = await rdb.write(false, target);
+    const file = await rdb.write(false, target, tenant);
     const reader = new RdbReader(disk, file);
     const id = this.#add({ header: Buffer.alloc(0), reader, snapshot: undefined });
     return { id, bytes: file.bytes, index: file.index, counts: file };

@@ -90,6 +90,7 @@ function modulesSection(): Lines {
 
 function serverSection(sources: InfoSources): Lines {
   const { group, config, sqlite, respPort, startedMs, limits, runId } = sources;
+  const { httpPort = 0, httpsPort = 0 } = sources.httpPorts();
   const uptimeSeconds = Math.floor((group.monotonicMs() - startedMs) / 1000);
   return [
     ["redis_version", REDIS_VERSION],
@@ -107,6 +108,9 @@ function serverSection(sources: InfoSources): Lines {
     ["process_supervised", "no"],
     ["run_id", runId],
     ["tcp_port", respPort],
+    ["http_port", httpPort],
+    ["https_port", httpsPort],
+    ["tenants", sources.tenantCount()],
     ["server_time_usec", group.wallMs() * 1000],
     ["uptime_in_seconds", uptimeSeconds],
     ["uptime_in_days", Math.floor(uptimeSeconds / 86400)],

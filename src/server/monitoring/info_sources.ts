@@ -25,6 +25,8 @@ export interface InfoSources {
   readonly log: LogStore;
   readonly sqlite: SqliteDriver;
   readonly respPort: number;
+  readonly httpPorts: () => { readonly httpPort?: number; readonly httpsPort?: number };
+  readonly tenantCount: () => number;
   /** When the node started, on the monotonic clock. */
   readonly startedMs: number;
   readonly limits: Limits;

@@ -7,7 +7,7 @@ import type { DumpPlace } from "../config.ts";
 import type { NodeStorage } from "../node_storage.ts";
 
 export interface DumpsOptions {
-  readonly storage: Pick<NodeStorage, "directory" | "disk" | "ops" | "rdb">;
+  readonly storage: Pick<NodeStorage, "directory" | "disk" | "ops" | "rdb" | "metadata">;
   readonly name: string;
   /** Absent: the data directory. */
   readonly place?: DumpPlace;
@@ -80,6 +80,8 @@ export class Dumps implements DumpsView {
       const ms = Math.round(this.takesMs ?? 0);
       const { index, keys, bytes } = file;
       logger.info("dump saved", { path: this.#path, index, keys, bytes, ms });
+      const tenants = this.#options.storage.metadata.tenants.size;
+      if (tenants > 0) logger.warn("the dump leaves out tenants: use balsa backup", { tenants });
       this.failures = 0;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);

@@ -37,14 +37,14 @@ export class RdbFiles {
    * Rejects when the disk is full, or the node stops or installs a snapshot meanwhile: no file is
    * left then.
    */
-  async write(isKept = false, target?: RdbTarget): Promise<RdbFile> {
+  async write(isKept = false, target?: RdbTarget, tenant?: string): Promise<RdbFile> {
     const { disk, directory, task, run } = this.#options;
     const stop = this.#stop;
     await this.#flushed(stop);
     disk.makeDirectory(directory);
     const path = join(directory, `make-${randomBytes(8).toString("hex")}.rdb`);
     const progress = new SharedArrayBuffer(16);
-    const running = run({ ...task, path, isKept, target, progress, stop });
+    const running = run({ ...task, path, isKept, target, tenant, progress, stop });
     this.#running.set(running, new Float64Array(progress));
     try {
       return await running;

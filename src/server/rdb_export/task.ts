@@ -27,6 +27,8 @@ export interface RdbTask {
   /** Whether the file must outlive a power failure. */
   readonly isKept: boolean;
   readonly target?: RdbTarget;
+  /** The name of the tenant to write. Absent: the default tenant. */
+  readonly tenant?: string;
   /** Two 64-bit floats, which the worker sets: the keys that it has written, and all keys. */
   readonly progress?: SharedArrayBuffer;
   /** Non-zero asks the worker to stop. */
@@ -67,12 +69,12 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
 /** Writes the file on this thread. After an error there is none. */
 export function writeRdbNow(
   driver: SqliteDriver,
-  { statePath, path, isKept, target, progress, stop }: Omit<RdbTask, "driver">,
+  { statePath, path, isKept, target, tenant, progress, stop }: Omit<RdbTask, "driver">,
   disk: Disk = SYSTEM_DISK,
 ): RdbFile {
   const flag = new Int32Array(stop);
   const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
-  const view = new StateView(driver, statePath);
+  const view = new StateView(driver, statePath, tenant);
   try {
     const fd = disk.open(path, "w");
     try {

@@ -26,6 +26,7 @@ import {
 import { moduleValueParts, writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import { assertStored, DamagedStateError } from "../../storage/errors.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { StateView } from "../../storage/snapshots/state_view.ts";
@@ -105,7 +106,7 @@ class StateWriter {
     let done = 0;
     for (const database of databases) {
       output.byte(OPCODE.selectDb);
-      output.length(database.db);
+      output.length(databaseNumber(database.db));
       output.byte(OPCODE.resizeDb);
       output.length(database.keys);
       output.length(database.expiring);

@@ -23,6 +23,7 @@ type Section = (activity: TenantActivity, sources: TenantInfoSources) => InfoLin
 const SHARED: Readonly<Record<string, RegExp>> = {
   server:
     /^(redis_|balsa_version|os$|arch_bits|process_id|run_id|tcp_port|server_time|uptime|hz|availab)/,
+  memory: /^command_memory_limit$/,
   persistence:
     /^((async_)?loading|aof_enabled|aof_rewrite|rdb_last_save_time)|_(in_progress|status)$/,
   replication: /./,

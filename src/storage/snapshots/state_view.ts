@@ -1,9 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
-import { DEFAULT_TENANT } from "../databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { SqlRedisOperations } from "../keys/sql_operations.ts";
+import type { Tenant } from "../metadata/tenants.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
-import { bytesFromSql } from "../sqlite/bytes.ts";
+import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 
 export interface ViewedDatabase {
@@ -24,26 +25,35 @@ export class StateView {
   /** For reads only. */
   readonly ops: RedisOperations;
   readonly #sql: SqlDatabase;
+  readonly #tenant: TenantId;
 
-  constructor(driver: SqliteDriver, path: string) {
+  /** `tenant`: the name of the tenant to read, if not the default one. Throws if there is none. */
+  constructor(driver: SqliteDriver, path: string, tenant?: Bytes) {
     this.#sql = driver.open(path, { synchronous: "normal", readOnly: true });
     try {
       // The first read in a transaction decides which state all others see.
       this.#sql.exec("BEGIN");
       this.ops = new SqlRedisOperations(this.#sql, { cacheBytes: CACHE_BYTES, now: () => 0 });
+      this.#tenant = tenant === undefined ? DEFAULT_TENANT : this.#idOf(tenant);
     } catch (error) {
       this.#sql.close();
       throw error;
     }
   }
 
+  #idOf(name: Bytes): TenantId {
+    const [row] = new CheckedTable(this.#sql, "tenant").select("WHERE name = ?", bytesToSql(name));
+    if (row === undefined) throw new Error("no such tenant: balsa tenant list shows all");
+    return (JSON.parse(bytesFromSql(row.definition)) as Tenant).id;
+  }
+
   get applied(): Readonly<AppliedState> {
     return this.ops.applied;
   }
 
-  /** The default tenant's databases with keys. */
+  /** The tenant's databases with keys. */
   databases(): ViewedDatabase[] {
-    return this.ops.databases(DEFAULT_TENANT).map((db) => {
+    return this.ops.databases(this.#tenant).map((db) => {
       return { db, keys: this.ops.size(db), expiring: this.ops.sizeWithExpiry(db) };
     }).filter(({ keys }) => keys > 0);
   }
@@ -51,7 +61,7 @@ export class StateView {
   /** The sources of its libraries of functions. */
   libraries(): Bytes[] {
     return new CheckedTable(this.#sql, "library")
-      .select("WHERE tenant = ? ORDER BY position", DEFAULT_TENANT)
+      .select("WHERE tenant = ? ORDER BY position", this.#tenant)
       .map(({ data }) => bytesFromSql(data));
   }
 
