@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import process from "node:process";
-import { createInterface } from "node:readline/promises";
 import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recover.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { type Flag, type FlagTable } from "./flag.ts";
@@ -8,6 +7,7 @@ import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
+import { confirmed } from "./confirm.ts";
 
 const RECOVER_FLAGS = {
   data: SERVE_FLAGS.data,
@@ -100,13 +100,4 @@ function consequences(facts: RecoveryFacts): string[] {
     "  directories, then let them join with --join.",
     "",
   ];
-}
-
-async function confirmed(): Promise<boolean> {
-  const lines = createInterface({ input: process.stdin, output: process.stdout });
-  try {
-    return (await lines.question('Type "yes" to continue: ')).trim() === "yes";
-  } finally {
-    lines.close();
-  }
 }

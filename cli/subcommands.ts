@@ -41,6 +41,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "send one command to a node, or open a prompt",
     run: async (args) => (await import("./client/cli.ts")).cli(args),
   },
+  tenant: {
+    summary: "add, list, change and remove tenants: one for each application",
+    run: async (args) => (await import("./tenants/tenant.ts")).tenant(args),
+  },
   import: {
     summary: "import Redis data into a cluster or a new data directory",
     run: async (args) => (await import("./import/import.ts")).importData(args),
@@ -62,7 +66,7 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     run: async (args) => (await import("./backups/check.ts")).checkBackup(args),
   },
   restore: {
-    summary: "restore a backup, or selected keys, to a point in time",
+    summary: "restore a backup, a tenant or selected keys to a point in time",
     run: async (args) => (await import("./backups/restore.ts")).restore(args),
   },
   status: {

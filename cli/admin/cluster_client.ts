@@ -13,7 +13,7 @@ import { tlsOptions, type TlsSettings } from "../client/tls_flags.ts";
 import { clientHost } from "../peer_address.ts";
 import { RespClient } from "../client/resp_client.ts";
 
-const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD.";
+export const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD.";
 
 /** An error reply of the node; the message is its text. */
 export class AnswerError extends Error {
@@ -158,7 +158,8 @@ const ROLES = ["voter", "learner", "replica"] as const;
 
 type Fields = ReadonlyMap<string, Reply>;
 
-function fieldsOf(reply: Reply): Fields {
+/** The fields of a map, from RESP2 or RESP3. */
+export function fieldsOf(reply: Reply): Fields {
   if (reply instanceof MapReply) {
     return new Map(reply.entries.map(([name, value]) => [String(name), value]));
   }

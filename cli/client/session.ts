@@ -1,10 +1,12 @@
 import type { ConnectionOptions } from "node:tls";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
+import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
+import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
 
 const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
@@ -45,6 +47,8 @@ export class CliSession {
   #db: number;
   #resp3: boolean;
   #inTransaction = false;
+  /** The name in the latest TENANT USE, even if that failed. */
+  #tenant: Bytes | undefined;
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -60,15 +64,18 @@ export class CliSession {
     return `${address}${db}${this.#inTransaction ? "(TX)" : ""}> `;
   }
 
-  /** Connects if there is no connection. Throws ConnectionError. */
-  async connect(): Promise<RespClient> {
+  /**
+   * Connects if there is no connection. With `isLogin`, the next command chooses the tenant. Throws
+   * ConnectionError.
+   */
+  async connect(isLogin = false): Promise<RespClient> {
     if (this.#client?.open) return this.#client;
     this.#inTransaction = false;
-    this.#client = await this.#open();
+    this.#client = await this.#open(isLogin);
     return this.#client;
   }
 
-  async #open(): Promise<RespClient> {
+  async #open(isLogin = false): Promise<RespClient> {
     const { host, port, tls, password, user, socket, write, warn = write } = this.#options;
     const client =
       await (socket === undefined
@@ -80,12 +87,27 @@ export class CliSession {
       greetings.push(["AUTH", ...(user === "" ? [] : [utf8Encode(user)]), utf8Encode(password)]);
     }
     if (this.#resp3) greetings.push(["HELLO", "3"]);
+    if (this.#tenant !== undefined) greetings.push(["TENANT", "USE", this.#tenant]);
     if (this.#db !== 0) greetings.push(["SELECT", String(this.#db)]);
     for (const greeting of greetings) {
       const reply = await client.call(...greeting);
-      if (reply instanceof ErrorReply) warn(`${greeting[0]} failed: ${reply.text}\n`);
+      if (!(reply instanceof ErrorReply)) continue;
+      const [name] = greeting;
+      // The next commands would run in the default tenant.
+      if (this.#isTenant && !isLogin && (name === "AUTH" || name === "TENANT")) {
+        client.close();
+        throw new ConnectionError(`${name} failed: ${reply.text}`);
+      }
+      const text = reply.text === OUT_OF_RANGE
+        ? missingDatabase(this.#db, this.#isTenant)
+        : reply.text;
+      warn(`${name} failed: ${text}\n`);
     }
     return client;
+  }
+
+  get #isTenant(): boolean {
+    return this.#tenant !== undefined || isTenantPassword(this.#options.password);
   }
 
   /** Disconnects, and uses another server from then on. */
@@ -118,7 +140,7 @@ export class CliSession {
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
-    let client = await this.connect();
+    let client = await this.connect(isLogin(args));
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
     const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
     if (first === undefined) return true;
@@ -176,10 +198,13 @@ export class CliSession {
   /** Stores the connection state that the command changed. */
   #follow(args: readonly Bytes[], reply: Reply): void {
     const name = args[0].toUpperCase();
+    if (name === "TENANT" && isLogin(args) && !this.#inTransaction) this.#tenant = args[2];
     if (reply instanceof ErrorReply) {
       if (name === "EXEC") this.#inTransaction = false;
+      if (isLogin(args) && this.#isTenant && !this.#inTransaction) this.close();
       return;
     }
+    if (name === "AUTH" || name === "RESET") this.#tenant = undefined;
     if (name === "HELLO" && args.length > 1) this.#resp3 = args[1] === "3";
     if (name === "EXEC" || name === "DISCARD") this.#inTransaction = false;
     if (name === "RESET") {
@@ -195,6 +220,12 @@ export class CliSession {
       this.#options = { ...this.#options, user, password };
     }
   }
+}
+
+/** Whether the command chooses the tenant of its connection. */
+function isLogin(args: readonly Bytes[]): boolean {
+  return /^(auth|reset)$/i.test(args[0]) ||
+    (args.length === 3 && /^tenant$/i.test(args[0]) && /^use$/i.test(args[1]));
 }
 
 const STREAMS = new Set(["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "MONITOR"]);

@@ -1,0 +1,36 @@
+import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
+import { AnswerError, fieldsOf } from "../admin/cluster_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+
+/** A tenant as TENANT LIST describes it. */
+export type ListedTenant = Readonly<Record<string, string | number>> & { readonly name: string };
+
+/** What to do if the outcome of a subcommand is unknown. The others can be repeated. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  ADD: "if balsa tenant list shows the tenant, balsa tenant rotate gives it a password",
+  ROTATE: "the old password may be invalid now, so run the command again",
+  REMOVE: "if balsa tenant list still shows the tenant, run the command again",
+};
+
+/** Runs a subcommand of TENANT. Throws AnswerError or ConnectionError. */
+export async function callTenant(client: RespClient, words: readonly string[]): Promise<Reply> {
+  const [reply] = await client.callAll([["TENANT", ...words.map(utf8Encode)]]).catch((error) => {
+    if (!(error instanceof ConnectionError) || words[0] === "LIST") throw error;
+    return [new ErrorReply(`UNKNOWN ${error.message}`)];
+  });
+  if (!(reply instanceof ErrorReply)) return reply;
+  const text = utf8Decode(reply.text);
+  if (text.startsWith("ERR unknown command")) {
+    throw new AnswerError("This server has no tenants: upgrade all nodes to this release of Balsa");
+  }
+  if (!text.startsWith("UNKNOWN ")) throw new AnswerError(text);
+  const remedy = REMEDIES[words[0]] ?? "run the command again";
+  throw new AnswerError(`${text}. The change may have been made: ${remedy}`);
+}
+
+/** All tenants, or the one with this name. Throws like `callTenant`. */
+export async function listTenants(client: RespClient, name?: string): Promise<ListedTenant[]> {
+  const reply = await callTenant(client, name === undefined ? ["LIST"] : ["LIST", name]);
+  return (reply as Reply[]).map((each) => Object.fromEntries(fieldsOf(each)) as ListedTenant);
+}

@@ -1,0 +1,35 @@
+import { DEFAULT_LIMITS } from "../../src/commands/tenants/limits.ts";
+import { ADMIN_FLAGS } from "../admin/flags.ts";
+import { SERVER_FLAGS } from "../data/flags.ts";
+import type { Flag, FlagTable } from "../flag.ts";
+import * as kinds from "../value_kinds.ts";
+
+/** The server checks the value. BALSA_MAXMEMORY and the like are settings of a node. */
+function limit(placeholder: string, help: string, initial: string | number): Flag<string> {
+  return {
+    kind: kinds.name(placeholder),
+    help: `${help} (initially ${initial})`,
+    notInEnvironment: true,
+  };
+}
+
+/** A flag without a value. */
+export function option(help: string): Flag<boolean> {
+  return { kind: kinds.toggle(), default: false, help, notInEnvironment: true };
+}
+
+/** The flags of all subcommands of `balsa tenant`. */
+export const TENANT_FLAGS = {
+  ...SERVER_FLAGS,
+  json: ADMIN_FLAGS.json,
+} as const satisfies FlagTable;
+
+/** The parameters of TENANT ADD and TENANT SET. */
+export const LIMIT_FLAGS: FlagTable = {
+  maxmemory: limit("SIZE", "size of its data, as 500mb; 0 = no limit", DEFAULT_LIMITS.maxmemory),
+  "maxmemory-policy": limit("POLICY", "eviction policy at that size", "noeviction"),
+  maxclients: limit("N", "connections to each node; 0 = no limit", DEFAULT_LIMITS.maxclients),
+  "max-rate": limit("N", "commands a second per node; 0 = no limit", DEFAULT_LIMITS["max-rate"]),
+  "max-indexes": limit("N", "search indexes", DEFAULT_LIMITS["max-indexes"]),
+  "max-work": limit("MS", "work of a command, script or transaction", DEFAULT_LIMITS["max-work"]),
+};

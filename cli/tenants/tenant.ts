@@ -1,0 +1,198 @@
+import process from "node:process";
+import { AnswerError, PASSWORD_REMEDY } from "../admin/cluster_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
+import { confirmed } from "../confirm.ts";
+import { keyCount } from "../data/tally.ts";
+import type { FlagTable } from "../flag.ts";
+import { flagHelp, parseCommandLine } from "../flags.ts";
+import { formatTable } from "../format_table.ts";
+import { UsageError } from "../usage_error.ts";
+import { callTenant, listTenants } from "./admin_client.ts";
+import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
+import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
+
+type Options = Readonly<Record<string, unknown>>;
+
+interface Request {
+  readonly client: RespClient;
+  readonly address: ServerAddress;
+  /** "" if none is given. */
+  readonly name: string;
+  readonly options: Options;
+}
+
+/** The result of an action: fields for --json, lines for the terminal. */
+interface Outcome {
+  readonly fields: object;
+  readonly lines: readonly string[];
+}
+
+interface Action {
+  readonly operand: "NAME" | "[NAME]";
+  readonly summary: string;
+  readonly flags?: FlagTable;
+  /** What the command line lacks. */
+  readonly lacks?: (options: Options) => string | false;
+  readonly run: (request: Request) => Promise<Outcome>;
+}
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  add: {
+    operand: "NAME",
+    summary: "Creates a tenant, and prints its URL and token. They are shown only once.",
+    flags: LIMIT_FLAGS,
+    run: add,
+  },
+  list: { operand: "[NAME]", summary: "Shows the usage and the limits of tenants.", run: list },
+  set: {
+    operand: "NAME",
+    summary: "Changes the given limits of a tenant.",
+    flags: LIMIT_FLAGS,
+    lacks: (options) => limitsOf(options).length === 0 && "a limit, such as --maxmemory 500mb",
+    run: set,
+  },
+  rotate: {
+    operand: "NAME",
+    summary: "Replaces the password of a tenant, and prints the new URL and token.",
+    flags: {
+      readonly: option("create or replace the read-only password"),
+      "keep-old": option("keep the earlier passwords valid, until balsa tenant revoke --old"),
+    },
+    run: rotate,
+  },
+  revoke: {
+    operand: "NAME",
+    summary: "Revokes the earlier or the read-only passwords of a tenant.",
+    flags: {
+      old: option("the passwords that rotate --keep-old has kept"),
+      readonly: option("all read-only passwords"),
+    },
+    lacks: ({ old, readonly }) => old === readonly && "either --old or --readonly",
+    run: revoke,
+  },
+  remove: {
+    operand: "NAME",
+    summary: "Deletes a tenant with all its data, and closes its connections.",
+    flags: { yes: option("skip the confirmation (required without a terminal)") },
+    lacks: ({ yes }) =>
+      !yes && !process.stdin.isTTY && "--yes without a terminal: it deletes all data of the tenant",
+    run: remove,
+  },
+};
+
+const COLUMNS = ["name", "keys", "used-memory", "connections", ...Object.keys(LIMIT_FLAGS)];
+
+/** `balsa tenant ACTION`. Returns the exit code: 1 after an error. */
+export async function tenant(args: readonly string[]): Promise<number> {
+  // Flags may come before the action too.
+  const all = Object.values(ACTIONS)
+    .reduce<FlagTable>((table, { flags }) => ({ ...table, ...flags }), TENANT_FLAGS);
+  const { positionals: [word = "", ...names], help } = parseCommandLine(all, { args, mixed: true });
+  const action = Object.hasOwn(ACTIONS, word) ? ACTIONS[word] : undefined;
+  if (help) {
+    console.log(action === undefined ? tenantHelp() : actionHelp(word));
+    return 0;
+  }
+  if (action === undefined) {
+    throw new UsageError(`usage: balsa tenant ${Object.keys(ACTIONS).join("|")} [NAME] [FLAGS]`);
+  }
+  const { settings } = parseCommandLine({ ...action.flags, ...TENANT_FLAGS }, {
+    args,
+    environment: process.env,
+    mixed: true,
+  });
+  if (names.length > 1 || (names.length === 0 && action.operand === "NAME")) {
+    throw new UsageError(`usage: ${usage(word)}`);
+  }
+  const lacking = action.lacks?.(settings);
+  if (lacking) throw new UsageError(`tenant ${word} needs ${lacking}`);
+  const address = serverAddress(settings);
+  let client: RespClient | undefined;
+  try {
+    client = await connectTo(address);
+    const request = { client, address, name: names[0] ?? "", options: settings };
+    const { fields, lines } = await action.run(request);
+    console.log(settings.json ? JSON.stringify({ ok: true, ...fields }) : lines.join("\n"));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+    const text = error.message + (error.message.includes("NOAUTH ") ? ` ${PASSWORD_REMEDY}` : "");
+    if (settings.json) console.log(JSON.stringify({ ok: false, error: text }));
+    else console.error(text);
+    return 1;
+  } finally {
+    client?.close();
+  }
+}
+
+function usage(word: string): string {
+  return `balsa tenant ${word} ${ACTIONS[word].operand} [FLAGS]`;
+}
+
+function tenantHelp(): string {
+  return [
+    "Usage: balsa tenant ACTION [NAME] [FLAGS]",
+    "",
+    "A tenant has its own databases, channels, functions and indexes. Its password selects it.",
+    "",
+    ...Object.entries(ACTIONS).map(([word, { summary }]) => `  ${word.padEnd(7)} ${summary}`),
+    "",
+    "balsa tenant ACTION --help shows the flags. All actions need an administrator's password.",
+  ].join("\n");
+}
+
+function actionHelp(word: string): string {
+  const { summary, flags } = ACTIONS[word];
+  return [`Usage: ${usage(word)}`, summary, flagHelp({ ...flags, ...TENANT_FLAGS })].join("\n\n");
+}
+
+function limitsOf(options: Options): string[] {
+  return Object.keys(LIMIT_FLAGS)
+    .flatMap((name) => options[name] === undefined ? [] : [name, String(options[name])]);
+}
+
+async function add({ client, address, name, options }: Request): Promise<Outcome> {
+  await warnIfUnprotected(address);
+  const fields = await issueCredentials(client, address, ["ADD", name, ...limitsOf(options)]);
+  return { fields, lines: credentialLines(fields) };
+}
+
+async function list({ client, name }: Request): Promise<Outcome> {
+  const tenants = await listTenants(client, name || undefined);
+  const rows = tenants.map((each) => COLUMNS.map((column) => String(each[column])));
+  const text = rows.length === 0
+    ? "there are no tenants: balsa tenant add NAME creates one"
+    : formatTable([COLUMNS, ...rows]);
+  return { fields: { tenants }, lines: [text] };
+}
+
+async function set({ client, name, options }: Request): Promise<Outcome> {
+  const limits = limitsOf(options);
+  await callTenant(client, ["SET", name, ...limits]);
+  return { fields: { name }, lines: [`tenant ${name} now has ${limits.join(" ")}`] };
+}
+
+async function rotate({ client, address, name, options }: Request): Promise<Outcome> {
+  const words = ["ROTATE", name];
+  if (options.readonly) words.push("READONLY");
+  if (options["keep-old"]) words.push("KEEP");
+  const fields = await issueCredentials(client, address, words);
+  return { fields, lines: credentialLines(fields) };
+}
+
+async function revoke({ client, name, options }: Request): Promise<Outcome> {
+  const revoked = await callTenant(client, ["REVOKE", name, options.old ? "OLD" : "READONLY"]);
+  const line = `${revoked} ${revoked === 1 ? "password" : "passwords"} of tenant ${name} revoked`;
+  return { fields: { name, revoked }, lines: [line] };
+}
+
+async function remove({ client, name, options }: Request): Promise<Outcome> {
+  if (!options.yes) {
+    const [{ keys }] = await listTenants(client, name);
+    console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}.`);
+    if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
+  }
+  await callTenant(client, ["REMOVE", name]);
+  return { fields: { name }, lines: [`tenant ${name} is removed`] };
+}
