@@ -37,9 +37,9 @@ export async function salvage(args: readonly string[]): Promise<number> {
       driverName: name,
       logger: createLogger({ level: "error", format: "text" }),
     });
-    for (const { db, key, isRewritten } of lostKeys) {
+    for (const { place, key, isRewritten } of lostKeys) {
       const note = isRewritten ? " (later writes have created it again: check its value)" : "";
-      console.log(`lost: key ${quoteBytes(key)} of database ${db}${note}`);
+      console.log(`lost: key ${quoteBytes(key)} of ${place}${note}`);
     }
     for (const loss of otherLosses) console.log(`lost: ${loss}`);
     if (lostKeys.length + otherLosses.length === 0) console.log("no loss was found");

@@ -4,9 +4,8 @@ import { join } from "node:path";
 import process from "node:process";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
-import { isInternal } from "../../src/storage/databases.ts";
 import { Progress } from "../data/progress.ts";
-import { keyCount } from "../data/tally.ts";
+import { keyCount, tenantCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
@@ -82,15 +81,17 @@ async function checkLocation(
 async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): Promise<string> {
   const progress = new Progress();
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
-  let keys = 0;
-  const look = ({ storage: { ops, scans } }: NewDirectory) => {
-    for (const db of ops.databases()) if (!isInternal(db)) keys += ops.size(db);
-    return scans.check();
+  const { countKeys } = await import("../../src/node/restores/saved_keys.ts");
+  let contents = "";
+  const look = ({ storage }: NewDirectory) => {
+    const { size } = storage.metadata.tenants;
+    contents = keyCount(countKeys(storage)) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
+    return storage.scans.check();
   };
   try {
     const path = join(directory, "data");
     const { index, timeMs } = await restoreSource(source, path, choice, progress, look);
-    return `${keyCount(keys)} as of ${timeText(timeMs)}, index ${index} (${progress.seconds} s)`;
+    return `${contents} as of ${timeText(timeMs)}, index ${index} (${progress.seconds} s)`;
   } finally {
     progress.clear();
     rmSync(directory, { recursive: true, force: true });

@@ -1,4 +1,5 @@
-import { SERVER_FLAGS } from "../data/flags.ts";
+import { DATABASES_MAX } from "../../src/constants.ts";
+import { SERVER_FLAGS, TENANT_FLAG } from "../data/flags.ts";
 import type { FlagTable } from "../flag.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import * as kinds from "../value_kinds.ts";
@@ -62,13 +63,24 @@ export const RESTORE_FLAGS = {
   ...LOCATION_FLAGS,
   ...SERVER_FLAGS,
   "cert-key": { ...SERVER_FLAGS.key, help: "key of --cert (PEM)" },
+  tenant: {
+    ...TENANT_FLAG,
+    help: "replace this tenant in a running cluster, or its keys with --key",
+    defaultText: undefined,
+  },
+  yes: {
+    kind: kinds.toggle(),
+    default: false,
+    help: "with --tenant: skip the confirmation (implied without a terminal)",
+    notInEnvironment: true,
+  },
   key: {
     kind: kinds.name("PATTERN"),
     help: "restore matching keys into a running cluster, overwriting existing ones",
     notInEnvironment: true,
   },
   db: {
-    kind: kinds.integer("N", 0, 15),
+    kind: kinds.integer("N", 0, DATABASES_MAX - 1),
     short: "n",
     help: "with --key: only this database",
     notInEnvironment: true,

@@ -6,9 +6,11 @@ import type { Definition } from "../../src/commands/search/index/schema.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import { rawValue } from "../client/raw_arguments.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
+import { readInfo } from "../client/retry.ts";
+import { enterTenant } from "../client/tenant.ts";
 import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
-import { keyCount, Tally } from "../data/tally.ts";
+import { keyCount, Tally, tenantCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
@@ -38,8 +40,15 @@ export async function restore(args: readonly string[]): Promise<number> {
   if (settings.db !== undefined && settings.key === undefined) {
     throw new UsageError("--db: only with --key");
   }
+  if (settings.tenant !== undefined && namesDirectory(args)) {
+    throw new UsageError("--tenant: only into a running cluster; --data restores all tenants");
+  }
   const source = sourceOf(from, settings);
-  const run = settings.key === undefined ? restoreAll : restoreKeys;
+  const run = settings.key !== undefined
+    ? restoreKeys
+    : settings.tenant !== undefined
+    ? restoreTenant
+    : restoreAll;
   const { "sqlite-driver": driver } = settings;
   return await withSqlite(
     driver,
@@ -47,6 +56,12 @@ export async function restore(args: readonly string[]): Promise<number> {
     () => run(source, settings),
     `cannot restore ${from}`,
   );
+}
+
+/** Whether the command line itself has --data. */
+function namesDirectory(args: readonly string[]): boolean {
+  const flags = { ...RESTORE_FLAGS, data: { ...RESTORE_FLAGS.data, default: undefined } };
+  return parseCommandLine(flags, { args, mixed: true }).settings.data !== undefined;
 }
 
 /** The text of `balsa restore --help`. */
@@ -61,6 +76,9 @@ function restoreHelp(): string {
     "",
     "With --key, only matching keys are restored, into the running cluster at --host and --port.",
     "--key '*' also creates the search indexes that the cluster lacks.",
+    "",
+    "With --tenant, that tenant of the running cluster is replaced atomically: its keys, indexes and",
+    "functions. A tenant that was removed is created again. With --key too, only those keys change.",
     "",
     flagHelp(RESTORE_FLAGS),
   ].join("\n");
@@ -84,6 +102,16 @@ async function restoreAll(source: Source, settings: RestoreSettings): Promise<nu
   }
 }
 
+async function restoreTenant(source: Source, settings: RestoreSettings): Promise<number> {
+  const { TenantRestore } = await import("./restore_tenant.ts");
+  await new TenantRestore({
+    name: settings.tenant!,
+    address: serverAddress({ ...settings, key: settings["cert-key"] }),
+    asks: !settings.yes && process.stdin.isTTY,
+  }).run(source, settings);
+  return 0;
+}
+
 /** Restores into a temporary directory, and from there into a running cluster. */
 async function restoreKeys(source: Source, settings: RestoreSettings): Promise<number> {
   const progress = new Progress();
@@ -91,19 +119,26 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     progress.clear();
     console.error(line);
   });
-  const client = await connectTo(serverAddress({ ...settings, key: settings["cert-key"] }));
+  const address = serverAddress({ ...settings, key: settings["cert-key"] });
+  const client = await connectTo(address);
   const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
   try {
     const pattern = rawValue("key", settings.key!);
     const { savedKeys } = await import("../../src/node/restores/saved_keys.ts");
+    const { savedIndexes, savedTenantId } = await import("../../src/node/restores/saved_tenant.ts");
+    const target = (await readInfo(client, "raft")).raft_cluster_id;
+    const name = await enterTenant(client, address.password, settings.tenant);
+    let tenantsLeftOut = 0;
     const restorer = new Restorer(client, tally, true);
     const isAll = /^\*+$/.test(pattern);
     const definitions: Definition[] = [];
     const look = async ({ storage }: NewDirectory) => {
-      const indexes = storage.metadata.search.all
+      const tenant = savedTenantId(storage, name);
+      if (name === undefined) tenantsLeftOut = storage.metadata.tenants.size;
+      const indexes = savedIndexes(storage, tenant)
         .filter(({ definition }) => (settings.db ?? definition.db) === definition.db);
       const concerned = new Set(isAll ? indexes : []);
-      for (const item of savedKeys(storage, pattern, settings.db)) {
+      for (const item of savedKeys(storage, pattern, settings.db, tenant)) {
         for (const index of isAll ? [] : indexes) {
           if (index.definition.db === item.db && index.covers(item.key)) concerned.add(index);
         }
@@ -115,7 +150,6 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
       for (const { definition } of concerned) definitions.push(definition);
     };
     const path = join(directory, "data");
-    const target = /^raft_cluster_id:(\w+)/m.exec(String(await client.call("INFO", "raft")))?.[1];
     const choice = { ...settings, target };
     const { timeMs, from } = await restoreSource(source, path, choice, progress, look);
     const indexes = await restoreIndexes(client, definitions, isAll);
@@ -123,6 +157,9 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     const whose = from === target ? "" : ` from cluster ${from}`;
     const done = `${keyCount(tally.keys)} of ${timeText(timeMs)} restored${whose}`;
     console.log([`${done} (${progress.seconds} s)`, ...tally.lines(), ...indexes.lines].join("\n"));
+    if (tenantsLeftOut > 0) {
+      console.error(`This leaves out ${tenantCount(tenantsLeftOut)}: --tenant NAME selects one.`);
+    }
     if (tally.keys === 0 && from === target && settings.cluster === undefined) {
       console.error("This is the backup of the target cluster: --cluster ID selects another one.");
     }

@@ -3,6 +3,7 @@ import { commandsOf } from "../../src/commands/search/index/commands_of.ts";
 import type { Definition } from "../../src/commands/search/index/schema.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import type { connectTo } from "../client/server_address.ts";
+import { retryIfBusy } from "../client/retry.ts";
 
 type Client = Awaited<ReturnType<typeof connectTo>>;
 
@@ -27,7 +28,7 @@ export async function restoreIndexes(
     const selected = await client.call("SELECT", String(definition.db));
     const found = selected instanceof ErrorReply
       ? selected
-      : await client.call("FT.INFO", definition.name);
+      : await retryIfBusy(client, [["FT.INFO", definition.name]]);
     if (!(found instanceof ErrorReply)) continue;
     let refusal = found.text.startsWith("Unknown index") ? undefined : found;
     if (!creates) {
@@ -35,7 +36,7 @@ export async function restoreIndexes(
       continue;
     }
     for (const words of refusal === undefined ? commandsOf(definition) : []) {
-      const reply = await client.call(...words);
+      const reply = await retryIfBusy(client, [words]);
       if (reply instanceof ErrorReply) refusal = reply;
       if (refusal !== undefined) break;
     }

@@ -2,6 +2,7 @@ import { pushAll } from "../../src/base/arrays.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
+import { retryIfBusy } from "../client/retry.ts";
 
 /** A key as RESTORE and RDB files take it. */
 export interface DumpedKey {
@@ -26,14 +27,14 @@ const TRANSACTION_KEYS = 50;
 
 /** Returns the number of keys in each non-empty database. Throws RefusedError. */
 export async function databases(client: RespClient): Promise<Map<number, number>> {
-  const info = textOf(await client.call("INFO", "keyspace"), "INFO");
+  const info = textOf(await retryIfBusy(client, [["INFO", "keyspace"]]), "INFO");
   const found = info.matchAll(/^db(\d+):keys=(\d+)/gm);
   return new Map(Array.from(found, ([, db, keys]) => [Number(db), Number(keys)]));
 }
 
 /** All libraries of functions in one payload. Throws RefusedError. */
 export async function dumpFunctions(client: RespClient): Promise<Bytes> {
-  return textOf(await client.call("FUNCTION", "DUMP"), "FUNCTION DUMP");
+  return textOf(await retryIfBusy(client, [["FUNCTION", "DUMP"]]), "FUNCTION DUMP");
 }
 
 /** Returns each key of a database once, in pieces. Throws RefusedError. */
@@ -46,7 +47,7 @@ export async function* dumpDatabase(client: RespClient, db: number): AsyncGenera
   // The server works on one batch while the caller writes the one before.
   let underway = Promise.resolve<DumpedKey[]>([]);
   do {
-    const page = await client.call("SCAN", cursor, "COUNT", SCAN_COUNT);
+    const page = await retryIfBusy(client, [["SCAN", cursor, "COUNT", SCAN_COUNT]]);
     if (!Array.isArray(page)) throw refusal("SCAN", page);
     cursor = page[0] as Bytes;
     const keys = (page[1] as Bytes[]).filter((key) => !seen.has(key));
@@ -81,16 +82,22 @@ async function dumpKeys(
   for (let at = 0; at < keys.length; at += TRANSACTION_KEYS) {
     groups.push(keys.slice(at, at + TRANSACTION_KEYS));
   }
-  const replies = await client.callAll(groups.flatMap((group) => [
+  const transactions = groups.map((group) => [
     ["MULTI"],
     ...group.flatMap((key) => [["PEXPIRETIME", key], ["DUMP", key]]),
     ["EXEC"],
-  ]));
+  ]);
+  // A tenant's max-rate may never admit a whole group, so only single keys are retried.
+  const replies = await Promise.all(
+    transactions.map(async (requests, at) =>
+      groups[at].length === 1
+        ? await retryIfBusy(client, requests)
+        : (await client.callAll(requests)).at(-1)
+    ),
+  );
   const dumped: DumpedKey[] = [];
-  let end = 0;
-  for (const group of groups) {
-    end += 2 * group.length + 2;
-    const results = replies[end - 1];
+  for (const [at, group] of groups.entries()) {
+    const results = replies[at];
     const error = Array.isArray(results)
       ? results.find((result) => result instanceof ErrorReply)
       : results;

@@ -1,4 +1,5 @@
 import { RDB_TARGETS } from "../../src/commands/rdb/value.ts";
+import { DATABASE_COUNT, DATABASES_MAX } from "../../src/constants.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
 import type { FlagTable } from "../flag.ts";
@@ -16,12 +17,27 @@ export const SERVER_FLAGS = {
   ...TLS_FLAGS,
 } as const satisfies FlagTable;
 
+/** `--tenant` of the commands that move data. */
+export const TENANT_FLAG = {
+  kind: kinds.name("NAME"),
+  help: "this tenant, with an administrator's password",
+  defaultText: "that of the password",
+  notInEnvironment: true,
+} as const;
+
 /** The flags of `balsa import`. */
 export const IMPORT_FLAGS = {
   ...SERVER_FLAGS,
+  tenant: TENANT_FLAG,
   data: {
     kind: kinds.name("DIR"),
     help: "import offline into this new data directory",
+    notInEnvironment: true,
+  },
+  databases: {
+    kind: kinds.integer("N", 1, DATABASES_MAX),
+    help: "with --data: number of databases of the new cluster",
+    defaultText: `${DATABASE_COUNT}`,
     notInEnvironment: true,
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
@@ -59,6 +75,7 @@ export const IMPORT_FLAGS = {
 /** The flags of `balsa export`. */
 export const EXPORT_FLAGS = {
   ...SERVER_FLAGS,
+  tenant: TENANT_FLAG,
   for: {
     kind: kinds.choice(...RDB_TARGETS),
     help: "server that will load the file; the output says when this is needed",

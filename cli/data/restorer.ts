@@ -11,6 +11,8 @@ import { readValue } from "../../src/commands/rdb/read.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { keyName, LIBRARY, type Tally } from "./tally.ts";
+import { missingDatabase, OUT_OF_RANGE } from "../client/missing_database.ts";
+import { readInfo, RETRIES_MAX, RETRY_MS } from "../client/retry.ts";
 
 /** A library of functions, or a key with its value. */
 export type Restorable = RdbKey | Extract<RdbItem, { kind: "function" }>;
@@ -32,8 +34,6 @@ const BATCHES_UNDERWAY = 4;
 
 /** Transient errors during an election or startup. The command had no effect. */
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
-const RETRY_MS = 250;
-const RETRIES_MAX = 240;
 /** Errors that every other key would get too. */
 const IS_FINAL = /^(NOAUTH|NOPERM|READONLY)\b/;
 /** A collection is assembled under its key with this suffix, and renamed when it is complete. */
@@ -158,6 +158,9 @@ export class Restorer implements Destination {
     const reply = await this.#client.call("SELECT", String(db));
     this.#db = db;
     this.#dbRefusal = reply instanceof ErrorReply ? reply.text : undefined;
+    if (this.#dbRefusal !== OUT_OF_RANGE) return;
+    const { tenant } = await readInfo(this.#client, "server");
+    this.#dbRefusal = missingDatabase(db, tenant !== undefined);
   }
 
   async #send(): Promise<void> {
@@ -174,10 +177,13 @@ export class Restorer implements Destination {
   /** Sends requests, and retries those with transient errors until all are answered. */
   async #settle(tasks: readonly Task[]): Promise<void> {
     let left = tasks;
+    let { keys } = this.#tally;
     for (let retry = 0; left.length > 0; retry++) {
       if (retry > 0) await new Promise((wake) => setTimeout(wake, RETRY_MS));
       const replies = await this.#client.callAll(left.map(({ request }) => request));
       left = left.filter((task, i) => !this.#count(task, replies[i], retry < RETRIES_MAX));
+      // Under a tenant's max-rate, each attempt stores only some keys.
+      if (this.#tally.keys > keys) [retry, keys] = [0, this.#tally.keys];
     }
   }
 

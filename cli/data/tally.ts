@@ -48,6 +48,11 @@ export class Tally {
     if (count === REPORTED_MAX + 1) this.#report("… (the others are only counted)");
   }
 
+  /** Whether only expired keys were left out. */
+  get isComplete(): boolean {
+    return this.#omitted.size === 0;
+  }
+
   omitted(why: Omission): number {
     return this.#omitted.get(why) ?? 0;
   }
@@ -76,4 +81,9 @@ export function keyCount(count: number): string {
 /** `key "a" of database 3`. */
 export function keyName(key: Bytes, db: number): string {
   return `key ${quoteBytes(key)}${db === 0 ? "" : ` of database ${db}`}`;
+}
+
+/** `1 tenant`, `2 tenants`. */
+export function tenantCount(count: number): string {
+  return `${count} ${count === 1 ? "tenant" : "tenants"}`;
 }

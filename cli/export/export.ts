@@ -1,4 +1,4 @@
-import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { type Bytes, joinBuffers, toBuffer, utf8Encode } from "../../src/base/bytes.ts";
 import { MODULE_TYPES } from "../../src/commands/module_types.ts";
 import { RdbFileWriter } from "../../src/commands/rdb/file_writer.ts";
 import { readModuleFormat } from "../../src/commands/rdb/module.ts";
@@ -13,8 +13,9 @@ import {
   type RdbTarget,
   type WrittenCounts,
 } from "../../src/commands/rdb/value.ts";
+import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
-import { awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
+import { awaitWrites, CopyError, copyPieces, copyRefusal } from "../data/read_copy.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
 import { flagHelp } from "../flags.ts";
@@ -23,8 +24,10 @@ import { EXPORT_FLAGS } from "../data/flags.ts";
 import { limitsOf, loadedBy } from "./loaded_by.ts";
 import type { Progress } from "../data/progress.ts";
 import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
-import { keyCount } from "../data/tally.ts";
+import { keyCount, tenantCount } from "../data/tally.ts";
 import type { GrowingFile } from "../data/write_whole.ts";
+import { readInfo } from "../client/retry.ts";
+import { enterTenant } from "../client/tenant.ts";
 
 const PREPARING = "the node writes the file";
 const POLL_MS = 250;
@@ -43,7 +46,7 @@ export function exportData(args: readonly string[]): Promise<number> {
 }
 
 function report(
-  { counts, target, why, isOfEarlierRelease }: Summary,
+  { counts, target, why, isOfEarlierRelease, tenantsLeftOut }: Summary,
   path: string,
   seconds: string,
 ): void {
@@ -53,6 +56,13 @@ function report(
   console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
   console.log(loadedBy(counts, target));
   for (const line of limitsOf(counts, target)) console.error(line);
+  if (tenantsLeftOut) {
+    console.error(
+      `The file leaves out ${
+        tenantCount(tenantsLeftOut)
+      }: --tenant NAME exports one, and balsa backup copies all`,
+    );
+  }
   if (isOfEarlierRelease) {
     console.error("The node runs an earlier release, which does not report what streams need");
   }
@@ -65,6 +75,8 @@ function exportHelp(): string {
     "",
     "Writes the keys of all databases and the functions of a running node or cluster to an RDB file:",
     "a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.",
+    "A file has one tenant. With only that tenant's password, the keys are read one by one, so the",
+    "copy is consistent only if no client writes meanwhile.",
     "",
     flagHelp(EXPORT_FLAGS),
   ].join("\n");
@@ -76,6 +88,7 @@ interface Summary {
   /** Why the file may not be a consistent snapshot. */
   readonly why?: string;
   readonly isOfEarlierRelease?: boolean;
+  readonly tenantsLeftOut?: number;
 }
 
 /** Has the server create the file, or falls back to dumping keys one by one. */
@@ -86,18 +99,34 @@ async function writeData(
   settings: SaveSettings,
 ): Promise<Summary> {
   const target = settings.for ?? DEFAULT_TARGET;
+  const { tenant } = settings;
+  const address = serverAddress(settings);
+  if (isTenantPassword(address.password)) {
+    const name = await enterTenant(client, address.password, tenant);
+    const needs = `needs --tenant ${name} with an administrator's password`;
+    if (target !== DEFAULT_TARGET) throw new CopyError(`--for ${needs}`);
+    const counts = await writeValues(client, file, progress);
+    return { counts, target, why: `a consistent copy ${needs}` };
+  }
   progress.update(undefined, PREPARING);
   const why = await awaitWrites(client);
-  const making = target === DEFAULT_TARGET
+  const tenantsLeftOut = tenant === undefined
+    ? Number((await readInfo(client, "server")).tenants ?? 0)
+    : 0;
+  const making = tenant !== undefined
+    ? client.call("RAFT.BACKUP", "RDB", target, utf8Encode(tenant))
+    : target === DEFAULT_TARGET
     ? client.call("RAFT.BACKUP", "RDB")
     : client.call("RAFT.BACKUP", "RDB", target);
-  const made = await withProgress(making, serverAddress(settings), progress);
+  const made = await withProgress(making, address, progress);
   progress.beginPhase();
   if (!Array.isArray(made)) {
     const refusal = copyRefusal(made);
     // Single values come in the forms for the default target.
     if (target !== DEFAULT_TARGET) throw refusal;
-    return { counts: await writeValues(client, file, progress), target, why: refusal.message };
+    await enterTenant(client, address.password, tenant);
+    const counts = await writeValues(client, file, progress);
+    return { counts, target, why: refusal.message, tenantsLeftOut };
   }
   const [id, bytes, , keys, newer, json, streams86 = 0, streams88 = 0, ambiguous = 0, ...later] =
     made as [Bytes, ...number[]];
@@ -115,6 +144,7 @@ async function writeData(
     target,
     why: why && `the node cannot reach a leader (${why})`,
     isOfEarlierRelease: made.length === 6,
+    tenantsLeftOut,
   };
 }
 

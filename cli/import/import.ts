@@ -31,6 +31,12 @@ export async function importData(args: readonly string[]): Promise<number> {
   if (positionals.length !== 1) {
     throw new UsageError("import takes one file or directory: balsa import FILE|DIR");
   }
+  if (settings.tenant !== undefined && settings.data !== undefined) {
+    throw new UsageError("--tenant: only into a running cluster, not with --data");
+  }
+  if (settings.databases !== undefined && settings.data === undefined) {
+    throw new UsageError("--databases: only with --data; a running cluster has that of its nodes");
+  }
   const address = await addressOf(settings);
   if (address?.db !== undefined) {
     throw new UsageError("--uri: keys go to the databases that the file names; --db N picks one");
@@ -99,6 +105,7 @@ export class Import {
         tally: this.#tally,
         progress: this.#progress,
         address: isDry ? undefined : this.#address,
+        tenant: this.#settings.tenant,
         replaces: this.#settings.replace,
       });
       return this.#report(failure);
@@ -113,8 +120,7 @@ export class Import {
     const { makeData } = await import("./new_data.ts");
     const selection = this.#selection();
     const failure = await makeData(
-      data,
-      driver,
+      { path: data, driver, databaseCount: selection.databaseCount },
       this.#tally,
       (loading) => transfer(source, selection, loading, this.#progress),
     );

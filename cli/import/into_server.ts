@@ -5,6 +5,8 @@ import { Checker, Restorer } from "../data/restorer.ts";
 import type { Source } from "./source.ts";
 import type { Tally } from "../data/tally.ts";
 import { type Selection, transfer } from "./transfer.ts";
+import { readInfo } from "../client/retry.ts";
+import { enterTenant } from "../client/tenant.ts";
 
 export interface ServerImport {
   readonly source: Source;
@@ -13,6 +15,7 @@ export interface ServerImport {
   readonly progress: Progress;
   /** Undefined for a dry run. */
   readonly address: ServerAddress | undefined;
+  readonly tenant: string | undefined;
   /** Whether keys that exist are overwritten. */
   readonly replaces: boolean;
 }
@@ -24,6 +27,7 @@ export interface ServerImport {
 export async function importIntoServer(task: ServerImport): Promise<string | undefined> {
   const { source, selection, tally, progress, address, replaces } = task;
   const client: RespClient | undefined = address && await connectTo(address);
+  if (client !== undefined) await enterTenant(client, address!.password, task.tenant);
   try {
     const destination = client === undefined
       ? new Checker(tally)
@@ -38,7 +42,6 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
 }
 
 /** The server's limit for the memory of a command; Infinity if it reports none. */
-async function commandMemoryLimit(client: RespClient): Promise<number> {
-  const info = String(await client.call("INFO", "memory"));
-  return Number(/^command_memory_limit:(\d+)/m.exec(info)?.[1]) || Infinity;
+export async function commandMemoryLimit(client: RespClient): Promise<number> {
+  return Number((await readInfo(client, "memory")).command_memory_limit) || Infinity;
 }

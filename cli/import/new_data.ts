@@ -16,9 +16,9 @@ class Loading implements Destination {
   readonly #tally: Tally;
   readonly #libraries: Extract<Restorable, { kind: "function" }>[] = [];
 
-  constructor(made: LoadedDirectory, tally: Tally) {
+  constructor(made: LoadedDirectory, tally: Tally, databaseCount: number) {
     this.#made = made;
-    this.#loader = new DataLoader(made);
+    this.#loader = new DataLoader(made, databaseCount);
     this.#tally = tally;
   }
 
@@ -54,19 +54,24 @@ class Loading implements Destination {
   }
 }
 
+export interface NewDataOptions {
+  readonly path: string;
+  readonly driver: ServeConfig["sqliteDriver"];
+  readonly databaseCount: number;
+}
+
 /**
  * Creates a data directory with the data that `fill` writes. If `fill` resolves to an error text,
  * returns it and leaves no directory.
  */
 export async function makeData(
-  path: string,
-  driver: ServeConfig["sqliteDriver"],
+  { path, driver, databaseCount }: NewDataOptions,
   tally: Tally,
   fill: (destination: Destination) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   try {
     await LoadedDirectory.make(path, driver, async (made) => {
-      const loading = new Loading(made, tally);
+      const loading = new Loading(made, tally, databaseCount);
       try {
         const failure = await fill(loading);
         if (failure !== undefined) throw new RdbFileError(failure);

@@ -1,7 +1,14 @@
 import { asBuffer, type Bytes } from "../../src/base/bytes.ts";
 import { globMatches } from "../../src/commands/glob.ts";
-import { RdbFileError, RdbFileReader, type RdbItem } from "../../src/commands/rdb/file_reader.ts";
+import {
+  RdbFileError,
+  RdbFileReader,
+  type RdbItem,
+  type RdbKey,
+} from "../../src/commands/rdb/file_reader.ts";
 import { foreignType } from "../../src/commands/rdb/value.ts";
+import { DATABASE_COUNT } from "../../src/constants.ts";
+import { missingDatabase } from "../client/missing_database.ts";
 import { rawValue } from "../client/raw_arguments.ts";
 import type { Settings } from "../flags.ts";
 import type { IMPORT_FLAGS } from "../data/flags.ts";
@@ -12,6 +19,9 @@ import { keyCount, keyName, type Tally } from "../data/tally.ts";
 
 /** Selects the requested items, and counts those that cannot be imported. */
 export class Selection {
+  /** The number of databases at the destination; Infinity if a server decides. */
+  readonly databaseCount: number;
+  readonly #isTenant: boolean;
   readonly #db: number | undefined;
   readonly #pattern: Bytes | undefined;
   readonly #tally: Tally;
@@ -19,10 +29,14 @@ export class Selection {
 
   /** With `warn`, a module's records beside the keys are reported to it, and not counted. */
   constructor(
-    { db, match }: Settings<typeof IMPORT_FLAGS>,
+    { db, match, data, databases = 0, tenant }: Partial<Settings<typeof IMPORT_FLAGS>>,
     tally: Tally,
     warn?: (line: string) => void,
   ) {
+    this.#isTenant = tenant !== undefined;
+    this.databaseCount = this.#isTenant || data !== undefined
+      ? Math.max(DATABASE_COUNT, databases)
+      : Infinity;
     this.#warn = warn;
     this.#db = db;
     this.#pattern = match === undefined ? undefined : rawValue("match", match);
@@ -57,11 +71,17 @@ export class Selection {
         return false;
       }
       case "key":
-        if (!this.#has(item.db, item.key)) return false;
-        if (item.expireAtMs === undefined || item.expireAtMs > Date.now()) return true;
-        if ((item.part ?? "last") === "last") this.#tally.expired++;
-        return false;
+        return this.#has(item.db, item.key) && this.#takesKey(item);
     }
+  }
+
+  #takesKey({ db, key, expireAtMs, part = "last" }: RdbKey): boolean {
+    const isExpired = expireAtMs !== undefined && expireAtMs <= Date.now();
+    if (!isExpired && db < this.databaseCount) return true;
+    if (part !== "last") return false;
+    if (isExpired) this.#tally.expired++;
+    else this.#tally.omit("refused", keyName(key, db), missingDatabase(db, this.#isTenant));
+    return false;
   }
 
   #has(db: number, key: Bytes | undefined): boolean {

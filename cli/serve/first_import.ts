@@ -33,7 +33,9 @@ export async function importAtFirstStart(
   mkdirSync(work, { mode: 0o700 });
   try {
     const data = join(work, "data");
-    const { settings } = parseCommandLine(IMPORT_FLAGS, { args: [`--data=${data}`] });
+    const args = [`--data=${data}`];
+    if (config.parameters?.databases) args.push(`--databases=${config.parameters.databases}`);
+    const { settings } = parseCommandLine(IMPORT_FLAGS, { args });
     const run = new Import(settings, undefined, work);
     const source = ofRedisFiles(files.log, files.dump);
     await whileLoading(

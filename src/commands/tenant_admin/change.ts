@@ -14,7 +14,7 @@ import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 /** Names the log command that changes a tenant. No client can send it. */
 export const TENANT_NAME = "\0tenant";
 /** The setting with the latest id of a tenant. */
-const LAST_ID = "\0last-tenant";
+export const LAST_ID = "\0last-tenant";
 /** The passwords that a tenant may have at a time. */
 const CREDENTIALS_MAX = 16;
 

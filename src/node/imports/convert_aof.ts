@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { type AofCommand, AofFileReader } from "../../commands/rdb/aof_file_reader.ts";
 import { RdbFileError, type RdbItem } from "../../commands/rdb/file_reader.ts";
+import { DATABASES_MAX } from "../../constants.ts";
 import { temporaryPath } from "../../storage/snapshots/snapshot.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { NewDirectory } from "../restores/new_directory.ts";
@@ -90,7 +91,8 @@ class Filling {
   constructor(made: NewDirectory, options: ConvertAofOptions) {
     this.#made = made;
     this.#options = options;
-    this.#loader = new DataLoader(targetIn(made));
+    // The import of the result refuses the databases that its destination lacks.
+    this.#loader = new DataLoader(targetIn(made), DATABASES_MAX);
   }
 
   async run(): Promise<void> {

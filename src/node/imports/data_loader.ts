@@ -14,6 +14,7 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { type AppliedState, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { expiryAt, NO_OFFSETS, takeOffset } from "../../storage/wall_offsets.ts";
+import { DATABASES_IN_EFFECT, SettingsTable } from "../../storage/metadata/settings.ts";
 
 /** The data are as of this entry; the log begins after it. */
 const POSITION = { index: 1, term: 1 };
@@ -43,14 +44,18 @@ export class DataLoader {
   readonly #target: LoadingTarget;
   readonly #sql: SqlDatabase;
   readonly #ops: SqlRedisOperations;
+  readonly #databaseCount: number;
   readonly #applied: AppliedState;
   readonly #cacheBytes = Math.max(BATCH_BYTES, memoryBytes() * CACHE_SHARE);
   /** Why the collection whose parts are coming was left out. */
   #problem: string | undefined;
   #isClosed = false;
 
-  constructor(target: LoadingTarget) {
+  /** The state records `databaseCount`, so that a node serves all keys without --databases. */
+  constructor(target: LoadingTarget, databaseCount: number = DATABASE_COUNT) {
     this.#target = target;
+    this.#databaseCount = databaseCount;
+    const settings = new SettingsTable();
     const nowMs = SYSTEM_CLOCK.wallMs();
     this.#applied = {
       ...NOTHING_APPLIED,
@@ -67,11 +72,16 @@ export class DataLoader {
       cacheBytes: Math.min(this.#cacheBytes / 2, INDEX_BYTES_MAX),
     });
     try {
-      this.#ops = new SqlRedisOperations(this.#sql, { cacheBytes: this.#cacheBytes, now: () => 0 });
+      this.#ops = new SqlRedisOperations(this.#sql, {
+        cacheBytes: this.#cacheBytes,
+        now: () => 0,
+        sideTables: [settings],
+      });
     } catch (error) {
       this.#sql.close();
       throw error;
     }
+    if (databaseCount > DATABASE_COUNT) settings.set(DATABASES_IN_EFFECT, String(databaseCount));
     this.#ops.setApplied(this.#applied);
   }
 
@@ -81,7 +91,9 @@ export class DataLoader {
    */
   add(item: RdbKey): string | undefined {
     const { db, key, part } = item;
-    if (db >= DATABASE_COUNT) return "ERR DB index is out of range";
+    if (db >= this.#databaseCount) {
+      return `database ${db} exceeds --databases ${this.#databaseCount}`;
+    }
     if (part === undefined || part === "first") {
       this.#problem = undefined;
       if (this.#ops.findWithoutUse(db, key) !== undefined) {

@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { DataContext } from "../../commands/data_context.ts";
+import { RdbFileError } from "../../commands/rdb/file_reader.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
 import { resolve } from "../../commands/table.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 
@@ -64,7 +64,14 @@ export class Replay {
     const context = this.#context;
     if (argv[0].toLowerCase() === "select") {
       const db = Number(argv[1]);
-      if (!(db < DATABASE_COUNT)) return `there is no database ${argv[1]}`;
+      // The commands after it must not run in the previous database.
+      if (!/^\d+$/.test(argv[1]) || db >= context.databaseCount) {
+        throw new RdbFileError(
+          `the log selects database ${
+            argv[1]
+          }, and --databases is at most ${context.databaseCount}`,
+        );
+      }
       context.db = db;
       return undefined;
     }

@@ -1,16 +1,19 @@
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "../../base/log.ts";
+import { LAST_ID } from "../../commands/tenant_admin/change.ts";
+import { DEFAULT_LIMITS } from "../../commands/tenants/limits.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { convertState } from "../../storage/conversion/convert.ts";
-import { isInternal } from "../../storage/databases.ts";
+import { DEFAULT_TENANT, isInternal, tenantOf } from "../../storage/databases.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
+import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import { MEMBERSHIP } from "../../storage/repair_records.ts";
 import { SalvagedLog } from "../../storage/salvage/log.ts";
 import { unlessDamaged } from "../../storage/salvage/rows.ts";
-import { salvageState, type StateLosses } from "../../storage/salvage/state.ts";
+import { salvagedName, salvageState, type StateLosses } from "../../storage/salvage/state.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import {
   type SqlDatabase,
@@ -21,6 +24,7 @@ import { findWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { openStoppedNode } from "../verify/directory.ts";
 import { endLog, NewDirectory } from "./new_directory.ts";
 import { Replay } from "./replay.ts";
+import { countKeys } from "./saved_keys.ts";
 
 const COPIED = /^((state|log(-\d+)?)\.db|members\.json$)/;
 const BLOCK_BYTES = 4096;
@@ -92,7 +96,10 @@ async function fill(
       );
       ops.setApplied({ ...ops.applied, index: log.lastIndex + 1, term: 1 });
     }
-    if (losses.keys.length + losses.others.length > 0) rebuildIndexes(storage);
+    if (losses.keys.length + losses.others.length > 0) {
+      restoreAccess(storage, losses);
+      rebuildIndexes(storage);
+    }
     const replay = await Replay.start(storage, logger);
     for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
     replay.flush();
@@ -102,13 +109,11 @@ async function fill(
     if (log.lastIndex > index) {
       losses.others.push(`entries ${index + 1} to ${log.lastIndex}: all writes after ${time}`);
     } else if (log.mayLackEnd) losses.others.push(`any writes after ${time} (entry ${index})`);
-    let keys = 0;
-    for (const db of ops.databases()) if (!isInternal(db)) keys += ops.size(db);
     const lostKeys = losses.keys.map((lost) => ({
       ...lost,
       isRewritten: ops.find(lost.db, lost.key) !== undefined,
     }));
-    return { keys, lostKeys, otherLosses: losses.others };
+    return { keys: countKeys(storage), lostKeys, otherLosses: losses.others };
   } finally {
     state?.close();
     log.close();
@@ -135,6 +140,27 @@ function copyState(
     return losses;
   } finally {
     target.close();
+  }
+}
+
+/** Replaces the lost records of tenants and settings, without which no client could reach keys. */
+function restoreAccess({ ops, metadata }: NodeStorage, losses: StateLosses): void {
+  const { tenants, settings } = metadata;
+  for (const db of ops.databases().filter((db) => !isInternal(db) && ops.size(db) > 0)) {
+    const id = tenantOf(db);
+    if (id === DEFAULT_TENANT) {
+      if (db >= settings.databaseCount) settings.set(DATABASES_IN_EFFECT, String(db + 1));
+    } else if (tenants.withId(id) === undefined) {
+      const name = salvagedName(id);
+      tenants.set(name, { id, name, credentials: [], limits: DEFAULT_LIMITS, settings: {} });
+      losses.others.push(
+        `the name, limits and passwords of a tenant, which is now ${name} (balsa tenant rotate ${name})`,
+      );
+    }
+  }
+  // A new tenant with the id of another would share its data.
+  for (const { id } of tenants.all) {
+    if (id > Number(settings.find(LAST_ID) ?? 0)) settings.set(LAST_ID, String(id));
   }
 }
 

@@ -9,7 +9,12 @@ import { versionOf, writeValue } from "../../commands/rdb/write.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { DEFAULT_TENANT } from "../../storage/databases.ts";
+import {
+  databaseNumber,
+  DEFAULT_TENANT,
+  isInternal,
+  type TenantId,
+} from "../../storage/databases.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 
 /** The number of keys that one page examines. */
@@ -35,10 +40,14 @@ export class SavedKeys {
     this.#context.beginEntry(ops.applied);
   }
 
-  /** The keys that match a pattern, in pages that may be empty. */
-  *pages(pattern: Bytes, database?: number): Generator<readonly SavedName[]> {
-    for (const db of this.#context.ops.databases(DEFAULT_TENANT)) {
-      if (database !== undefined && db !== database) continue;
+  /** A tenant's keys that match a pattern, in pages that may be empty. `database` is a number. */
+  *pages(
+    pattern: Bytes,
+    database?: number,
+    tenant: TenantId = DEFAULT_TENANT,
+  ): Generator<readonly SavedName[]> {
+    for (const db of this.#context.ops.databases(tenant)) {
+      if (database !== undefined && databaseNumber(db) !== database) continue;
       let before = Infinity;
       do {
         // A page has no values, which could be as large as all memory.
@@ -70,7 +79,15 @@ export class SavedKeys {
     const content = writeValue(value);
     const timeMs = Number(this.reply(db, ["PEXPIRETIME", key]));
     const expireAtMs = timeMs > 0 ? timeMs : undefined;
-    return { kind: "key", db, key, type, content, version: versionOf(value), expireAtMs };
+    return {
+      kind: "key",
+      db: databaseNumber(db),
+      key,
+      type,
+      content,
+      version: versionOf(value),
+      expireAtMs,
+    };
   }
 
   /** As TYPE returns it. */
@@ -92,9 +109,15 @@ export function* savedKeys(
   storage: NodeStorage,
   pattern: Bytes,
   database?: number,
+  tenant?: TenantId,
 ): Generator<RdbKey> {
   const saved = new SavedKeys(storage);
-  for (const page of saved.pages(pattern, database)) {
+  for (const page of saved.pages(pattern, database, tenant)) {
     for (const name of page) yield saved.read(name);
   }
+}
+
+/** The number of keys of all tenants. */
+export function countKeys({ ops }: NodeStorage): number {
+  return ops.databases().reduce((sum, db) => sum + (isInternal(db) ? 0 : ops.size(db)), 0);
 }

@@ -1,10 +1,19 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
-import { INDEX_DATABASE, isInternal, PERMANENT_DATABASES } from "../databases.ts";
+import {
+  databaseNumber,
+  DEFAULT_TENANT,
+  INDEX_DATABASE,
+  isInternal,
+  PERMANENT_DATABASES,
+  type TenantId,
+  tenantOf,
+} from "../databases.ts";
 import { detailsFromSql } from "../flush/details.ts";
 import { PageRows } from "../flush/page_rows.ts";
 import { EMPTY_DATABASE, StateTables, type StoredDatabase } from "../flush/tables.ts";
+import { TenantsTable } from "../metadata/tenants.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
@@ -14,7 +23,8 @@ import { readableRows, unlessDamaged } from "./rows.ts";
 
 /** What could not be copied. */
 export interface StateLosses {
-  readonly keys: { readonly db: number; readonly key: Bytes }[];
+  /** `place` names the database and its tenant, as users know them. */
+  readonly keys: { readonly db: number; readonly place: string; readonly key: Bytes }[];
   /** A description of each other loss. */
   readonly others: string[];
 }
@@ -42,11 +52,17 @@ export function salvageState(source: SqlDatabase, target: SqlDatabase): StateLos
   return losses;
 }
 
+/** The name for a tenant whose record is lost. */
+export function salvagedName(tenant: TenantId): Bytes {
+  return `salvaged-${tenant}`;
+}
+
 class StateCopy {
   readonly #source: SqlDatabase;
   readonly #target: StateTables;
   readonly #keys: readonly [from: CheckedTable, to: CheckedTable];
   readonly #pages: readonly [from: PageRows, to: CheckedTable];
+  readonly #tenants = new TenantsTable();
   readonly #trees = new StoredTrees();
   readonly #losses: StateLosses = { keys: [], others: [] };
   /** The highest version or owner of a key. */
@@ -65,10 +81,12 @@ class StateCopy {
     for (const [name, what] of Object.entries(METADATA)) {
       if (!this.#copyTable(name as TableName)) others.push(`one or more ${what}`);
     }
+    this.#tenants.load(this.#target.sql);
     const known = [...this.#intactRows(new CheckedTable(this.#source, "database"))];
     const used = new Set(known.map((row) => row?.slot));
     const rows = new Map(known.flatMap((row) => row ? [[Number(row.db), row]] : []));
-    if (known.includes(undefined) && PERMANENT_DATABASES.every((db) => rows.has(db))) {
+    const hasOthers = this.#tenants.size > 0 || PERMANENT_DATABASES.every((db) => rows.has(db));
+    if (known.includes(undefined) && hasOthers) {
       others.push("one or more databases of tenants, or with a number above 15");
     }
     for (const db of new Set([...PERMANENT_DATABASES, ...rows.keys()])) {
@@ -87,6 +105,13 @@ class StateCopy {
       this.#target.setApplied(this.#target.applied().applied, this.#version);
     }
     return this.#losses;
+  }
+
+  #placeOf(db: number): string {
+    const tenant = tenantOf(db);
+    if (tenant === DEFAULT_TENANT) return `database ${db}`;
+    const name = this.#tenants.withId(tenant)?.name ?? salvagedName(tenant);
+    return `database ${databaseNumber(db)} of tenant ${name}`;
   }
 
   /** Yields undefined in place of damaged rows. */
@@ -118,9 +143,10 @@ class StateCopy {
     const lost = sums.keys < expected ? this.#copyByIndex(sums) : [];
     const unnamed = expected - sums.keys - lost.length;
     if (!isInternal(db)) {
-      for (const key of lost) this.#losses.keys.push({ db, key });
+      const place = this.#placeOf(db);
+      for (const key of lost) this.#losses.keys.push({ db, place, key });
       if (unnamed > 0) {
-        this.#losses.others.push(`${unnamed} keys of database ${db}, and their names`);
+        this.#losses.others.push(`${unnamed} keys of ${place}, and their names`);
       }
     } else if (db === INDEX_DATABASE && sums.keys < expected) {
       this.#losses.others.push("one or more search indexes (compare FT._LIST)");

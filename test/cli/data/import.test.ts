@@ -110,7 +110,8 @@ describe("balsa import", () => {
     const { code, stdout, stderr } = await importFile(fileOf([[0, "a"], [99_999, "b"], [1, "c"]]));
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: 'key "b" of database 99999: ERR DB index is out of range\n',
+      stderr:
+        'key "b" of database 99999: ERR DB index is out of range: --databases is at most 16384\n',
     });
     expect(stdout).toContain("2 keys imported");
   });

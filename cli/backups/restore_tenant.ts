@@ -1,0 +1,182 @@
+import { createHash, randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { UNITS_PER_MS } from "../../src/commands/tenants/work.ts";
+import { COMMAND_UNITS_MAX } from "../../src/constants.ts";
+import { extractTenant, type SavedTenant } from "../../src/node/restores/saved_tenant.ts";
+import type { RespClient } from "../client/resp_client.ts";
+import { readInfo } from "../client/retry.ts";
+import { connectTo, type ServerAddress } from "../client/server_address.ts";
+import { enterTenant } from "../client/tenant.ts";
+import { confirmed } from "../confirm.ts";
+import { Progress } from "../data/progress.ts";
+import { Restorer } from "../data/restorer.ts";
+import { keyCount, Tally } from "../data/tally.ts";
+import { commandMemoryLimit } from "../import/into_server.ts";
+import { ofFiles } from "../import/source.ts";
+import { Selection, transfer } from "../import/transfer.ts";
+import { callTenant, listTenants } from "../tenants/admin_client.ts";
+import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
+import { timeText } from "./format.ts";
+import { restoreIndexes } from "./restore_indexes.ts";
+import { type Choice, restoreSource, type sourceOf } from "./source.ts";
+
+export interface TenantRestoreOptions {
+  readonly name: string;
+  readonly address: ServerAddress;
+  /** Whether to ask before an existing tenant is replaced. */
+  readonly asks: boolean;
+}
+
+/**
+ * Replaces a tenant of a running cluster by its state in a backup. The data are loaded into a
+ * temporary tenant, and TENANT REPLACE switches to them only if all were accepted.
+ */
+export class TenantRestore {
+  readonly #options: TenantRestoreOptions;
+  readonly #progress = new Progress();
+  readonly #tally = new Tally((line) => this.#warn(line));
+  /** The temporary tenants of all restores of this tenant begin with this. */
+  readonly #prefix: string;
+  /** It is unique, so that a restore never switches to the incomplete data of another. */
+  readonly #temporary: string;
+  #loader: RespClient | undefined;
+  #isInterrupted = false;
+
+  constructor(options: TenantRestoreOptions) {
+    const { name } = this.#options = options;
+    const hash = createHash("sha256").update(name).digest("hex").slice(0, 8);
+    this.#prefix = `${name.slice(0, 32)}.restoring-${hash}`;
+    this.#temporary = this.#prefix + randomBytes(4).toString("hex");
+  }
+
+  /** Prints the result. Throws if the restore fails. */
+  async run(source: ReturnType<typeof sourceOf>, choice: Choice): Promise<void> {
+    const { name } = this.#options;
+    const target = await this.#connected((client) => this.#checkTarget(client));
+    const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
+    const remove = (): void => rmSync(directory, { recursive: true, force: true });
+    process.once("exit", remove);
+    try {
+      const [data, file] = [join(directory, "data"), join(directory, "tenant.rdb")];
+      let saved: SavedTenant | undefined;
+      const { timeMs, from } = await restoreSource(
+        source,
+        data,
+        { ...choice, target },
+        this.#progress,
+        async ({ storage }) => void (saved = await extractTenant(storage, name, file)),
+      );
+      rmSync(data, { recursive: true });
+      const indexLines = await this.#replace(saved!, file);
+      const whose = from === target ? "" : ` from cluster ${from}`;
+      const done = `tenant ${name} restored${whose}: ${keyCount(this.#tally.keys)} of ` +
+        `${timeText(timeMs)} (${this.#progress.seconds} s)`;
+      console.log([done, ...this.#tally.lines(), ...indexLines].join("\n"));
+    } finally {
+      this.#progress.clear();
+      process.off("exit", remove);
+      remove();
+    }
+  }
+
+  /** Each step has its own connection, since the server may close an idle one. */
+  async #connected<T>(step: (client: RespClient) => Promise<T>): Promise<T> {
+    const client = await connectTo(this.#options.address);
+    try {
+      return await step(client);
+    } finally {
+      client.close();
+    }
+  }
+
+  /** Returns the id of the cluster, if the user may and wants to replace the tenant. */
+  async #checkTarget(client: RespClient): Promise<string | undefined> {
+    const { name, asks } = this.#options;
+    const present = (await listTenants(client)).find((each) => each.name === name);
+    const info = await readInfo(client, "raft");
+    if (present !== undefined && asks) {
+      console.error(`This replaces tenant ${name} with its ${keyCount(Number(present.keys))}.`);
+      if (!await confirmed(process.stderr)) throw new Error("nothing was changed");
+    }
+    return info.raft_cluster_id;
+  }
+
+  /** Returns a line for each search index. */
+  async #replace(saved: SavedTenant, file: string): Promise<string[]> {
+    const interrupt = (): void => {
+      this.#isInterrupted = true;
+      this.#loader?.close();
+    };
+    process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
+    try {
+      const lines = await this.#connected((client) => this.#load(client, saved, file))
+        .catch((cause) => {
+          const reason = this.#isInterrupted ? "interrupted" : cause.message;
+          throw new Error(`${reason}; tenant ${this.#options.name} was not changed`, { cause });
+        });
+      this.#progress.clear();
+      await this.#connected((client) => this.#switch(client, saved));
+      return lines;
+    } catch (error) {
+      await this.#connected((client) => this.#removeAll(client, this.#temporary)).catch(() =>
+        this.#warn(`Repeat the restore, or clean up with: balsa tenant remove ${this.#temporary}`)
+      );
+      throw error;
+    } finally {
+      process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
+    }
+  }
+
+  async #load(client: RespClient, { indexes }: SavedTenant, file: string): Promise<string[]> {
+    await this.#removeAll(client, this.#prefix);
+    const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
+    await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
+    // An interruption waits for that reply, so that the cleanup finds the tenant.
+    this.#loader = client;
+    if (this.#isInterrupted) client.close();
+    const restorer = new Restorer(client, this.#tally, true, await commandMemoryLimit(client));
+    await enterTenant(client, this.#options.address.password, this.#temporary);
+    // The indexes come first, so that they are complete with the last key.
+    const { lines, isRefused } = await restoreIndexes(client, indexes, true);
+    if (isRefused) throw new Error(lines.join("; "));
+    await client.call("SELECT", "0");
+    this.#progress.beginPhase();
+    const all = new Selection({}, this.#tally);
+    const failure = await transfer(ofFiles([file], false), all, restorer, this.#progress);
+    if (failure !== undefined) throw new Error(failure);
+    if (!this.#tally.isComplete) throw new Error("the cluster has refused some of the data");
+    return lines;
+  }
+
+  async #switch(client: RespClient, { parameters }: SavedTenant): Promise<void> {
+    const { name, address } = this.#options;
+    const present = (await listTenants(client)).find((each) => each.name === name);
+    const [{ "used-memory": usedBytes }] = await listTenants(client, this.#temporary);
+    if (present === undefined) {
+      const credentials = await issueCredentials(client, address, ["ADD", name, ...parameters]);
+      console.log(`tenant ${name} is created, with a new password:`);
+      console.log(credentialLines(credentials).join("\n"));
+    }
+    await callTenant(client, ["REPLACE", name, this.#temporary]);
+    if (Number(usedBytes) > (Number(present?.maxmemory) || Infinity)) {
+      this.#warn(
+        `warning: its ${usedBytes} bytes exceed its maxmemory, so keys are evicted or writes ` +
+          `are refused (balsa tenant set ${name} --maxmemory)`,
+      );
+    }
+  }
+
+  async #removeAll(client: RespClient, prefix: string): Promise<void> {
+    for (const { name } of await listTenants(client)) {
+      if (name.startsWith(prefix)) await callTenant(client, ["REMOVE", name]);
+    }
+  }
+
+  #warn(line: string): void {
+    this.#progress.clear();
+    console.error(line);
+  }
+}
