@@ -108,8 +108,12 @@ export function watch(
       // This refusal says nothing about who is a member, and the request is not repeated.
       return { ok: false, reason: "window_full" };
     }
+    const wasReplica = raft.status().configuration.replicas?.includes(wanted.id);
     const changed = change(wanted);
-    if (wanted.kind === "promote" && changed.ok) oracle.promoted(wanted.id, changed.index);
+    if (wanted.kind === "promote" && changed.ok) {
+      if (wasReplica) oracle.violate("a replica is never promoted", `node ${wanted.id}`);
+      oracle.promoted(wanted.id, changed.index);
+    }
     return changed;
   };
   // Called in a turn in which the node has become the leader and applies what it had.

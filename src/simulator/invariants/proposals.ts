@@ -1,6 +1,12 @@
 import { memberIds } from "../../raft/membership.ts";
 import type { Entry, NodeId, Ready } from "../../raft/types.ts";
-import { decodeBatch, decodeSegment, type Segment } from "../../server/entries/batch.ts";
+import {
+  type Batch,
+  BatchFormatError,
+  decodeBatch,
+  decodeSegment,
+  type Segment,
+} from "../../server/entries/batch.ts";
 import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
@@ -118,7 +124,14 @@ export class ProposalInvariants {
 
   #judge(data: Uint8Array): void {
     const { id, group, nowMs, logTimeMs, dated, violate } = this.#options;
-    const { timeMs, segments } = decodeBatch(data);
+    let batch: Batch;
+    try {
+      batch = decodeBatch(data);
+    } catch (error) {
+      if (!(error instanceof BatchFormatError)) throw error;
+      return violate("a leader proposes well-formed entries", `node ${id}: ${error.message}`);
+    }
+    const { timeMs, segments } = batch;
     const expectedMs = Math.max(nowMs(), logTimeMs());
     if (group.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
     else if (timeMs !== expectedMs) {

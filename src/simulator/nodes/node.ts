@@ -41,6 +41,7 @@ export const SETTLES = "settles";
 const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
+const LOG_FILE = /^log.*\.db$/;
 
 /** One machine with the production code of a node on it. */
 export class SimNode {
@@ -220,6 +221,9 @@ export class SimNode {
       },
     }).then(() => {
       if (!process.isAlive) return;
+      if (damage.kind === "log" && outside!.disk.list(path).some((name) => LOG_FILE.test(name))) {
+        world.oracle.violate("a repair discards a damaged log", this.name);
+      }
       // Until it has its new id, it counts as a wiped node.
       if (damage.kind === "log" && this.hasIdentity) this.ids.push(0);
       this.isDamaged = this.hasLostWrite = false;
