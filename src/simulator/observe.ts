@@ -9,10 +9,12 @@ import { Settings } from "../server/settings.ts";
 import type { AppendOutcome } from "../storage/log/types.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
+import { watchFiles } from "./invariants/files.ts";
 import { FollowerInvariants } from "./invariants/followers.ts";
 import { wrongChange } from "./oracle/keys.ts";
 import { LeaderInvariants } from "./invariants/leaders.ts";
 import { ProposalInvariants } from "./invariants/proposals.ts";
+import { configurationText } from "./invariants/raft_invariants.ts";
 import { ReadInvariants } from "./invariants/reads.ts";
 import type { Oracle } from "./oracle/oracle.ts";
 import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
@@ -39,6 +41,7 @@ export function watch(
   const { raft } = group;
   const node = world.nodes.find((each) => each.storage === storage)!;
   watchState(id, node, storage, world);
+  watchFiles(node, storage, oracle);
   const { clock } = node.process!;
   const step = raft.step.bind(raft);
   raft.step = (message) => {
@@ -167,6 +170,10 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   log.compact = (meta) => {
     settle();
     oracle.purged(id, meta.index, ops.durable.index, ops.applied.index);
+    const members = oracle.shadow(id).configurationAt(meta.index);
+    if (members !== undefined && members !== configurationText(meta.configuration)) {
+      oracle.violate("a purge records the members of its index", `node ${id} at ${meta.index}`);
+    }
     oracle.moving(id, (shadow) => shadow.compact(meta));
     compact(meta);
     oracle.moved(id, (shadow) => shadow.compact(meta));

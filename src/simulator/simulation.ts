@@ -13,6 +13,7 @@ import { purgedRows, unfinished } from "./idle_checks.ts";
 import type { SimulationOptions, SimulationResult } from "./options.ts";
 import { Scheduler } from "./scheduler.ts";
 import { type ClientRules, SimClient } from "./clients/client.ts";
+import { Sequences } from "./clients/sequences.ts";
 import { drawNetRules, SimNetwork } from "./nodes/net.ts";
 import { listOrName } from "./nodes/names.ts";
 import { PEER_PORT, SimNode } from "./nodes/node.ts";
@@ -30,6 +31,8 @@ const FOUNDERS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 const ON_FILES_EVERY = 25;
 const FOUNDING_SHARE = 0.2;
 const MIXED_SHARE = 0.4;
+/** Every third seed ends with fixed sequences of requests. */
+const SEQUENCES_EVERY = 3;
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */
@@ -267,6 +270,9 @@ class Simulation {
     await this.#serveAll();
     if (this.#oracle.violation === undefined) await new Acceptance(options).run();
     if (this.#oracle.violation === undefined && await this.#expire()) await this.#rest();
+    const leader = this.#leader();
+    if (this.#oracle.violation !== undefined || leader === undefined) return;
+    if (this.#options.seed % SEQUENCES_EVERY === 0) await new Sequences(options, leader).run();
   }
 
   /** Expired keys must be deleted, even if nobody reads or writes; false if they are not. */

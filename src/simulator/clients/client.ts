@@ -101,6 +101,27 @@ export class SimClient {
     return (operation) => process.enter(() => session.send([operation]));
   }
 
+  /**
+   * Opens a connection to a running node. The result sends requests, and returns the array that
+   * collects the replies from then on, and "closed" if the connection ends.
+   */
+  static open(
+    world: World,
+    workload: Workload,
+    node: SimNode,
+    db: number,
+  ): (operations: readonly Operation[]) => string[] {
+    const session = new SimSession(world, workload, node, node.process!);
+    session.db = db;
+    return (operations) => {
+      const replies: string[] = [];
+      session.onReply = (text) => replies.push(text);
+      session.onClose = () => replies.push("closed");
+      session.process.enter(() => session.send(operations));
+      return replies;
+    };
+  }
+
   stop(): void {
     this.#isStopped = true;
   }
@@ -191,6 +212,7 @@ class SimSession extends Session {
   outputBlocked = false;
   readonly process: Process;
   onReply: (text: string) => void = () => {};
+  onClose: () => void = () => {};
   /** Sent requests, oldest first. */
   readonly operations: Operation[] = [];
   readonly #world: World;
@@ -403,6 +425,7 @@ class SimSession extends Session {
 
   close(): void {
     this.closed = true;
+    this.onClose();
   }
 
   #pump(): void {

@@ -24,7 +24,12 @@ export class FollowerInvariants {
   /** Observes what goes into the core and comes out of it. */
   constructor(options: FollowerInvariantsOptions) {
     this.#options = options;
-    const { raft } = options;
+    const { id, raft, violate } = options;
+    const start = raft.status();
+    // A lease may rest on an answer that the node gave just before its restart.
+    if (start.role === "follower" && start.term > 0 && !start.isSticky) {
+      violate("a restarted node refuses votes at first", `node ${id} in term ${start.term}`);
+    }
     const step = raft.step.bind(raft);
     raft.step = (message) => {
       const { term, isSticky, leader, votedFor } = raft.status();

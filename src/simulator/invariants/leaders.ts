@@ -1,4 +1,4 @@
-import type { NodeId, RaftCore, RaftStatus } from "../../raft/types.ts";
+import type { Message, NodeId, RaftCore, RaftStatus, ShortLease } from "../../raft/types.ts";
 
 /** What the invariants about a leader are checked against. */
 export interface LeaderInvariantsOptions {
@@ -15,6 +15,10 @@ const TIMEOUTS = 3;
 
 /** A transfer may take this many round trips to the farthest voter (docs/cluster.md). */
 const TRANSFER_ROUND_TRIPS = 5;
+
+/** A lease ends after this share of its timeout, which allows for the drift of clocks. */
+const LEASE_SHARE = 0.9;
+const ROUNDING_MS = 0.001;
 
 const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_response"]);
 
@@ -36,6 +40,10 @@ export class LeaderInvariants {
   #transferMs = Infinity;
   /** Identifies the leader's leadership with the same voters. */
   #leadership = "";
+  /** The last short lease that this node has promised to its voters. */
+  #shortLease: ShortLease | undefined;
+  /** The status when heartbeats were last handed out. */
+  #atHeartbeat: RaftStatus | undefined;
 
   /** Observes what goes into the core. */
   constructor(options: LeaderInvariantsOptions) {
@@ -57,6 +65,14 @@ export class LeaderInvariants {
       // The former transfer has ended since the last tick.
       if (raft.status().transferTarget === 0) this.#transferMs = Infinity;
       return transferLeader(to);
+    };
+    const shortenLease = raft.shortenLease.bind(raft);
+    raft.shortenLease = (roundTripMs) => this.#shortLease = shortenLease(roundTripMs);
+    const ready = raft.ready.bind(raft);
+    raft.ready = () => {
+      const made = ready();
+      if (made !== undefined) this.#judgeHeartbeats(made.messages);
+      return made;
     };
     const tick = raft.tick.bind(raft);
     raft.tick = (nowMs) => {
@@ -81,6 +97,7 @@ export class LeaderInvariants {
       violate("a transfer ends", `node ${id} hands term ${term} over to ${transferTarget}`);
     }
     this.#judgeCommit(status);
+    this.#judgeLease(status);
     const halves = [configuration.voters, configuration.votersOutgoing];
     const leadership = `${role} ${term} ${halves.join("/")}`;
     if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
@@ -93,6 +110,31 @@ export class LeaderInvariants {
       if (voters.length === 0 || heard.length > voters.length / 2) continue;
       const what = `node ${id} leads term ${term}, and of ${voters} hears ${heard}`;
       violate("a leader hears a quorum", what);
+    }
+  }
+
+  /** A lease counts from when the confirmed round was sent (section 6.4.1 of the thesis). */
+  #judgeLease({ leaseValid, confirmedMs, term }: RaftStatus): void {
+    const { id, electionTimeoutMs, violate } = this.#options;
+    const short = this.#shortLease;
+    const timeoutMs = short?.term === term ? short.timeoutMs : electionTimeoutMs;
+    const ageMs = this.#nowMs - confirmedMs;
+    if (!leaseValid || ageMs < LEASE_SHARE * timeoutMs + ROUNDING_MS) return;
+    violate("a lease ends before its timeout", `node ${id} after ${ageMs} of ${timeoutMs} ms`);
+  }
+
+  /** Otherwise a follower that missed an append would not apply its entries until the next write. */
+  #judgeHeartbeats(messages: readonly Message[]): void {
+    const heartbeats = messages.filter((message) => message.type === "heartbeat");
+    if (heartbeats.length === 0) return;
+    const { id, raft, violate } = this.#options;
+    const before = this.#atHeartbeat;
+    const now = this.#atHeartbeat = raft.status();
+    for (const { to, term, commit } of heartbeats) {
+      if (before?.term !== term) continue;
+      const matchIn = ({ peers }: RaftStatus) => peers.find((peer) => peer.id === to)?.match ?? 0;
+      if (commit >= Math.min(before.commit, matchIn(before), matchIn(now))) continue;
+      violate("a heartbeat carries the commit index", `node ${id} sends ${commit} to ${to}`);
     }
   }
 

@@ -33,6 +33,11 @@ export class ShadowLog {
     return this.#configurations[this.#configurations.length - 1]?.text;
   }
 
+  /** The encoded members as of an index; undefined if they are not known. */
+  configurationAt(at: number): string | undefined {
+    return this.#configurations.findLast(({ index }) => index <= at)?.text;
+  }
+
   append(entries: readonly Entry[], hardState: HardState | undefined): void {
     if (hardState !== undefined) this.#setHardState(hardState);
     if (entries.length === 0) return;

@@ -189,6 +189,11 @@ export class SimDisk implements Disk {
     this.remove(path);
   }
 
+  /** Whether the name refers to the same file after a power loss. */
+  isNameDurable(path: string): boolean {
+    return this.#durableNames.get(path) === this.names.get(path);
+  }
+
   list(directory: string): string[] {
     const names: string[] = [];
     for (const path of this.names.keys()) {

@@ -1,0 +1,109 @@
+import type { AcceptanceOptions } from "../acceptance.ts";
+import type { SimNode } from "../nodes/node.ts";
+import { FREE_DBS } from "../oracle/free_databases.ts";
+import { type Request, SEQUENCES, type Step } from "../workload/sequences.ts";
+import { SimClient } from "./client.ts";
+import type { Operation } from "./workload.ts";
+
+const LIMIT_MS = 60_000;
+/** After these replies, the state that the rest of a sequence expects is not certain. */
+const TIMED_OUT = /^-(UNKNOWN|CLUSTERDOWN|BUSY)/;
+const NO_ERROR = /^[^-]/;
+const EMPTY_BOTH: readonly Step[] = [["SELECT 3"], ["FLUSHDB"], ["SELECT 2"], ["FLUSHDB"]];
+
+type Options = Pick<AcceptanceOptions, "world" | "workload" | "within" | "stuck">;
+
+/** Sends fixed sequences of requests to the leader of a healthy cluster without other clients. */
+export class Sequences {
+  readonly #options: Options;
+  readonly #leader: SimNode;
+  readonly #term: number;
+
+  constructor(options: Options, leader: SimNode) {
+    this.#options = options;
+    this.#leader = leader;
+    this.#term = leader.group!.leadership.term;
+  }
+
+  /** Runs all sequences, until one fails, a request times out or the leader changes. */
+  async run(): Promise<void> {
+    for (const [invariant, steps] of Object.entries(SEQUENCES)) {
+      if (!await this.#play(invariant, [...EMPTY_BOTH, ...steps])) return;
+    }
+    if (!await this.#watch("undone") || !await this.#watch("concurrent")) return;
+    this.#options.world.count("fixed sequences");
+  }
+
+  async #play(invariant: string, steps: readonly Step[]): Promise<boolean> {
+    const { world } = this.#options;
+    const node = this.#leader;
+    const main = this.#connect(FREE_DBS[0]);
+    const blocked: [Request, string[]][] = [];
+    for (const step of steps) {
+      if (step === "reload") {
+        node.process!.enter(() => {
+          node.storage!.ops.reload();
+          world.checkState(node, "in a sequence");
+        });
+      } else if (step[2] === "blocks") {
+        const waiters = () => node.storage!.metadata.waiters.rows.length;
+        const before = waiters();
+        const replies = this.#connect(FREE_DBS[0])([operationOf(step)]);
+        blocked.push([step, replies]);
+        if (!await this.#until(invariant, () => waiters() > before || replies.length > 0)) {
+          return false;
+        }
+      } else if (!await this.#check(invariant, step, main([operationOf(step)]))) return false;
+    }
+    for (const [request, replies] of blocked) {
+      if (!await this.#check(invariant, request, replies)) return false;
+    }
+    return true;
+  }
+
+  /** A watched key is set and deleted before EXEC, or set while EXEC is sent. The oracle judges. */
+  async #watch(change: "undone" | "concurrent"): Promise<boolean> {
+    const { watch, changes, transaction } = this.#options.workload.comeAndGone();
+    const [watcher, writer] = [this.#connect(0), this.#connect(0)];
+    const ask = async (send: typeof watcher, operations: readonly Operation[]) => {
+      const replies = send(operations);
+      const isOver = () => replies.length === operations.length || replies.includes("closed");
+      return await this.#until("every request is answered", isOver) && !replies.includes("closed");
+    };
+    if (!await ask(watcher, [watch])) return false;
+    if (change === "concurrent") writer([changes[0]]);
+    else if (!await ask(writer, changes)) return false;
+    return await ask(watcher, transaction);
+  }
+
+  async #check(invariant: string, request: Request, replies: readonly string[]): Promise<boolean> {
+    const [words, expected = NO_ERROR] = request;
+    if (!await this.#until(invariant, () => replies.length > 0)) return false;
+    const [reply] = replies;
+    if (TIMED_OUT.test(reply)) return false;
+    if (expected.test(reply)) return true;
+    this.#options.world.oracle.violate(invariant, `${words} was answered ${reply.slice(0, 80)}`);
+    return false;
+  }
+
+  async #until(invariant: string, isReached: () => boolean): Promise<boolean> {
+    const { within, stuck } = this.#options;
+    const leads = () => {
+      const { isLeader = false, term } = this.#leader.group?.leadership ?? {};
+      return isLeader && term === this.#term;
+    };
+    if (await within(LIMIT_MS, () => !leads() || isReached())) return leads();
+    stuck(invariant, "a request is not answered");
+    return false;
+  }
+
+  #connect(db: number) {
+    return SimClient.open(this.#options.world, this.#options.workload, this.#leader, db);
+  }
+}
+
+function operationOf([request]: Request): Operation {
+  const [name, ...words] = request.split(" ");
+  const argv = name === "EVAL" ? [name, words.join(" "), "0"] : [name, ...words];
+  return { argv, db: FREE_DBS[0], token: "", consistency: "linearizable", floor: 0, takenAt: 0 };
+}
