@@ -1,7 +1,13 @@
 import { expect, test } from "bun:test";
 import { patchesIn, problemOf } from "./scratch_copy.ts";
+import { MUTANTS_FOLDER, readSeeds } from "./stored_seeds.ts";
 
-test.each(["test/simulator/planting/mutants", "test/fuzz/mutants"])(
+test("each stored seed belongs to a patch", () => {
+  const names = [...readSeeds().keys()].sort();
+  expect(patchesIn(MUTANTS_FOLDER, names).map(([name]) => name).sort()).toEqual(names);
+});
+
+test.each([MUTANTS_FOLDER, "test/fuzz/mutants"])(
   "each patch of %s applies",
   (folder) => {
     const patches = patchesIn(folder, []);

@@ -3,18 +3,19 @@ import { availableParallelism } from "node:os";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
-import { inconclusive, type Run, simulatorVerdict, type Verdict, Verdicts } from "./verdicts.ts";
+import { search } from "./search.ts";
+import { MUTANTS_FOLDER, readSeeds, storeSeed, TICKS } from "./stored_seeds.ts";
+import { inconclusive, type Run, type Verdict, Verdicts } from "./verdicts.ts";
 
 // Applies each patch of mutants/ to a scratch copy of the program and shows the seed that finds it,
-// as many at a time as there are processors. Usage: bun run mutants [--seeds N] [NAME…]. Exit code
-// 1 unless a named invariant fails for each of them.
+// as many at a time as there are processors. Usage: bun run mutants [--seeds N] [--update] [NAME…].
+// Exit code 1 unless a named invariant fails for each of them.
 
-const TICKS = 8000;
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
 
-async function simulate(path: string, firstSeed: string, seeds: string): Promise<Run> {
-  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", String(TICKS)];
+async function simulate(path: string, firstSeed: number, seeds: number): Promise<Run> {
+  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", TICKS].map(String);
   const child = spawn(process.execPath, ["cli/main.ts", "sim", "--jobs", "1", ...args], {
     cwd: path,
     stdio: ["ignore", "pipe", "pipe"],
@@ -28,26 +29,31 @@ async function simulate(path: string, firstSeed: string, seeds: string): Promise
   return { stdout, stderr, status };
 }
 
-async function judge(patch: string, copy: ScratchCopy): Promise<Verdict> {
+async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Verdict> {
   const problem = copy.plant(patch);
   if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
-  const run = await simulate(copy.path, "1", values.seeds);
-  const verdict = simulatorVerdict(run);
+  const verdict = await search(simulate.bind(null, copy.path), stored.get(name), lastSeed);
   if (verdict.kind !== "found") return verdict;
   // A seed that fails without a bug would seem to find each of them.
-  const seed = /^seed (\d+): /m.exec(run.stdout)![1];
-  if (!controls.has(seed)) controls.set(seed, simulate(ROOT, seed, "1"));
+  const seed = verdict.seed!;
+  if (!controls.has(seed)) controls.set(seed, simulate(ROOT, seed, 1));
   const { status } = await controls.get(seed)!;
-  return status === 0 ? verdict : inconclusive(`seed ${seed} also fails without the patch`);
+  if (status !== 0) return inconclusive(`seed ${seed} also fails without the patch`);
+  if (seed === stored.get(name)) return verdict;
+  if (values.update) storeSeed(name, seed);
+  return { ...verdict, detail: `${verdict.detail} (new seed)` };
 }
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { seeds: { type: "string", default: "200" } },
+  options: { seeds: { type: "string", default: "200" }, update: { type: "boolean" } },
 });
-const left = patchesIn("test/simulator/planting/mutants", positionals);
+if (!/^\d+$/.test(values.seeds)) throw new Error(`--seeds takes a count: ${values.seeds}`);
+const lastSeed = Number(values.seeds);
+const stored = readSeeds();
+const left = patchesIn(MUTANTS_FOLDER, positionals);
 /** The runs without a patch, by seed. */
-const controls = new Map<string, Promise<Run>>();
+const controls = new Map<number, Promise<Run>>();
 const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */
@@ -56,7 +62,7 @@ async function work(): Promise<void> {
   try {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [name, patch] = next;
-      verdicts.add(name, await judge(patch, copy));
+      verdicts.add(name, await judge(name, patch, copy));
     }
   } finally {
     copy.remove();
