@@ -9,7 +9,7 @@ import { Settings } from "../server/settings.ts";
 import type { AppendOutcome } from "../storage/log/types.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
-import { watchFiles } from "./invariants/files.ts";
+import { watchFiles } from "./file_checks.ts";
 import { FollowerInvariants } from "./invariants/followers.ts";
 import { wrongChange } from "./oracle/keys.ts";
 import { LeaderInvariants } from "./invariants/leaders.ts";

@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
-import type { NodeStorage } from "../../server/node_storage.ts";
-import { snapshotPath } from "../../storage/snapshots/snapshot.ts";
-import { MemoryMachine } from "../nodes/machine.ts";
-import type { SimNode } from "../nodes/node.ts";
-import type { Oracle } from "../oracle/oracle.ts";
+import type { NodeStorage } from "../server/node_storage.ts";
+import { snapshotPath } from "../storage/snapshots/snapshot.ts";
+import { MemoryMachine } from "./nodes/machine.ts";
+import type { SimNode } from "./nodes/node.ts";
+import type { Oracle } from "./oracle/oracle.ts";
 
 const ROW_BETWEEN = "SELECT first FROM log WHERE first > ? AND first <= ? LIMIT 1";
 
