@@ -329,6 +329,12 @@ export class DataContext {
     if (this.version >= SINCE.refusalBeforeChanges) this.ops.work.memory.need(bytes);
   }
 
+  /** Counts the work of a random sample of `size` elements. A negative `count` allows repeats. */
+  willSample(count: number, size: number): void {
+    const draws = count < 0 ? -count : count < size ? count : 0;
+    this.ops.work.spendOfTenant(this.db, draws * TENANT_UNITS.draw);
+  }
+
   /** Returns up to `limit` strings for the reply, and counts them. Throws as `take` does. */
   takeAll(strings: Iterable<Bytes>, limit = Infinity): Bytes[] {
     const taken: Bytes[] = [];

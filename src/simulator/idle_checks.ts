@@ -3,7 +3,7 @@ import type { RedisOperations } from "../storage/redis_operations.ts";
 import { dueMs } from "../storage/wall_offsets.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimNode } from "./nodes/node.ts";
-import { FREE_DBS } from "./oracle/free_databases.ts";
+import { isFree } from "./oracle/free_databases.ts";
 
 /** For a slow follower, the log may be this many times as long as when purging begins. */
 const LOG_SHARE_MAX = 4;
@@ -15,7 +15,7 @@ const LATE_MS = 1000;
 /** Finds a key that should have expired, also by time of day. */
 function lateKey(ops: RedisOperations): string | undefined {
   const { wall, logTimeMs } = ops.applied;
-  for (const db of FREE_DBS) {
+  for (const db of ops.databases().filter(isFree)) {
     for (const key of ops.keys(db)) {
       const { expireAtMs } = ops.findWithoutUse(db, key)!;
       if (dueMs(wall, expireAtMs) < logTimeMs - LATE_MS) return `${db}/${key}`;

@@ -1,3 +1,4 @@
+import { DATABASE_COUNT } from "../constants.ts";
 import type { Loop } from "../server/loop.ts";
 import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
 import type { NodeCore } from "../node/core.ts";
@@ -31,7 +32,7 @@ const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
  */
 export function watch(
   id: number,
-  { group, connections }: Loop,
+  { group, connections, tenants }: Loop,
   { cluster }: NodeCore,
   storage: NodeStorage,
   oracle: Oracle,
@@ -135,7 +136,9 @@ export function watch(
     send(messages);
   };
   return {
-    acl: ACL,
+    acl: { ...ACL, randomHex: (digits) => String(world.nextSession()).padStart(digits, "0") },
+    databaseCount: DATABASE_COUNT,
+    tenants: tenants as NodeView["tenants"],
     configSet: (pairs) => settings.set(group, pairs),
     waitForReplicas: (client, wanted, timeoutMs) =>
       waitForReplicas(waiting, client as Session, wanted, timeoutMs),

@@ -33,6 +33,8 @@ const FOUNDING_SHARE = 0.2;
 const MIXED_SHARE = 0.4;
 /** Every third seed ends with fixed sequences of requests. */
 const SEQUENCES_EVERY = 3;
+/** Every fourth seed has tenants. */
+const TENANTS_EVERY = 4;
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */
@@ -159,6 +161,10 @@ class Simulation {
     });
     const clients = 2 + random.below(5);
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
+    if (this.#options.seed % TENANTS_EVERY === 0) {
+      this.#addClient(FREE_DBS, 1, "administrator");
+      for (let left = 4; left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH / 4, "tenant");
+    }
     if (random.next() >= FREE_SHARE) return;
     // While one client is blocked, the others continue.
     for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
@@ -204,7 +210,7 @@ class Simulation {
   }
 
   /** `dbs`: each of the client's connections uses one of these. */
-  #addClient(dbs: readonly number[], depthMin = 1): void {
+  #addClient(dbs: readonly number[], depthMin = 1, role: ClientRules["role"] = "default"): void {
     const random = new Prng(this.#random.nextUint32());
     const consistencies: ClientRules["consistencies"] = this.#areClocksFair
       ? ["linearizable", "lease", "lease", "stale"]
@@ -215,6 +221,7 @@ class Simulation {
         depthMax: random.next() < 0.6 ? depthMin : depthMin + random.below(6),
         consistencies,
         dbs,
+        role,
       }),
     );
   }

@@ -36,6 +36,7 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (hash === undefined) return [];
   const all = () => livingParts(context, hash, "name");
   const draw = (length: number) => Array.from({ length }, () => randomField(context, hash));
+  context.willSample(count, hash.size);
   const names = takeSample(count, hash.size, all, draw);
   if (!withValues) return names;
   return new PairsReply(names.map((name) => [name, hash.get(name)?.value ?? null]));

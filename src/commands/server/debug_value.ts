@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NO_SUCH_KEY, type Reply, Status } from "../../resp/reply.ts";
 import { databaseNumber } from "../../storage/databases.ts";
+import { TENANT_UNITS } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -33,11 +34,13 @@ class Digest {
 }
 
 /** Returns a digest of a value, independent of its encoding and of the order of a set or hash. */
-function digestOf(value: DumpedValue): Bytes {
+function digestOf({ ops, db }: DataContext, value: DumpedValue): Bytes {
   const digest = new Digest();
   digest.add(value.type);
-  const add = (...parts: readonly (Bytes | number)[]) =>
+  const add = (...parts: readonly (Bytes | number)[]) => {
+    ops.work.spendOfTenant(db, TENANT_UNITS.digest);
     digest.add(parts.map((part) => `${String(part).length} ${part}`).join(""));
+  };
   if (value.type === "string") add(value.value);
   else if (value.type === "list") value.items.forEach((item, at) => add(at, item));
   else if (value.type === "set") { for (const member of value.items) add(member); }
@@ -64,7 +67,9 @@ function object(context: DataContext, argv: readonly Bytes[]): Reply {
 function digestValue(context: DataContext, argv: readonly Bytes[]): Reply {
   return argv.slice(2).map((key) => {
     const record = context.findSilently(key);
-    const digest = record === undefined ? "0".repeat(40) : digestOf(valueOf(context, key, record));
+    const digest = record === undefined
+      ? "0".repeat(40)
+      : digestOf(context, valueOf(context, key, record));
     return new Status(digest);
   });
 }
@@ -78,7 +83,7 @@ function digest(context: DataContext): Reply {
       const record = context.findSilently(key);
       if (record === undefined) continue;
       const expiry = record.expireAtMs === NO_EXPIRY ? "" : "!!expire!!";
-      const value = digestOf(valueOf(context, key, record));
+      const value = digestOf(context, valueOf(context, key, record));
       all.add(`${databaseNumber(context.db)} ${key.length} ${key}${value}${expiry}`);
     }
   }

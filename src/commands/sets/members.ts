@@ -196,9 +196,9 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (set === undefined) return count === undefined ? null : [];
   const random = () => context.prng.next();
   if (count === undefined) return set.random(random);
-  if (count >= 0) return sample(set, count, random);
   if (-count > REPETITIONS_MAX) return TOO_MANY_REPETITIONS;
-  return draw(set, -count, random);
+  context.willSample(count, set.size);
+  return count >= 0 ? sample(set, count, random) : draw(set, -count, random);
 }
 
 function draw(set: SetOperations, length: number, random: () => number): Bytes[] {

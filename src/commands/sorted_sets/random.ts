@@ -30,6 +30,7 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined || count === 0) return [];
   if (count < -REPEATED_MAX) return OUT_OF_RANGE;
+  context.willSample(Number(count), zset.size);
   const members = count < 0
     ? randomMembers(context, zset, -Number(count))
     : distinctMembers(context, zset, Number(count));

@@ -144,6 +144,7 @@ function vrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
       context.take(name.length);
       return name;
     };
+    context.willSample(count ?? 1, set.size);
     const draw = (length: number) => Array.from({ length }, one);
     return count === undefined
       ? one()

@@ -13,6 +13,7 @@ import {
   TransactionReply,
 } from "../../resp/reply.ts";
 import { Session } from "../../server/clients/session.ts";
+import { tenantOf } from "../../storage/databases.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
 import { COMMANDS_MAX, endOf, type Position } from "../oracle/reference.ts";
 import { waitName } from "../oracle/reference_waiters.ts";
@@ -27,6 +28,8 @@ export interface ClientRules {
   readonly consistencies: readonly Session["consistency"][];
   /** Each connection uses one of these databases. */
   readonly dbs: readonly number[];
+  /** Each connection of a tenant's client belongs to one of the tenants that its node knows. */
+  readonly role: "default" | "tenant" | "administrator";
 }
 
 /** A client: one connection at a time, requests in sequence, or a few at once. */
@@ -157,7 +160,7 @@ export class SimClient {
   }
 
   #turn(): void {
-    const { depthMax } = this.#rules;
+    const { depthMax, role } = this.#rules;
     let session = this.#session;
     if (session !== undefined && (!session.isLive || this.#random.next() < 0.01)) {
       session.abandon();
@@ -170,7 +173,10 @@ export class SimClient {
     this.#rest = [];
     if (operations.length === 0) {
       const count = 1 + this.#random.below(depthMax - session.operations.length);
-      const next = () => this.#workload.next(session.db, session.consistency);
+      const next = () =>
+        role === "administrator"
+          ? [this.#workload.administration()]
+          : this.#workload.next(session.db, session.consistency);
       operations = Array.from({ length: count }, next).flat();
       // Watched keys may change before the transaction begins.
       const at = operations.findIndex(({ argv }) => argv[0] === "MULTI");
@@ -183,10 +189,17 @@ export class SimClient {
     const { nodes } = this.#world;
     const node = nodes[this.#random.below(nodes.length)];
     if (node.server === undefined || node.process === undefined) return undefined;
-    const { consistencies, dbs } = this.#rules;
+    const { consistencies, dbs, role } = this.#rules;
+    const tenants = [...node.storage!.metadata.tenants.all];
+    if (role === "tenant" && tenants.length === 0) return undefined;
     const session = new SimSession(this.#world, this.#workload, node, node.process);
     session.consistency = consistencies[this.#random.below(consistencies.length)];
     session.db = dbs.length === 1 ? dbs[0] : dbs[this.#random.below(dbs.length)];
+    if (role === "tenant") {
+      const { id, name, credentials } = tenants[this.#random.below(tenants.length)];
+      session.enter({ tenant: id, name, credential: credentials[0] });
+      this.#world.count("connections of tenants");
+    }
     if (session.consistency !== "stale" && this.#random.next() < 0.3) session.track();
     const isAgeLimited = session.consistency === "stale" && session.id % 2 === 0;
     if (isAgeLimited) session.consistency = `stale ${10 * (1 + session.id % 50)}ms`;
@@ -297,8 +310,8 @@ class SimSession extends Session {
    * The node has applied an entry: the client must be notified of the cached keys that it changed.
    */
   changed(index: number, changes: readonly Change[]): void {
-    for (const { kind, key } of changes) {
-      if (kind === "swap") continue;
+    for (const { kind, db, key } of changes) {
+      if (kind === "swap" || tenantOf(db) !== this.tenant) continue;
       for (const each of kind === "flush" ? this.#kept.keys() : [key]) {
         const kept = this.#kept.get(each);
         if (kept !== undefined && kept.at < index) {

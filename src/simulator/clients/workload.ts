@@ -4,6 +4,7 @@ import { ageMaxMs } from "../../commands/read_level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Session } from "../../server/clients/session.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
+import { databaseNumber } from "../../storage/databases.ts";
 import {
   endOf,
   justBefore,
@@ -12,7 +13,7 @@ import {
   type Version,
   versionAt,
 } from "../oracle/reference.ts";
-import { FREE_DBS } from "../oracle/free_databases.ts";
+import { FREE_DBS, isFree } from "../oracle/free_databases.ts";
 import { readAll } from "../oracle/reference_collections.ts";
 import { noopKeys, noopReply, NOTHING_DONE } from "../oracle/reference_noops.ts";
 import { waitName } from "../oracle/reference_waiters.ts";
@@ -34,6 +35,7 @@ import {
   writeWords,
 } from "../workload/commands.ts";
 import { drawFocus, freeTransaction, freeWords } from "../workload/free_databases.ts";
+import { administrationWords, sweepingWords } from "../workload/tenants.ts";
 
 /** One request of a client. */
 export interface Operation {
@@ -98,13 +100,15 @@ export class Workload {
   /** One request, or all requests of a transaction. */
   next(db: number, consistency: Session["consistency"]): Operation[] {
     const random = this.#random;
-    if (FREE_DBS.includes(db)) {
+    if (isFree(db)) {
+      const number = databaseNumber(db);
       const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
+      if (db !== number && random.next() < 0.04) return [of(sweepingWords(random))];
       if (random.next() < 0.06) {
-        return freeTransaction(random, db, this.#focus).map(of)
+        return freeTransaction(random, number, this.#focus).map(of)
           .map((each) => ({ ...each, isPart: each.argv[0] !== "EXEC" }));
       }
-      return [of(freeWords(random, db, this.#focus))];
+      return [of(freeWords(random, number, this.#focus))];
     }
     const chance = random.next();
     if (chance < 0.44) return [this.#operation(readWords(random), db, "", consistency)];
@@ -158,6 +162,11 @@ export class Workload {
     const operation = this.#operation(idempotentWords(random, token), 0, token, consistency);
     if (!operation.argv[1].startsWith("brief")) this.#sentOnce[random.below(8)] = operation;
     return operation;
+  }
+
+  /** A request that adds, changes or removes a tenant. Its reply is not checked. */
+  administration(): Operation {
+    return this.#operation(administrationWords(this.#random), FREE_DBS[0], "", "linearizable");
   }
 
   /** A write that always succeeds. With `lifeMs`, its key expires. */
@@ -282,7 +291,7 @@ export class Workload {
   /** Checks a reply. Returns the first position that it may come from. */
   answered(operation: Operation, reply: string, staleFloor: number): number {
     const { counts } = this;
-    if (operation.isPart || FREE_DBS.includes(operation.db)) return 0;
+    if (operation.isPart || isFree(operation.db)) return 0;
     const isRead = READS.test(operation.argv[0]);
     const isOnce = operation.argv[0] === "IDEMPOTENT";
     if (operation.argv[0] === "WAIT" || operation.argv[0] === "CONFIG") return 0;

@@ -1,5 +1,5 @@
-import type { Bytes } from "../../base/bytes.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { databaseId, databaseNumber, DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
 import { FREE_KEYS } from "../workload/free_databases.ts";
 import { keyText } from "./key_text.ts";
 
@@ -12,9 +12,13 @@ interface Seen {
   text: string | undefined;
 }
 
-/** This name stands for the order of all keys in the free databases. */
+/** Whether a database is free. All those of other tenants than the default one are. */
+export function isFree(db: number): boolean {
+  return FREE_DBS.includes(db) || tenantOf(db) !== DEFAULT_TENANT;
+}
+
+/** This name stands for the order of all keys of a database. */
 const ORDER = "order";
-const NAMES = FREE_DBS.flatMap((db) => FREE_KEYS.map((key) => `${db}/${key}`));
 
 /**
  * The keys of the free databases. All nodes must have the same of a key as of one entry, however
@@ -36,10 +40,12 @@ export class FreeOracle {
     if (entry?.index !== index) return;
     const names = new Set<string>();
     for (const { kind, db, key } of entry.changes) {
-      if (!FREE_DBS.includes(db)) continue;
-      names.add(ORDER);
-      if (kind !== "flush" && kind !== "swap") names.add(`${db}/${key}`);
-      else for (const name of NAMES) names.add(name);
+      if (!isFree(db)) continue;
+      const isWhole = kind === "flush" || kind === "swap";
+      const dbs = isWhole ? FREE_DBS.map((number) => databaseId(tenantOf(db), number)) : [db];
+      for (const each of dbs.filter((id) => FREE_DBS.includes(databaseNumber(id)))) {
+        for (const name of [ORDER, ...isWhole ? FREE_KEYS : [key]]) names.add(`${each}/${name}`);
+      }
     }
     const isChecked = names.size > 0 && this.isSampled();
     for (const name of names) {
@@ -67,10 +73,14 @@ export class FreeOracle {
     return seen;
   }
 
-  #compare(id: number, index: number, { ops }: NodeStorage, name: string, seen: Seen): void {
-    const text = name === ORDER
-      ? FREE_DBS.map((db) => [...ops.keys(db)].join()).join(" ")
-      : keyText(ops, Number(name[0]), name.slice(2) as Bytes);
+  #compare(id: number, index: number, storage: NodeStorage, name: string, seen: Seen): void {
+    const { ops, metadata } = storage;
+    const [db, key] = [parseInt(name), name.slice(name.indexOf("/") + 1)];
+    const tenant = tenantOf(db);
+    // The change feed does not list the keys of a removed tenant.
+    if (tenant !== DEFAULT_TENANT && metadata.tenants.withId(tenant) === undefined) return;
+    if (key !== ORDER && !FREE_KEYS.includes(key)) return;
+    const text = key === ORDER ? [...ops.keys(db)].join() : keyText(ops, db, key);
     seen.text ??= text;
     if (seen.text === text) return;
     const detail = `node ${id} at ${index} has another ${name} than there was at ${seen.at}: ` +

@@ -2,6 +2,7 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import type { EntryChanges } from "../../storage/metadata/changes.ts";
 import type { Reference } from "./reference.ts";
 import { CHANCE_KEY } from "../workload/commands.ts";
+import { foreignChange, removedOwner } from "./tenants.ts";
 
 /**
  * The parts of the state that are not keys, the counts of keys, and the changes in the feed. All
@@ -27,6 +28,11 @@ export class MetadataOracle {
     const [entry] = metadata.changes.read(index - 1);
     if (entry?.index !== index) return this.#compareChanges(id, { index, changes: [] });
     this.#compareChanges(id, entry);
+    const foreign = foreignChange(entry.changes, this.#reference.senders.get(index) ?? new Set());
+    if (foreign !== undefined && metadata.tenants.size > 0) {
+      const detail = `node ${id} at ${index}: ${JSON.stringify(foreign)}`;
+      this.#violate("a command changes only its own tenant", detail);
+    }
     const text = JSON.stringify(entry.changes);
     const known = this.#changes.get(index);
     if (known === undefined) this.#changes.set(index, text);
@@ -83,6 +89,10 @@ export class MetadataOracle {
   }
 
   #compare(id: number, index: number, storage: NodeStorage): void {
+    const removed = removedOwner(storage);
+    if (removed !== undefined) {
+      this.#violate("a removed tenant has no data", `node ${id} at ${index}: tenant ${removed}`);
+    }
     const text = textOf(storage);
     const known = this.#texts[index];
     if (known === undefined) this.#texts[index] = text;
@@ -99,12 +109,14 @@ export class MetadataOracle {
 function textOf({ metadata, ops }: NodeStorage): string {
   const { users, settings, scripts, libraries, waiters, idempotency, pieces } = metadata;
   return JSON.stringify({
-    keys: [0, 1, 2, 3].map((db) => [ops.size(db), ops.sizeWithExpiry(db)]),
+    keys: ops.databases().filter((db) => ops.size(db) > 0)
+      .map((db) => [db, ops.size(db), ops.sizeWithExpiry(db)]),
+    tenants: [...metadata.tenants.all].sort((a, b) => a.id - b.id),
     nextExpiryMs: ops.nextExpiryMs(),
     users: [...users.names].sort().map((name) => [name, users.find(name)]),
     settings: [...settings.names].sort().map((name) => [name, settings.find(name)]),
     scripts: scripts.rows.map(([, data, tenant]) => [data, tenant, scripts.usage(tenant)]),
-    libraries: libraries.rows.map(([, data]) => data).sort(),
+    libraries: libraries.rows.map(([, data, tenant]) => `${tenant} ${data}`).sort(),
     waiters: waiters.rows.map(([, data]) => data),
     remembered: idempotency.size,
     pieces: [...pieces.nodes].sort((a, b) => a - b),

@@ -4,7 +4,8 @@ import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { decodeArguments, decodeBatch } from "../../server/entries/batch.ts";
 import { PIECE_NAME } from "../../server/writes/pieces.ts";
-import { FREE_DBS } from "./free_databases.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
+import { isFree } from "./free_databases.ts";
 import { change, elementsOf } from "./reference_collections.ts";
 import { changeKey, type ReferenceKeys } from "./reference_keys.ts";
 import { calledBy, DEFECT_KEY } from "../workload/commands.ts";
@@ -58,6 +59,8 @@ export class Reference {
   readonly outcomes = new Map<string, Outcome>();
   /** Idempotency key -> the outcome of each request with it. */
   readonly once = new Map<Bytes, Outcome[]>();
+  /** Index -> the tenants that have commands in its entry. */
+  readonly senders = new Map<number, Set<TenantId>>();
   readonly #versions = new Map<string, Version[]>();
   readonly #expiring = new Map<string, number>();
   readonly #taken = new Set<number>();
@@ -212,7 +215,9 @@ export class Reference {
   }
 
   #run(origin: Origin, db: number, words: readonly Bytes[]): void {
-    if (FREE_DBS.includes(db)) return;
+    const index = Math.floor(this.#at);
+    this.senders.set(index, (this.senders.get(index) ?? new Set()).add(tenantOf(db)));
+    if (isFree(db)) return;
     // The command throws, and is undone.
     if (words.includes(DEFECT_KEY)) return;
     // A command that may block is logged with its user.

@@ -1,4 +1,5 @@
 import { crc32 } from "node:zlib";
+import { assert } from "../../base/assert.ts";
 import type { Disk } from "../disk_interface.ts";
 import { DamagedStateError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
@@ -58,9 +59,10 @@ export class SpillFile {
 
   /** Reads the value of a page into `bytes`, from `at` on. Throws DamagedStateError. */
   read({ spillAt, valueLength }: CacheRecord, bytes: Uint8Array, at: number): void {
+    assert(this.#fd !== undefined, "a spilled page is read before its file is removed");
     for (let done = 0; done < valueLength;) {
       const count = this.#disk.read(
-        this.#fd!,
+        this.#fd,
         bytes,
         at + done,
         valueLength - done,

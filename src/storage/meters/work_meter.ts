@@ -9,7 +9,14 @@ const SORTED_AT_ONCE = 32_768;
 export const STORED_UNITS = 4;
 
 /** The units of steps that only the tight limit of a tenant counts. */
-export const TENANT_UNITS = { lookup: 15, listedKey: 15, change: 30, indexedChange: 200 } as const;
+export const TENANT_UNITS = {
+  lookup: 15,
+  listedKey: 15,
+  change: 30,
+  indexedChange: 200,
+  draw: 25,
+  digest: 50,
+} as const;
 
 /** Thrown when a command of the log has done more work than one may. */
 export class TooMuchWork extends Error {}
