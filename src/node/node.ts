@@ -9,6 +9,7 @@ import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
+import { checkGarbage } from "../runtime/garbage.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
 import { isUnused } from "../server/cluster/unused.ts";
 import type { ListenAddress, RunningServer, ServeConfig } from "../server/config.ts";
@@ -164,6 +165,7 @@ export class Node implements RunningServer {
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
     const onWork = () => heavy.working(clock.monotonicMs() - this.#core.deadlines.nowMs);
     const onWake = (lateMs: number) => {
+      checkGarbage();
       this.#loopDelayMs.observe(lateMs);
       this.#lateMs = Math.max(this.#lateMs, lateMs);
     };

@@ -6,7 +6,7 @@ import { unmapCode, v8Collector } from "./give_back.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 const CHECK_MS = 25;
-/** The same while the process uses less than this share of a core. */
+/** While the process uses less than this share of a core, the interval grows to at least this. */
 const IDLE_CHECK_MS = 250;
 const IDLE_SHARE = 0.05;
 /** The young generation is collected after this much processor time, in microseconds. */
@@ -23,6 +23,14 @@ const TIME_SHARE = 1 / 20;
  * glibc's parameter for the most heaps. By default each thread has one, which keeps what it freed.
  */
 const M_ARENA_MAX = -8;
+
+/** The next check, while the process is idle and no timer is set for it. */
+let idleCheck: { readonly dueMs: number; readonly run: () => void } | undefined;
+
+/** Call it when the process wakes up anyway: `limitGarbage` does not wake an idle process. */
+export function checkGarbage(): void {
+  if (idleCheck !== undefined && performance.now() >= idleCheck.dueMs) idleCheck.run();
+}
 
 /** The heap of this thread. */
 interface Heap {
@@ -74,16 +82,21 @@ function collectRegularly(heap: Heap, garbageBytesMax: number): void {
   let earliestMs = 0;
   let checkedAtUs = 0;
   let seenUs = 0;
+  let seenMs = performance.now();
   let delayMs = CHECK_MS;
   const check = (): void => {
     // A process that does not work makes no garbage.
     const usedUs = process.cpuUsage().user;
-    delayMs = usedUs - seenUs < IDLE_SHARE * delayMs * 1000
+    const nowMs = performance.now();
+    delayMs = usedUs - seenUs < IDLE_SHARE * (nowMs - seenMs) * 1000
       ? Math.min(2 * delayMs, IDLE_CHECK_MS)
       : CHECK_MS;
     seenUs = usedUs;
-    setTimeout(check, delayMs).unref();
-    if (usedUs - checkedAtUs < (delayMs === IDLE_CHECK_MS ? IDLE_CPU_US : YOUNG_CPU_US)) return;
+    seenMs = nowMs;
+    const isIdle = delayMs === IDLE_CHECK_MS;
+    idleCheck = isIdle ? { dueMs: nowMs + delayMs, run: check } : undefined;
+    if (!isIdle) setTimeout(check, delayMs).unref();
+    if (usedUs - checkedAtUs < (isIdle ? IDLE_CPU_US : YOUNG_CPU_US)) return;
     checkedAtUs = usedUs;
     heap.collectYoung?.();
     const bytes = heap.size();

@@ -1,7 +1,7 @@
 // Drops 16 MB of old buffers beside 64 MB of live ones, and then makes only short-lived garbage.
 // Prints whether the buffers were collected.
 import { setTimeout } from "node:timers/promises";
-import { limitGarbage } from "../../src/runtime/garbage.ts";
+import { checkGarbage, limitGarbage } from "../../src/runtime/garbage.ts";
 
 const MB = 1024 * 1024;
 const buffers = (count: number): Uint8Array[] =>
@@ -12,6 +12,7 @@ async function work(rounds: number): Promise<void> {
   for (let round = 0; round < rounds; round++) {
     Array.from({ length: 100_000 }, (_, at) => [at]);
     await setTimeout(50);
+    checkGarbage();
   }
 }
 

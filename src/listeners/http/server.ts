@@ -9,6 +9,7 @@ import {
 import { type ClientPort, openClientPort } from "../client_port.ts";
 import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
+import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import {
   HttpConnection,
@@ -54,11 +55,10 @@ export class HttpServer {
   readonly #timeouts: HttpTimeouts;
   /** Set by `listen`. */
   #net!: ClientPort;
-  readonly #connections = new Set<HttpConnection>();
+  readonly #connections: OpenConnections<HttpConnection>;
   readonly #surroundings: HttpSurroundings;
   readonly #checkMs: number;
-  readonly #timer: ReturnType<typeof setInterval>;
-  #date = new Date().toUTCString();
+  #date = { second: 0, text: "" };
   #isStopping = false;
 
   private constructor(options: HttpServerOptions) {
@@ -66,23 +66,18 @@ export class HttpServer {
     this.#timeouts = { ...TIMEOUTS, ...options.timeouts };
     this.#surroundings = {
       answer: options.answer,
-      date: () => this.#date,
+      date: () => this.#dateHeader(),
       scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
     };
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
-    this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs);
+    this.#connections = new OpenConnections(this.#checkMs, (each) => this.#checkTimeouts(each));
   }
 
   /** Starts listening. Rejects with a ListenError. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const server = new HttpServer(options);
-    try {
-      await server.#listen();
-    } catch (error) {
-      clearInterval(server.#timer);
-      throw error;
-    }
+    await server.#listen();
     return server;
   }
 
@@ -114,7 +109,7 @@ export class HttpServer {
     clearTimeout(timer);
     for (const connection of this.#connections) connection.cut();
     await closed;
-    clearInterval(this.#timer);
+    this.#connections.stop();
   }
 
   async #listen(): Promise<void> {
@@ -155,17 +150,20 @@ export class HttpServer {
     return true;
   }
 
-  /** Closes the connections that exceeded their time limit. */
-  #checkTimeouts(): void {
-    this.#date = new Date().toUTCString();
-    for (const connection of this.#connections) {
-      connection.looks++;
-      const { waitsFor } = connection;
-      if (waitsFor === "answer") continue;
-      if (connection.looks * this.#checkMs <= this.#timeouts[waitsFor]) continue;
-      if (waitsFor === "request") connection.endIfIdle();
-      else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");
-      else connection.cut();
-    }
+  #dateHeader(): string {
+    const second = Math.floor(Date.now() / 1000);
+    if (second !== this.#date.second) this.#date = { second, text: new Date().toUTCString() };
+    return this.#date.text;
+  }
+
+  /** Closes a connection that has exceeded its time limit. */
+  #checkTimeouts(connection: HttpConnection): void {
+    connection.looks++;
+    const { waitsFor } = connection;
+    if (waitsFor === "answer") return;
+    if (connection.looks * this.#checkMs <= this.#timeouts[waitsFor]) return;
+    if (waitsFor === "request") connection.endIfIdle();
+    else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");
+    else connection.cut();
   }
 }

@@ -9,6 +9,7 @@ import type { Server } from "../../server/server.ts";
 import { type ClientPort, openClientPort, refuse } from "../client_port.ts";
 import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import type { ConnectionLimits } from "../connection_limit.ts";
+import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
 
@@ -38,23 +39,17 @@ export class RespListener {
   readonly host: string;
   readonly port: number;
   readonly #net: ClientPort;
-  readonly #sessions: Set<RespSession>;
-  readonly #sweep: ReturnType<typeof setInterval>;
+  readonly #sessions: OpenConnections<RespSession>;
 
   private constructor(
     net: ClientPort,
     o: RespListenerOptions,
-    all: Set<RespSession>,
+    all: OpenConnections<RespSession>,
   ) {
     this.#net = net;
     this.#sessions = all;
     this.host = o.host;
     this.port = net.port;
-    this.#sweep = setInterval(() => {
-      this.#closeIdle(o.limits.idleTimeoutMs);
-      for (const session of all) session.checkUnread(SYSTEM_CLOCK.monotonicMs());
-    }, IDLE_SWEEP_MS);
-    this.#sweep.unref?.();
   }
 
   /** Starts listening. Rejects with a ListenError. */
@@ -62,7 +57,10 @@ export class RespListener {
     current: () => Server | undefined,
     options: RespListenerOptions,
   ): Promise<RespListener> {
-    const sessions = new Set<RespSession>();
+    const sessions = new OpenConnections<RespSession>(
+      IDLE_SWEEP_MS,
+      (session) => checkTimeouts(session, options.limits),
+    );
     const { host, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
@@ -85,7 +83,7 @@ export class RespListener {
 
   /** Stops accepting connections. */
   stopAccepting(): void {
-    clearInterval(this.#sweep);
+    this.#sessions.stop();
     this.#net.close();
   }
 
@@ -93,21 +91,19 @@ export class RespListener {
   closeAll(now: boolean): void {
     for (const session of this.#sessions) session.close(now);
   }
+}
 
-  #closeIdle(idleTimeoutMs: number): void {
-    if (idleTimeoutMs === 0) return;
-    const now = SYSTEM_CLOCK.monotonicMs();
-    for (const session of this.#sessions) {
-      if (session.type !== "normal" || !session.idle) continue;
-      if (now - session.lastActiveMs > idleTimeoutMs) session.close(true);
-    }
-  }
+function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
+  const nowMs = SYSTEM_CLOCK.monotonicMs();
+  const mayTimeOut = idleTimeoutMs > 0 && session.type === "normal" && session.idle;
+  if (mayTimeOut && nowMs - session.lastActiveMs > idleTimeoutMs) session.close(true);
+  else session.checkUnread(nowMs);
 }
 
 function accept(
   server: Server | undefined,
   options: RespListenerOptions,
-  sessions: Set<RespSession>,
+  sessions: OpenConnections<RespSession>,
   socket: StreamSocket,
 ): void {
   const { limits } = options;

@@ -70,7 +70,10 @@ export interface HealthMonitorOptions {
 /** Exchanges health reports with the other nodes, and gathers the facts for `problemsOf`. */
 export class HealthMonitor {
   readonly #options: HealthMonitorOptions;
-  readonly #reports = new Map<NodeId, HealthReport & { readonly receivedMs: number }>();
+  readonly #reports = new Map<
+    NodeId,
+    HealthReport & { readonly json: Bytes; readonly receivedMs: number }
+  >();
   /** Outlives the connection, as a node with wrong data leaves for its repair. */
   readonly #divergedAt = new Map<NodeId, number>();
   #space: Pick<NodeFacts, "lowSpace" | "snapshotSpace" | "blockedSnapshot"> = {};
@@ -165,13 +168,13 @@ export class HealthMonitor {
 
   #receive(from: NodeId, json: Bytes): void {
     const { group } = this.#options;
-    const report = parseReport(utf8Decode(json));
+    const before = this.#reports.get(from);
+    const report = before?.json === json ? before : parseReport(utf8Decode(json));
     if (report === undefined) return;
-    const before = this.#reports.get(from)?.facts;
-    if (group.leadership.isLeader && summaryOf(report.facts) !== (before && summaryOf(before))) {
-      this.#options.deadlines.runSoon(this.#reporting);
-    }
-    this.#reports.set(from, { ...report, receivedMs: group.monotonicMs() });
+    const isNews = group.leadership.isLeader && report !== before &&
+      summaryOf(report.facts) !== (before && summaryOf(before.facts));
+    if (isNews) this.#options.deadlines.runSoon(this.#reporting);
+    this.#reports.set(from, { ...report, json, receivedMs: group.monotonicMs() });
     const { index, ageMs = 0 } = report.verdict?.backup ?? {};
     // A leader that has just begun reports 0 for both.
     const isKnown = index !== undefined && index + ageMs > 0;
