@@ -33,8 +33,9 @@ const FOUNDING_SHARE = 0.2;
 const MIXED_SHARE = 0.4;
 /** Every third seed ends with fixed sequences of requests. */
 const SEQUENCES_EVERY = 3;
-/** Every fourth seed has tenants. */
+/** Every fourth seed has tenants. Its faults begin after a share of its ticks. */
 const TENANTS_EVERY = 4;
+const CALM_SHARE = 0.15;
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */
@@ -78,6 +79,7 @@ class Simulation {
   readonly #electionTimeoutMs: number;
   readonly #clients: SimClient[] = [];
   readonly #isOnFiles: boolean;
+  readonly #hasTenants: boolean;
   readonly #areClocksFair: boolean;
   /** Whether some nodes begin with the first release, and are upgraded one by one. */
   readonly #isMixed: boolean;
@@ -93,7 +95,8 @@ class Simulation {
     this.#isOnFiles = seed % ON_FILES_EVERY === 0;
     this.#areClocksFair = random.next() < 0.8;
     this.#upgrades = new Prng(seed ^ 0x2f6e2b1);
-    this.#isMixed = this.#upgrades.next() < MIXED_SHARE;
+    this.#hasTenants = seed % TENANTS_EVERY === 0;
+    this.#isMixed = this.#upgrades.next() < MIXED_SHARE && !this.#hasTenants;
     this.#electionTimeoutMs = 100 + random.below(300);
     this.#rules = nodeRules(this.#random, this.#electionTimeoutMs);
     const trace = new Trace(options.isTraced === true);
@@ -151,23 +154,40 @@ class Simulation {
       if (isFounding && random.next() < 0.4) node.machine.rules.crashIn = 1 + random.below(60);
       node.start();
     }
-    this.#nemesis = new Nemesis({
-      world: this.#world,
-      random: new Prng(random.nextUint32()),
-      workload: this.#workload,
-      electionTimeoutMs: this.#electionTimeoutMs,
-      areClocksFair: this.#areClocksFair,
-      addNode: (replica) => this.#addJoiner(replica),
-    });
+    const beginFaults = () =>
+      this.#nemesis = new Nemesis({
+        world: this.#world,
+        random: new Prng(random.nextUint32()),
+        workload: this.#workload,
+        electionTimeoutMs: this.#electionTimeoutMs,
+        areClocksFair: this.#areClocksFair,
+        addNode: (replica) => this.#addJoiner(replica),
+      });
+    // Amid dense faults, few clusters would get as far as their first tenant.
+    if (this.#hasTenants) this.#scheduler.after(this.#options.ticks * CALM_SHARE, beginFaults);
+    else beginFaults();
     const clients = 2 + random.below(5);
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
-    if (this.#options.seed % TENANTS_EVERY === 0) {
-      this.#addClient(FREE_DBS, 1, "administrator");
-      for (let left = 4; left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH / 4, "tenant");
+    if (this.#hasTenants) {
+      this.#administerTenants(new Prng(random.nextUint32()));
+      for (let left = 4; left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH / 4, true);
     }
     if (random.next() >= FREE_SHARE) return;
     // While one client is blocked, the others continue.
     for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
+  }
+
+  /** Adds, changes and removes tenants through the leader, for as long as there are faults. */
+  #administerTenants(random: Prng): void {
+    const { nowMs } = this.#scheduler;
+    if (nowMs >= this.#options.ticks) return;
+    const leader = this.#leader();
+    if (leader !== undefined && nowMs >= this.#world.quietUntilMs) {
+      SimClient.once(this.#world, this.#workload, leader, this.#workload.administration());
+    }
+    const hasSeveral = (leader?.storage?.metadata.tenants.size ?? 0) > 1;
+    const delayMs = 10 + random.below(hasSeveral ? 500 : 20);
+    this.#scheduler.after(delayMs, () => this.#administerTenants(random));
   }
 
   #addJoiner(replica = false): SimNode {
@@ -210,7 +230,7 @@ class Simulation {
   }
 
   /** `dbs`: each of the client's connections uses one of these. */
-  #addClient(dbs: readonly number[], depthMin = 1, role: ClientRules["role"] = "default"): void {
+  #addClient(dbs: readonly number[], depthMin = 1, isOfTenants = false): void {
     const random = new Prng(this.#random.nextUint32());
     const consistencies: ClientRules["consistencies"] = this.#areClocksFair
       ? ["linearizable", "lease", "lease", "stale"]
@@ -221,7 +241,7 @@ class Simulation {
         depthMax: random.next() < 0.6 ? depthMin : depthMin + random.below(6),
         consistencies,
         dbs,
-        role,
+        isOfTenants,
       }),
     );
   }

@@ -1,6 +1,5 @@
 import process from "node:process";
 import { TIME_BOUNDS_MS } from "../../base/histogram.ts";
-import { isInternal } from "../../storage/databases.ts";
 import type { KeyMetrics } from "../metrics/key_metrics.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import type { Server } from "../server.ts";
@@ -24,8 +23,6 @@ export function readHistorySource(
     calls[counts.kind] += counts.calls;
     for (let i = 0; i < latencies.length; i++) latencies[i] += counts.latencyMs.counts[i];
   }
-  let keys = 0;
-  for (const db of storage.ops.databases()) if (!isInternal(db)) keys += storage.ops.size(db);
   return {
     counters: {
       reads: calls.read,
@@ -42,7 +39,7 @@ export function readHistorySource(
     },
     gauges: {
       clients: server.sessions.size,
-      keys,
+      keys: storage.ops.usage.totalKeys,
       dataBytes: storage.ops.usage.totalBytes,
       memoryBytes: process.memoryUsage.rss(),
       loopLateMs,

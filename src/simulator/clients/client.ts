@@ -28,8 +28,8 @@ export interface ClientRules {
   readonly consistencies: readonly Session["consistency"][];
   /** Each connection uses one of these databases. */
   readonly dbs: readonly number[];
-  /** Each connection of a tenant's client belongs to one of the tenants that its node knows. */
-  readonly role: "default" | "tenant" | "administrator";
+  /** Whether each connection belongs to one of the tenants that its node knows. */
+  readonly isOfTenants: boolean;
 }
 
 /** A client: one connection at a time, requests in sequence, or a few at once. */
@@ -160,7 +160,7 @@ export class SimClient {
   }
 
   #turn(): void {
-    const { depthMax, role } = this.#rules;
+    const { depthMax } = this.#rules;
     let session = this.#session;
     if (session !== undefined && (!session.isLive || this.#random.next() < 0.01)) {
       session.abandon();
@@ -173,10 +173,7 @@ export class SimClient {
     this.#rest = [];
     if (operations.length === 0) {
       const count = 1 + this.#random.below(depthMax - session.operations.length);
-      const next = () =>
-        role === "administrator"
-          ? [this.#workload.administration()]
-          : this.#workload.next(session.db, session.consistency);
+      const next = () => this.#workload.next(session.db, session.consistency);
       operations = Array.from({ length: count }, next).flat();
       // Watched keys may change before the transaction begins.
       const at = operations.findIndex(({ argv }) => argv[0] === "MULTI");
@@ -189,13 +186,13 @@ export class SimClient {
     const { nodes } = this.#world;
     const node = nodes[this.#random.below(nodes.length)];
     if (node.server === undefined || node.process === undefined) return undefined;
-    const { consistencies, dbs, role } = this.#rules;
+    const { consistencies, dbs, isOfTenants } = this.#rules;
     const tenants = [...node.storage!.metadata.tenants.all];
-    if (role === "tenant" && tenants.length === 0) return undefined;
+    if (isOfTenants && tenants.length === 0) return undefined;
     const session = new SimSession(this.#world, this.#workload, node, node.process);
     session.consistency = consistencies[this.#random.below(consistencies.length)];
     session.db = dbs.length === 1 ? dbs[0] : dbs[this.#random.below(dbs.length)];
-    if (role === "tenant") {
+    if (isOfTenants) {
       const { id, name, credentials } = tenants[this.#random.below(tenants.length)];
       session.enter({ tenant: id, name, credential: credentials[0] });
       this.#world.count("connections of tenants");

@@ -2,12 +2,17 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
 
-/** A change in a tenant that has no command in the entry. Keys expire without a command. */
+/** The causes of changes that no client of the tenant sends: expiry, eviction and TENANT. */
+const FROM_OUTSIDE: readonly string[] = ["", "evict", "tenant"];
+
+/** A change in a tenant that has no command in the entry. */
 export function foreignChange(
   changes: readonly Change[],
   senders: ReadonlySet<TenantId>,
 ): Change | undefined {
-  return changes.find(({ kind, db }) => kind !== "expired" && !senders.has(tenantOf(db)));
+  return changes.find(({ command, db }) =>
+    !FROM_OUTSIDE.includes(command) && !senders.has(tenantOf(db))
+  );
 }
 
 /** A tenant that was removed and still has keys, scripts or functions. */

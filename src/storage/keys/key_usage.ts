@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { isInternal } from "../databases.ts";
 import type { KeySize } from "./key_pages.ts";
 import { KeySampler } from "./key_sampler.ts";
 import type { KeyUse } from "./key_use.ts";
@@ -33,11 +32,12 @@ export class KeyUsage {
 
   /** The size of all databases that clients see. */
   get totalBytes(): number {
-    let bytes = 0;
-    for (const { db, dataBytes } of this.#state().keyspaces.bySpace.values()) {
-      if (!isInternal(db)) bytes += dataBytes;
-    }
-    return bytes;
+    return this.#state().keyspaces.totals.bytes;
+  }
+
+  /** The keys in these databases. */
+  get totalKeys(): number {
+    return this.#state().keyspaces.totals.keys;
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */

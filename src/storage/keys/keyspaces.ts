@@ -1,11 +1,13 @@
 import { DATABASE_COUNT, DATABASES_MAX } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
-import { databaseId, DEFAULT_TENANT, type TenantId } from "../databases.ts";
+import { databaseId, DEFAULT_TENANT, isInternal, type TenantId } from "../databases.ts";
 import type { FrozenState } from "../flush/flusher.ts";
 import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush/tables.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
 import { SLOT_COUNT } from "../row_ids.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
+
+type Totals = Readonly<Record<"keys" | "bytes", number>>;
 
 /** The keyspaces that a slot can have in turn, each with a `space` of 31 bits. */
 const USES_PER_SLOT = 2 ** 31 / SLOT_COUNT;
@@ -31,6 +33,8 @@ export class Keyspaces {
   #nextExpiryMs: number | undefined;
   /** The ids of the default tenant's databases that have a keyspace, ascending. */
   #ofDefault: readonly number[] | undefined;
+  /** Valid until the next entry, so that idle databases cost no time. */
+  #totals: Totals | undefined;
 
   /** `garbageSlots` returns the slots that the flusher has yet to purge. */
   constructor(context: KeyspaceContext, garbageSlots: () => readonly number[]) {
@@ -66,6 +70,18 @@ export class Keyspaces {
     return ids;
   }
 
+  /** The sums of all databases that clients see. */
+  get totals(): Totals {
+    if (this.#totals !== undefined && this.#changed.length === 0) return this.#totals;
+    const totals = { keys: 0, bytes: 0 };
+    for (const { db, keys, dataBytes } of this.bySpace.values()) {
+      if (isInternal(db)) continue;
+      totals.keys += keys;
+      totals.bytes += dataBytes;
+    }
+    return this.#totals = totals;
+  }
+
   /** Replaces a database by an empty one in another slot. */
   empty(db: number): void {
     const old = this.find(db);
@@ -81,7 +97,7 @@ export class Keyspaces {
     const old = this.get(db);
     this.#byDatabase.delete(db);
     this.bySpace.delete(old.space);
-    this.#nextExpiryMs = undefined;
+    this.#nextExpiryMs = this.#totals = undefined;
     if (old.isChanged) this.#changed.splice(this.#changed.indexOf(old), 1);
     if (old.keys > 0) this.#context.cache.sweep();
     if (old.hasRows) this.#purges.push(old.slot);
@@ -127,6 +143,7 @@ export class Keyspaces {
 
   /** An entry is applied. */
   endEntry(): void {
+    this.#totals = undefined;
     for (let keyspace; (keyspace = this.#changed.pop()) !== undefined;) {
       keyspace.isChanged = false;
       keyspace.created.endEntry();
