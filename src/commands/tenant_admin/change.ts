@@ -109,7 +109,7 @@ function replace(context: DataContext, tenant: Tenant, [name]: readonly Bytes[])
   if (source === tenant) return err("A tenant cannot replace itself");
   deleteData(context, tenant.id);
   context.tenants!.delete(name);
-  return store(context, { ...tenant, id: source.id });
+  return store(context, { ...tenant, id: source.id, replacedAt: context.ops.applied.index + 1 });
 }
 
 function deleteData({ ops, scripting, idempotency }: DataContext, id: TenantId): void {

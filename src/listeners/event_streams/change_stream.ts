@@ -35,8 +35,7 @@ export function parseCursor(text: string): ChangeCursor | undefined {
 }
 
 /** Returns the error if changes after the cursor have been trimmed; undefined if all exist. */
-export function goneProblem(changes: ChangeSource, cursor: ChangeCursor): HttpProblem | undefined {
-  const { trimmedIndex } = changes;
+export function goneProblem(trimmedIndex: number, cursor: ChangeCursor): HttpProblem | undefined {
   if (cursor.index > trimmedIndex) return undefined;
   if (cursor.index === trimmedIndex && cursor.seen === Infinity) return undefined;
   const oldest = trimmedIndex + 1;
@@ -72,7 +71,7 @@ export class ChangeStream implements EventSource {
     let text = this.#isOpened ? "" : ": changes\n\n";
     this.#isOpened = true;
     while (text.length < PIECE_CHARS) {
-      const gone = goneProblem(this.#changes, this.#cursor);
+      const gone = goneProblem(this.#changes.trimmedIndex, this.#cursor);
       if (gone !== undefined) {
         this.isOver = this.isDropped = true;
         return text + dropped(`too slow: ${gone.text.slice("ERR ".length)}`, gone.members);

@@ -4,6 +4,13 @@ import { ChangeStream, goneProblem, parseCursor } from "../event_streams/change_
 import type { EventSource } from "../event_streams/event_stream.ts";
 import { type ChangeSource, HttpProblem, NOT_STARTED } from "../http/types.ts";
 
+interface ChangesReader {
+  readonly appliedIndex: number;
+  /** The changes up to this index are those of data that the reader's tenant no longer has. */
+  readonly replacedAt: number;
+  readonly sees: (db: number) => boolean;
+}
+
 /**
  * Returns a function that creates the stream for `GET /changes?since=INDEX&prefix=…`.
  * `Last-Event-ID`, which browsers send when they reconnect, takes precedence over `since`. Without
@@ -13,8 +20,7 @@ export function changesSource(
   changes: ChangeSource | undefined,
   query: string,
   headers: HttpRequest["headers"],
-  appliedIndex: number,
-  sees: (db: number) => boolean,
+  { appliedIndex, replacedAt, sees }: ChangesReader,
 ): ((wake: () => void) => EventSource) | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
   const given = parameters(query);
@@ -26,7 +32,7 @@ export function changesSource(
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
   }
-  const gone = goneProblem(changes, cursor);
+  const gone = goneProblem(Math.max(changes.trimmedIndex, replacedAt), cursor);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
   return (wake) => new ChangeStream(changes, cursor, { prefix, sees }, changes.follow(wake));

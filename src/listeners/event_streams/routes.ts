@@ -50,7 +50,8 @@ export function eventRoutes(options: EventRoutesOptions): Hono<HttpEnv> {
 function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const { executor } = options;
   const { incoming: { headers }, target: { query }, sender } = c.var;
-  const tenant = loginOf(sender.access)?.tenant ?? DEFAULT_TENANT;
+  const login = loginOf(sender.access);
+  const tenant = login?.tenant ?? DEFAULT_TENANT;
   const readableBy = (access: Access): "all" | ReadonlySet<number> => {
     if (access === "none") return new Set();
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
@@ -60,8 +61,10 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const sees = (db: number) =>
     tenantOf(db) === tenant && !isInternal(db) &&
     (readable === "all" || readable.has(databaseNumber(db)));
-  const { index } = executor.state();
-  const make = orRefuse(changesSource(executor.changes, query, headers, index, sees));
+  const appliedIndex = executor.state().index;
+  const replacedAt = login === undefined ? 0 : executor.tenants.replacedAt(login);
+  const reader = { appliedIndex, replacedAt, sees };
+  const make = orRefuse(changesSource(executor.changes, query, headers, reader));
   return stream(c, options, make, () => {
     const now = readableBy(sender.accessNow());
     return now === "all" || (readable !== "all" && [...readable].every((db) => now.has(db)));

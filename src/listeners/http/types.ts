@@ -103,6 +103,8 @@ export interface HttpTenants {
   catchUp(): Promise<ErrorReply | undefined>;
   /** False once the tenant is removed or replaced, or the token revoked. */
   isValid(login: TenantLogin): boolean;
+  /** The log index at which the tenant was last replaced; 0 if it never was. */
+  replacedAt(login: TenantLogin): number;
   /** Counts an event stream among a tenant's connections, until the result is called. */
   openStream(tenant: TenantId): (() => void) | ErrorReply;
   /** Undefined for a login that is not valid. */

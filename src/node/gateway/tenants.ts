@@ -9,6 +9,7 @@ export function makeHttpTenants(core: Pick<NodeCore, "tenants" | "connections">)
   return {
     catchUp: () => core.tenants?.catchUp() ?? Promise.resolve(NOT_STARTED),
     isValid: (login) => core.connections?.access.tenantOf(login) !== undefined,
+    replacedAt: (login) => core.connections?.access.tenantOf(login)?.replacedAt ?? 0,
     openStream: (tenant) => core.tenants?.openStream(tenant) ?? NOT_STARTED,
     report(login) {
       const { tenants, connections } = core;

@@ -59,10 +59,10 @@ export function formatTenantInfo(
   });
 }
 
-function clients({ tenant, connections }: TenantActivity): InfoLines {
+function clients({ tenant, connections, streams }: TenantActivity): InfoLines {
   const all = [...connections];
   return [
-    ["connected_clients", all.length],
+    ["connected_clients", all.length + streams],
     ["maxclients", tenant.limits.maxclients],
     ["blocked_clients", all.filter(({ blocked }) => blocked).length],
     ["tracking_clients", all.filter(({ tracking }) => tracking).length],

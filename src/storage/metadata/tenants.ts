@@ -31,6 +31,8 @@ export interface Tenant {
   readonly limits: TenantLimits;
   /** Its values for parameters of CONFIG. */
   readonly settings: Readonly<Record<string, Bytes>>;
+  /** The log index of its latest TENANT REPLACE. Its change feed begins after it. */
+  readonly replacedAt?: number;
 }
 
 /** All tenants but the default one, by name. */

@@ -57,6 +57,7 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     tenants: {
       catchUp: () => Promise.resolve(undefined),
       isValid: () => true,
+      replacedAt: () => 0,
       openStream: () => () => {},
       report: () => undefined,
     },

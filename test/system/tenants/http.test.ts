@@ -123,6 +123,16 @@ test("the change feed has database numbers, also above 15 and for earlier change
   }
 });
 
+test("a reader of the change feed cannot resume from before a replacement", async () => {
+  const before = (await shop.ask("GET /set/old/v")).headers.get("balsa-index");
+  await admin.run("TENANT REPLACE shop blog");
+  const after = (await shop.ask("GET /dbsize")).headers.get("balsa-index");
+  await shop.run("SET last v");
+  expect(await shop.ask(`GET /changes?since=${before}`))
+    .toMatchObject({ status: 410, json: { oldest: Number(after) + 1 } });
+  expect(await eventsUntil(await shop.stream(`/changes?since=${after}`), "last")).toHaveLength(1);
+});
+
 test("ACL rules for databases above 15 apply to commands and the change feed", async () => {
   await admin.run("ACL SETUSER ann on >secret ~* +@all db=9000");
   const ann = new Caller(admin.port, String(await admin.run("ACL RESTTOKEN ann secret")));
