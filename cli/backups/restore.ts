@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { partsOf } from "../../src/commands/rdb/file_reader.ts";
 import type { Definition } from "../../src/commands/search/index/schema.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import { rawValue } from "../client/raw_arguments.ts";
@@ -129,7 +130,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     const target = (await readInfo(client, "raft")).raft_cluster_id;
     const name = await enterTenant(client, address.password, settings.tenant);
     let tenantsLeftOut = 0;
-    const restorer = new Restorer(client, tally, true);
+    const restorer = await Restorer.open(client, tally, true);
     const isAll = /^\*+$/.test(pattern);
     const definitions: Definition[] = [];
     const look = async ({ storage }: NewDirectory) => {
@@ -144,7 +145,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
         }
         const { expireAtMs = Infinity } = item;
         if (expireAtMs <= Date.now()) tally.expired++;
-        else await restorer.put(item);
+        else for (const part of partsOf(item, restorer.wholeBytesMax)) await restorer.put(part);
       }
       await restorer.finish();
       for (const { definition } of concerned) definitions.push(definition);
@@ -160,7 +161,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     if (tenantsLeftOut > 0) {
       console.error(`This leaves out ${tenantCount(tenantsLeftOut)}: --tenant NAME selects one.`);
     }
-    if (tally.keys === 0 && from === target && settings.cluster === undefined) {
+    if (tally.keys === 0 && tally.isComplete && from === target && settings.cluster === undefined) {
       console.error("This is the backup of the target cluster: --cluster ID selects another one.");
     }
     return tally.keys === 0 || tally.omitted("refused") > 0 || indexes.isRefused ? 1 : 0;

@@ -6,7 +6,7 @@ import process from "node:process";
 import { UNITS_PER_MS } from "../../src/commands/tenants/work.ts";
 import { COMMAND_UNITS_MAX } from "../../src/constants.ts";
 import { extractTenant, type SavedTenant } from "../../src/node/restores/saved_tenant.ts";
-import type { RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import { enterTenant } from "../client/tenant.ts";
@@ -14,7 +14,6 @@ import { confirmed } from "../confirm.ts";
 import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally } from "../data/tally.ts";
-import { commandMemoryLimit } from "../import/into_server.ts";
 import { ofFiles } from "../import/source.ts";
 import { Selection, transfer } from "../import/transfer.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
@@ -114,7 +113,10 @@ export class TenantRestore {
     try {
       const lines = await this.#connected((client) => this.#load(client, saved, file))
         .catch((cause) => {
-          const reason = this.#isInterrupted ? "interrupted" : cause.message;
+          const hint = cause instanceof ConnectionError
+            ? " (a second restore of the same tenant also ends the first)"
+            : "";
+          const reason = this.#isInterrupted ? "interrupted" : cause.message + hint;
           throw new Error(`${reason}; tenant ${this.#options.name} was not changed`, { cause });
         });
       this.#progress.clear();
@@ -137,7 +139,7 @@ export class TenantRestore {
     // An interruption waits for that reply, so that the cleanup finds the tenant.
     this.#loader = client;
     if (this.#isInterrupted) client.close();
-    const restorer = new Restorer(client, this.#tally, true, await commandMemoryLimit(client));
+    const restorer = await Restorer.open(client, this.#tally, true);
     await enterTenant(client, this.#options.address.password, this.#temporary);
     // The indexes come first, so that they are complete with the last key.
     const { lines, isRefused } = await restoreIndexes(client, indexes, true);

@@ -31,6 +31,8 @@ const BATCH_REQUESTS = 500;
 const BATCH_BYTES = 2 ** 20;
 /** Batches sent before the first is answered. */
 const BATCHES_UNDERWAY = 4;
+/** A collection of this size in memory is stored well within one unit of a tenant's max-work. */
+const BYTES_PER_WORK = 4096;
 
 /** Transient errors during an election or startup. The command had no effect. */
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
@@ -62,10 +64,22 @@ export class Restorer implements Destination {
   /** Why the server has no such database. */
   #dbRefusal: string | undefined;
 
-  /** `limitBytes`: the server's limit for the memory of a command. */
-  constructor(client: RespClient, tally: Tally, replaces: boolean, limitBytes = Infinity) {
-    this.#limitBytes = limitBytes;
-    this.wholeBytesMax = limitBytes * WHOLE_VALUE_SHARE;
+  /** Reads the limits of the server, and of the tenant that the client has entered. */
+  static async open(client: RespClient, tally: Tally, replaces: boolean): Promise<Restorer> {
+    return new Restorer(client, tally, replaces, await readInfo(client, "memory"));
+  }
+
+  private constructor(
+    client: RespClient,
+    tally: Tally,
+    replaces: boolean,
+    info: Readonly<Record<string, string | undefined>>,
+  ) {
+    this.#limitBytes = Number(info.command_memory_limit) || Infinity;
+    this.wholeBytesMax = Math.min(
+      this.#limitBytes * WHOLE_VALUE_SHARE,
+      (Number(info.max_work) || Infinity) * BYTES_PER_WORK,
+    );
     this.#client = client;
     this.#tally = tally;
     this.#replaces = replaces;

@@ -5,7 +5,6 @@ import { Checker, Restorer } from "../data/restorer.ts";
 import type { Source } from "./source.ts";
 import type { Tally } from "../data/tally.ts";
 import { type Selection, transfer } from "./transfer.ts";
-import { readInfo } from "../client/retry.ts";
 import { enterTenant } from "../client/tenant.ts";
 
 export interface ServerImport {
@@ -31,7 +30,7 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   try {
     const destination = client === undefined
       ? new Checker(tally)
-      : new Restorer(client, tally, replaces, await commandMemoryLimit(client));
+      : await Restorer.open(client, tally, replaces);
     return await transfer(source, selection, destination, progress);
   } catch (error) {
     if (!(error instanceof ConnectionError)) throw error;
@@ -39,9 +38,4 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   } finally {
     client?.close();
   }
-}
-
-/** The server's limit for the memory of a command; Infinity if it reports none. */
-export async function commandMemoryLimit(client: RespClient): Promise<number> {
-  return Number((await readInfo(client, "memory")).command_memory_limit) || Infinity;
 }

@@ -67,10 +67,10 @@ function replyOf(
   const [, message, source, line] = decodeStrings(bytes);
   const where = source && line ? ` script: ${name}, on ${source}:${line}.` : "";
   if (kind === "exhausted") {
-    const limit = tenant && unitsMax < SCRIPT_UNITS_MAX
-      ? `: ${describeLimit(tenant, "max-work")}`
-      : "";
-    return err(`Script stopped after ${unitsMax} units of work${limit}.${where}`);
+    const spent = tenant && unitsMax < SCRIPT_UNITS_MAX
+      ? `instructions: ${describeLimit(tenant, "max-work")}`
+      : "units of work";
+    return err(`Script stopped after ${unitsMax} ${spent}.${where}`);
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;

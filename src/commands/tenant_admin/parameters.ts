@@ -24,6 +24,7 @@ const SETTINGS = [
   "slowlog-max-len",
 ] as const;
 const VALUE_BYTES_MAX = 256;
+const SLOW_LOG_MAX = 128;
 
 /** The cluster's parameters that a tenant may read. None is a secret or a path. */
 const READABLE = new RegExp(
@@ -47,6 +48,11 @@ export function settingOf({ settings }: Tenant, name: typeof SETTINGS[number]): 
   return settings[name] ?? BY_NAME.get(name)!.value;
 }
 
+/** The entries that a tenant's slow log keeps. */
+export function slowLogLength(tenant: Tenant): number {
+  return Math.min(SLOW_LOG_MAX, Number(settingOf(tenant, "slowlog-max-len")));
+}
+
 /** What CONFIG GET shows a tenant in place of the cluster's `value`; undefined: nothing. */
 export function shownValue(tenant: Tenant, asked: Bytes, value: Bytes): Bytes | undefined {
   const parameter = BY_NAME.get(asked.toLowerCase())!;
@@ -54,6 +60,7 @@ export function shownValue(tenant: Tenant, asked: Bytes, value: Bytes): Bytes | 
   if (name === "databases") return String(DATABASE_COUNT);
   if (name === "maxmemory") return String(tenant.limits.maxmemory);
   if (name === "maxclients") return String(tenant.limits.maxclients || value);
+  if (name === "slowlog-max-len") return String(slowLogLength(tenant));
   if (!isOfTenant(parameter)) return READABLE.test(name) ? value : undefined;
   return tenant.settings[name] ?? (parameter.type.parse(parameter.value) as { value: Bytes }).value;
 }

@@ -157,7 +157,10 @@ export class AccessControl {
 
   /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */
   authenticate(session: Session, name: Bytes, password: Bytes, word: Bytes): boolean {
-    if (!this.checkPassword(name, password)) {
+    // A default user without password accepts any, but a tenant's client has only mistyped its own.
+    const isMistyped = session.login?.credential !== undefined && name === DEFAULT &&
+      !this.passwordRequired;
+    if (isMistyped || !this.checkPassword(name, password)) {
       this.note(session, { reason: "auth", object: word, username: name });
       return false;
     }

@@ -53,6 +53,7 @@ export class WorkLimit {
   /** A write begins. */
   begin(argv: readonly Bytes[] = [], tenant?: Tenant): void {
     this.#tenant = tenant;
+    this.#work.beginWrite();
     if (tenant !== undefined) this.#setAllowed(Math.min(this.#next, unitsOf(tenant)));
     else if (this.#entryLeft !== Infinity) this.#setAllowed(this.#next);
     let ownBytes = 2 * SMALL_BYTES;

@@ -95,6 +95,7 @@ function memory(activity: TenantActivity, { group }: TenantInfoSources): InfoLin
     ["number_of_libraries", libraries.all.length],
     ...size("maxmemory", tenant.limits.maxmemory),
     ["maxmemory_policy", settingOf(tenant, "maxmemory-policy")],
+    ["max_work", tenant.limits["max-work"]],
     ["lazyfree_pending_objects", 0],
   ];
 }

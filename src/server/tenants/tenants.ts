@@ -7,7 +7,7 @@ import type { CountedEvent } from "../../commands/data_context.ts";
 import { readCommand } from "../../commands/define.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { CHANGE_TENANT, noSuchTenant, TENANT_NAME } from "../../commands/tenant_admin/change.ts";
-import { settingOf } from "../../commands/tenant_admin/parameters.ts";
+import { settingOf, slowLogLength } from "../../commands/tenant_admin/parameters.ts";
 import { limitError, RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import type { TenantsView, TenantUsage } from "../../commands/tenants/view.ts";
 import { UNITS_PER_MS } from "../../commands/tenants/work.ts";
@@ -26,7 +26,6 @@ import { tenantView, type TenantViewOptions } from "./view.ts";
 
 /** A read without effect: after it, this node knows all earlier changes of tenants. */
 const CATCH_UP = readCommand("tenant", 1, () => OK, { isStep: true });
-const SLOW_LOG_MAX = 128;
 
 export interface TenantsOptions
   extends TenantViewOptions, Pick<LoopOptions, "metadata" | "clock" | "deadlines" | "limits"> {
@@ -231,7 +230,7 @@ export class Tenants implements TenantsView, TenantObserver {
     if (slowUs < 0 || durationMs * 1000 < slowUs || command.name === "exec") return;
     const { clock, limits } = this.#options;
     slowLog.keep(session, argv, Math.round(durationMs * 1000), clock.wallMs(), {
-      entriesMax: Math.min(SLOW_LOG_MAX, Number(settingOf(tenant, "slowlog-max-len"))),
+      entriesMax: slowLogLength(tenant),
       words: limits.slowLogWords,
     });
   }

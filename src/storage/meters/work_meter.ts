@@ -13,7 +13,7 @@ export const TENANT_UNITS = {
   lookup: 15,
   listedKey: 15,
   change: 30,
-  indexedChange: 200,
+  indexedKey: 200,
   draw: 25,
   digest: 50,
 } as const;
@@ -34,6 +34,8 @@ export class WorkMeter {
   /** The units that a command of the log may spend. */
   readonly unitsMax: number;
   readonly memory = new MemoryMeter();
+  /** What `spendOnce` has counted for the running write. */
+  readonly #counted = new Set<string>();
   readonly #steps: number;
   #untilLook: number;
 
@@ -63,6 +65,17 @@ export class WorkMeter {
   /** `spend`, unless the database is the default tenant's. */
   spendOfTenant(db: number, units: number): void {
     if (tenantOf(db) !== DEFAULT_TENANT) this.spend(units);
+  }
+
+  beginWrite(): void {
+    if (this.#counted.size > 0) this.#counted.clear();
+  }
+
+  /** `spendOfTenant`, but once for each key that a write changes. */
+  spendOnce(db: number, key: string, units: number): void {
+    if (tenantOf(db) === DEFAULT_TENANT || this.left === Infinity) return;
+    const { size } = this.#counted;
+    if (this.#counted.add(`${db} ${key}`).size > size) this.spend(units);
   }
 
   /** Runs what this node does for its own clients only, without a limit. */

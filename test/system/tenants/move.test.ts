@@ -57,6 +57,21 @@ test("exports and imports one tenant, as an administrator", async () => {
   expect(await send(node, ADMIN, "GET a", "FUNCTION LIST")).toEqual(["default", []]);
 });
 
+test("a collection that exceeds max-work is imported and restored in parts", async () => {
+  const { node, shop, folder } = await start();
+  const fill = "for i=1,20000 do redis.call('zadd','big:z',i,i) redis.call('rpush','big:l',i) end";
+  await send(node, shop, ["EVAL", fill, "0"], "EXPIRE big:l 9000");
+  await succeeds(balsa(node, `export ${folder}/f.rdb --tenant shop`));
+  await succeeds(balsa(node, `backup ${folder}/f.bak`));
+  await send(node, ADMIN, "TENANT SET shop max-work 10");
+  for (const line of [`import ${folder}/f.rdb --replace`, `restore ${folder}/f.bak --key big:*`]) {
+    await send(node, shop, "FLUSHALL");
+    await succeeds(balsa(node, `${line} --tenant shop`));
+    expect(await send(node, shop, "ZCARD big:z", "LINDEX big:l 19999", "PERSIST big:l"))
+      .toEqual([20_000, "20000", 1]);
+  }
+});
+
 test("exports and imports with a tenant's password, within its limits", async () => {
   const { node, shop, folder } = await start();
   await send(node, shop, mset(150));

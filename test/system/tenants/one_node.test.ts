@@ -46,6 +46,22 @@ test("each form of AUTH and HELLO selects the tenant, and RESET leaves it", asyn
   expect([stored.includes("forms"), stored.includes(password)]).toEqual([true, false]);
 });
 
+test("a wrong password does not move a client to a default tenant without password", async () => {
+  await expectReplies(await added("typo"), [
+    ["set k own", "OK"],
+    ["auth wrong", /^WRONGPASS/],
+    ["auth default wrong", /^WRONGPASS/],
+    ["get k", "own"],
+  ]);
+});
+
+test("CONFIG GET shows the length of the slow log that is in effect", async () => {
+  await expectReplies(await added("slow"), [
+    ["config set slowlog-max-len 1000", "OK"],
+    ["config get slowlog-max-len", ["slowlog-max-len", "128"]],
+  ]);
+});
+
 test("bad input is refused, and changes nothing", async () => {
   await issue(admin, "add taken");
   const before = await run(admin, "tenant list");

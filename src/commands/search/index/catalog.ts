@@ -149,14 +149,16 @@ export class SearchCatalog implements KeyObserver {
 
   changed(db: number, key: Bytes): void {
     const indexes = this.#indexes.length === 0 ? this.#indexes : this.of(db);
+    let covering = 0;
     for (let at = 0; at < indexes.length; at++) {
       const index = indexes[at];
       if (!index.covers(key)) continue;
-      this.#ops!.work.spendOfTenant(db, TENANT_UNITS.indexedChange);
+      covering++;
       const keys = this.#changed.get(index);
       if (keys === undefined) this.#changed.set(index, new Set([key]));
       else keys.add(key);
     }
+    if (covering > 0) this.#ops!.work.spendOnce(db, key, covering * TENANT_UNITS.indexedKey);
   }
 
   endEntry(): void {
