@@ -7,7 +7,7 @@ export const DEFAULT_LIMITS: TenantLimits = {
   maxclients: 1000,
   "max-rate": 0,
   "max-indexes": 32,
-  "max-work": 500,
+  "max-work": 300,
 };
 
 export const TENANT_REMOVED: ErrorReply = new ErrorReply(

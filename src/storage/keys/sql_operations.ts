@@ -153,6 +153,7 @@ export class SqlRedisOperations implements RedisOperations {
 
   set(db: number, key: Bytes, value: Bytes, expireAtMs: number, encoding?: StringEncoding): void {
     this.work.memory.keepKey(db, key, value.length);
+    this.work.spendOfTenant(db, TENANT_UNITS.storedKey);
     const keyspace = this.#keyspace(db);
     if (!this.#isLong(value.length)) {
       this.#state.changed("set", keyspace, key);

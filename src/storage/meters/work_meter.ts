@@ -10,7 +10,8 @@ export const STORED_UNITS = 4;
 
 /** The units of steps that only the tight limit of a tenant counts. */
 export const TENANT_UNITS = {
-  lookup: 15,
+  lookup: 40,
+  storedKey: 80,
   listedKey: 15,
   change: 30,
   indexedKey: 200,
