@@ -344,8 +344,11 @@ export class StateTables {
   /** Whether more than one of `share` pages is free. */
   #hasFree(share: number): boolean {
     const free = Number(this.#freePages.get()?.freelist_count);
-    if (this.isThrifty) return free >= FREE_PAGES_MIN_THRIFTY;
-    return free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / share;
+    const isEnough = this.isThrifty
+      ? free >= FREE_PAGES_MIN_THRIFTY
+      : free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / share;
+    // A file that another program has rebuilt may be unable to shrink.
+    return isEnough && Number(readPragma(this.sql, "auto_vacuum")) !== 0;
   }
 }
 

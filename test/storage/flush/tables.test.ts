@@ -60,3 +60,15 @@ test("readAppliedState: reads a read-only copy", () => {
   expect(readAppliedState(copy)).toEqual(state);
   copy.close();
 });
+
+test.each(["INCREMENTAL", "NONE"])("shrinking ends in a file with auto_vacuum = %s", (mode) => {
+  const sql = driver.open("memory", { synchronous: "full", memory: true });
+  const tables = new StateTables(sql);
+  sql.exec(`PRAGMA auto_vacuum = ${mode}`);
+  sql.exec("VACUUM");
+  sql.exec("CREATE TABLE filler AS SELECT zeroblob(4000000); DROP TABLE filler");
+  tables.isThrifty = true;
+  expect(tables.isSparse).toBe(mode === "INCREMENTAL");
+  expect(Array.from({ length: 100 }, () => tables.shrink()).at(-1)).toBe(true);
+  sql.close();
+});
