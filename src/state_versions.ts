@@ -147,4 +147,6 @@ export const SINCE = {
   wholeDigests: 7,
   /** Tenants, and more than 16 databases. */
   tenants: 7,
+  /** Shards. A remembered reply has the hash slot of its command. */
+  shards: 7,
 } as const;

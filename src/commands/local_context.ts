@@ -11,6 +11,7 @@ import type { MigrateRequest } from "./keys/migrate_request.ts";
 import type { TrackingOptions } from "./connection/tracking_view.ts";
 import type { SearchView } from "./search/view.ts";
 import type { PubSubView } from "./pubsub/view.ts";
+import type { ShardsView } from "./shards_view.ts";
 import type { TenantsView } from "./tenants/view.ts";
 
 /** One entry of SLOWLOG or COMMANDLOG. */
@@ -119,6 +120,7 @@ export interface NodeView {
   sleepBlocking(milliseconds: number): void;
   readonly role: RoleView;
   readonly cluster: ClusterView;
+  readonly shards: ShardsView;
   readonly sentinel: SentinelView;
   readonly pubsub: PubSubView;
   readonly dumps: DumpsView;

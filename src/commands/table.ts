@@ -21,6 +21,7 @@ import { hashGetSetCommands } from "./hashes/get_and_expire.ts";
 import { hashImportCommands } from "./hashes/import.ts";
 import { hashIterateCommands } from "./hashes/iterate.ts";
 import { hyperloglogCommands } from "./hyperloglogs/count.ts";
+import { shardCommand } from "./sharding/admin.ts";
 import { tenantCommand } from "./tenant_admin/tenant.ts";
 import { idempotentCommand } from "./transactions/idempotent.ts";
 import { introspectionCommands } from "./server/command.ts";
@@ -81,7 +82,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   functionCommands(SCRIPT_TABLE),
   serverCommands,
   raftCommands,
-  [tenantCommand],
+  [tenantCommand, shardCommand],
   [sentinelCommand],
   clusterCommands,
   pubsubCommands,

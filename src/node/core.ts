@@ -163,7 +163,7 @@ export class NodeCore {
     this.deadlines.start();
   }
 
-  /** This and the next four are undefined until the node runs. A stopped node has no server. */
+  /** This and the next five are undefined until the node runs. A stopped node has no server. */
   get server(): Loop["server"] | undefined {
     return this.#isStopped ? undefined : this.#loop?.server;
   }
@@ -178,6 +178,10 @@ export class NodeCore {
 
   get tenants(): Loop["tenants"] | undefined {
     return this.#loop?.tenants;
+  }
+
+  get shards(): Loop["shards"] | undefined {
+    return this.#loop?.shards;
   }
 
   get clusterView(): ClusterView | undefined {
@@ -218,6 +222,7 @@ export class NodeCore {
 
   stop(): void {
     this.#isStopped = true;
+    this.shards?.stop();
     this.#verifier?.stop();
     this.deadlines.stop();
     this.backup?.stop();
@@ -253,7 +258,7 @@ export class NodeCore {
     return isTooLong ? Infinity : this.backup?.hold() ?? Infinity;
   }
 
-  #makeHealth({ group, server: { admission } }: Loop): HealthMonitor {
+  #makeHealth({ group, shards, server: { admission } }: Loop): HealthMonitor {
     const { storage, certificate = () => undefined, consolePorts } = this.#options;
     return new HealthMonitor({
       group,
@@ -276,6 +281,7 @@ export class NodeCore {
       repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
       certificate,
       consolePorts,
+      shardProblems: () => shards.problems(),
       whyNotJoined: () => this.cluster.whyNotJoined,
     });
   }
@@ -317,6 +323,8 @@ export class NodeCore {
       snapshots,
       node,
       peers: router,
+      shardLinks: this.cluster.shardLinks,
+      status: () => this.clusterView!.status(),
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,
       rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },

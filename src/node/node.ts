@@ -466,6 +466,7 @@ export class Node implements RunningServer {
       pause: admission.pause,
       search: loop.longReads,
       tenants: loop.tenants,
+      shards: loop.shards,
       config: this.#parameters,
       settings: this.#settings,
       aclFile: this.#declareUsers(loop)?.file,

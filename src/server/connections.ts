@@ -1,4 +1,5 @@
 import type { Notifier } from "../commands/data_context.ts";
+import type { ShardsView } from "../commands/shards_view.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
@@ -45,6 +46,8 @@ export interface ConnectionsOptions extends
   readonly identity: Identity;
   readonly node: AnswersOptions["node"];
   readonly tenants: AnswersOptions["tenants"];
+  readonly redirect: AnswersOptions["redirect"];
+  readonly publishToShards: ShardsView["publish"];
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
 
@@ -140,6 +143,7 @@ export class Connections {
       tracking,
       watchers,
       access,
+      publishToShards: options.publishToShards,
     });
     this.notifications = notifications;
     const { setNotifier } = options;

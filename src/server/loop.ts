@@ -10,6 +10,7 @@ import type { GroupClients } from "./group_clients.ts";
 import type { LoopOptions } from "./options.ts";
 import { LongReads } from "./search/long_reads.ts";
 import { Server } from "./server.ts";
+import { Shards } from "./shards/shards.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
 
@@ -22,6 +23,7 @@ export class Loop {
   readonly connections: Connections;
   readonly group: RaftGroup;
   readonly tenants: Tenants;
+  readonly shards: Shards;
   readonly server: Server;
   readonly longReads: LongReads;
   readonly #clock: LoopOptions["clock"];
@@ -48,14 +50,17 @@ export class Loop {
       memoryBytes,
       node,
       tenants: () => this.tenants,
+      publishToShards: (...message) => this.shards.publish(...message),
+      redirect: (session, moved) => this.shards.gate.redirect(session, moved),
       versions: () => this.group.versions,
       enqueue: (pending) => this.group.writes.enqueue(pending),
       setNotifier: (notifier) => this.group.setNotifier(notifier),
     });
     const clients = this.#groupClients(runStep);
     const group = this.group = new RaftGroup({ ...common, scheduler, clients });
-    const tenants = this.tenants = new Tenants({ ...common, connections, group, submit });
-    this.server = new Server({ ...common, connections, group, tenants });
+    const shards = this.shards = new Shards({ ...common, connections, group });
+    const tenants = this.tenants = new Tenants({ ...common, connections, group, shards, submit });
+    this.server = new Server({ ...common, connections, group, tenants, shardGate: shards.gate });
     this.longReads = new LongReads({
       ...options,
       catalog: metadata.search,
@@ -105,8 +110,14 @@ export class Loop {
       isEvictionAwaited: () => this.server.admission.isEvictionAwaited,
       entriesBegin: () => this.server.admission.entriesBegin(),
       applied: (session) => this.server.admission.commandApplied(session),
-      entriesApplied: (bytes) => this.server.admission.entriesApplied(bytes),
-      snapshotInstalled: () => this.connections.snapshotInstalled(),
+      entriesApplied: (bytes) => {
+        this.shards.applied();
+        this.server.admission.entriesApplied(bytes);
+      },
+      snapshotInstalled: () => {
+        this.shards.applied();
+        this.connections.snapshotInstalled();
+      },
     };
   }
 }

@@ -200,6 +200,7 @@ function open(
       hashSeed: randomUint32(outside.entropy),
       hasTenants: () => metadata.tenants.size > 0,
       sideTables: sideTablesOf(metadata),
+      shards: metadata.settings.shards,
       changes: metadata.changes.recorder,
     });
     ops.retry.reserve = reserve;

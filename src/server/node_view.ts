@@ -14,6 +14,7 @@ import type { MigrateRequest } from "../commands/keys/migrate_request.ts";
 import type { TrackingOptions } from "../commands/connection/tracking_view.ts";
 import type { SearchView } from "../commands/search/view.ts";
 import type { PubSubView } from "../commands/pubsub/view.ts";
+import type { ShardsView } from "../commands/shards_view.ts";
 import type { TenantsView } from "../commands/tenants/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
@@ -41,6 +42,7 @@ export interface NodeViewOptions {
   readonly metrics: Metrics;
   readonly search: SearchView;
   readonly tenants: TenantsView;
+  readonly shards: ShardsView;
   readonly config: ConfigStore;
   readonly settings: Settings;
   readonly aclFile: AclView["file"];
@@ -67,6 +69,7 @@ export class ServerNodeView implements NodeView {
   readonly dumps: DumpsView;
   readonly search: SearchView;
   readonly tenants: TenantsView;
+  readonly shards: ShardsView;
   readonly #options: NodeViewOptions;
 
   constructor(options: NodeViewOptions) {
@@ -80,6 +83,7 @@ export class ServerNodeView implements NodeView {
     this.largeCommands = diagnostics.largeCommands;
     this.search = options.search;
     this.tenants = options.tenants;
+    this.shards = options.shards;
     const pubsub = connections.channels.of(DEFAULT_TENANT);
     this.pubsub = {
       subscription: (client) => connections.subscriptionOf(client as Session),

@@ -1,6 +1,6 @@
 import type { Deadlines } from "../base/deadlines.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
-import type { Announcement } from "../commands/server/cluster_view.ts";
+import type { Announcement, ClusterStatus } from "../commands/server/cluster_view.ts";
 import type { CommandObserver } from "./clients/answers.ts";
 import type { LocalDisk } from "./disk/disk_guard.ts";
 import type { NodeView } from "../commands/local_context.ts";
@@ -17,6 +17,7 @@ import type { Clock } from "../base/clock.ts";
 import type { PeerLink, PeerMessages } from "./peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metadata } from "./metadata.ts";
+import type { ShardLinks } from "./shards/calls.ts";
 
 /** What the node gives its Raft group. */
 export interface GroupOptions {
@@ -60,6 +61,9 @@ export interface LoopOptions extends GroupOptions {
   /** Follows `config`. */
   readonly limits: Limits;
   readonly peers: PeerMessages;
+  readonly shardLinks: ShardLinks;
+  /** The status of this node's Raft group. */
+  readonly status: () => ClusterStatus;
   readonly observer?: CommandObserver;
   /** The limit for the unread replies of all clients. */
   readonly repliesBytes: number;

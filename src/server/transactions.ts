@@ -1,5 +1,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import { tooMuchMemory } from "../commands/memory_limit.ts";
+import { CROSS_SLOT } from "../commands/sharding/rules.ts";
 import { isTenantPassword } from "../commands/tenants/passwords.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
@@ -21,6 +22,7 @@ import {
   TransactionReply,
 } from "../resp/reply.ts";
 import { memoryBytes } from "../resp/reply_slices.ts";
+import { SLOT } from "./clients/versions.ts";
 import { readWithin } from "./reads/bounded_read.ts";
 import { asReader } from "./reads/script_reads.ts";
 import type { Answers } from "./clients/answers.ts";
@@ -36,6 +38,7 @@ import {
   selectedBy,
   type Transaction,
 } from "./clients/transaction.ts";
+import { shardRefusal } from "./shards/request_route.ts";
 import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 
@@ -193,7 +196,11 @@ export class Transactions {
       refusedOnReplica: false,
       run: (context) => run.run(context),
     });
-    if (!submit(session, exec, encodeTransaction(path, watched, writes))) return false;
+    const { slot } = transaction;
+    const conditions = slot === undefined
+      ? watched
+      : [...watched, { db: SLOT, key: `${slot}`, version: 0 }];
+    if (!submit(session, exec, encodeTransaction(path, conditions, writes))) return false;
     session.endTransaction();
     run.submitted();
     return true;
@@ -413,6 +420,8 @@ class TransactionRun {
       const revoked = this.#options.refusal(this.#session, command, argv, context.db);
       if (revoked !== undefined) return revoked;
     }
+    // The EXEC was sent before the cluster had a second shard.
+    if (shardRefusal(context.ops.shards, argv) !== undefined) return CROSS_SLOT;
     const { unread } = this.#options.answers;
     const reply = readWithin(unread, context, command, argv, this.#readBytes);
     const bytes = memoryBytes(reply);

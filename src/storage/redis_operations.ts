@@ -3,6 +3,8 @@ import { STATE_VERSION_FIRST } from "../state_versions.ts";
 import type { Collections, CollectionType, LongString } from "./collections/types.ts";
 import type { TenantId } from "./databases.ts";
 import type { KeyUsage } from "./keys/key_usage.ts";
+import type { RawKeys } from "./keys/raw_keys.ts";
+import type { ShardTable } from "./metadata/shards.ts";
 import type { WorkMeter } from "./meters/work_meter.ts";
 import type {
   FoldersRequest,
@@ -214,6 +216,10 @@ export interface RedisOperations {
   /** Up to `limit` keys that have expired by `timeMs`, or have such elements, earliest first. */
   expired(timeMs: number, limit: number): readonly KeyName[];
 
+  /** The hash slots of this shard. Listings, counts and listeners leave out the keys of others. */
+  readonly shards: ShardTable;
+  /** All keys in their stored form, for moves between shards. */
+  readonly raw: RawKeys;
   /** What the databases take, and how their keys are used. */
   readonly usage: KeyUsage;
 

@@ -90,7 +90,16 @@ export function expiryAt({ offsetMs, taken, past }: WallOffsets, wallMs: number)
 export function dueMs({ offsetMs, past }: WallOffsets, expireAtMs: number): number {
   const wholeMs = Math.floor(expireAtMs);
   if (wholeMs === expireAtMs) return expireAtMs;
-  const by = past[Math.round((expireAtMs - wholeMs) * (OFFSETS_KEPT + 1)) - 1];
+  const by = offsetOf(past, expireAtMs);
   const wallMs = wholeMs + by.offsetMs;
   return wallMs <= by.reachedMs ? -Infinity : wallMs - offsetMs;
+}
+
+/** The inverse of `expiryAt`, for an expiry with a fraction. */
+export function timeOfDayOf({ past }: WallOffsets, expireAtMs: number): number {
+  return Math.floor(expireAtMs) + offsetOf(past, expireAtMs).offsetMs;
+}
+
+function offsetOf(past: readonly PastOffset[], expireAtMs: number): PastOffset {
+  return past[Math.round((expireAtMs - Math.floor(expireAtMs)) * (OFFSETS_KEPT + 1)) - 1];
 }

@@ -300,7 +300,8 @@ export class Peers {
 
   #accept(socket: PeerSocket): void {
     const { unknownPeersMax = UNKNOWN_PEERS_MAX } = this.#options.net;
-    if (this.#stopped || this.#connections.size - this.#members.size > unknownPeersMax) {
+    const ofShards = [...this.#handlers.keys()].filter(({ purpose }) => purpose === "shard").length;
+    if (this.#stopped || this.#connections.size - this.#members.size - ofShards > unknownPeersMax) {
       socket.on("error", () => {});
       socket.destroy();
       return;

@@ -33,6 +33,7 @@ import { PubSub, type Subscription } from "../../src/server/clients/pubsub.ts";
 import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
 import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
+import { SettingsTable } from "../../src/storage/metadata/settings.ts";
 
 export const NOW_US = 1_700_000_000_123_456;
 
@@ -167,6 +168,10 @@ export class FakeNode implements NodeView {
   readonly config = new ConfigStore();
   readonly all: FakeClient[] = [];
   readonly cluster = new FakeCluster();
+  readonly shards = {
+    table: new SettingsTable().shards,
+    publish() {},
+  } as unknown as NodeView["shards"];
   readonly hub = new PubSub();
   readonly pubsub: PubSubView = {
     subscription: (client) => {

@@ -45,6 +45,14 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
   return catalog = made;
 }
 
+/** Subcommands that are newer than their container. */
+const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
+  ["raft.cluster|verify", SINCE.rowChecksums],
+  ["cluster|migrateslots", SINCE.shards],
+  ["cluster|getslotmigrations", SINCE.shards],
+  ["cluster|cancelslotmigrations", SINCE.shards],
+]);
+
 /** What kind of command a full name in lower case is, in a release of this `version`. */
 export function kindOf(
   table: ReadonlyMap<string, Command>,
@@ -57,7 +65,7 @@ export function kindOf(
   if (rest.length > 0) return undefined;
   const isContainer = command.path === "container";
   if (second === undefined) return isContainer ? "container" : "command";
-  const isKnown = name !== "raft.cluster|verify" || version >= SINCE.rowChecksums;
+  const isKnown = version >= (SUBCOMMANDS_SINCE.get(name) ?? 0);
   return isContainer && isKnown && command.subcommands.has(second) ? "subcommand" : undefined;
 }
 

@@ -139,6 +139,19 @@ export const ownCommands: Descriptions = {
   }),
   "raft.node|remove": own({ summary: "Remove a member", arguments: [ID, FORCE] }),
   "raft.node|help": own(HELP),
+  "raft.shard": own({ ...CONTAINER, summary: "A container for commands on shards" }),
+  "raft.shard|add": own({ summary: "Add an empty cluster as a shard", arguments: [ADDRESS] }),
+  "raft.shard|remove": own({
+    summary: "Remove a shard that has no slots",
+    arguments: [{ name: "shard-id", type: "string" }],
+  }),
+  "raft.shard|sizes": own({
+    summary: "Get the number and size of keys by slot",
+    arguments: [{ name: "cursor", type: "string" }],
+  }),
+  "raft.shard|status": own({ summary: "Get the status of all shards" }),
+  "raft.shard|sync": own({ summary: "Give all shards the users and functions of this one" }),
+  "raft.shard|help": own(HELP),
   "raft.transfer_leader": own({
     summary: "Hand leadership to another voter",
     arguments: [{ ...ID, ...OPTIONAL }],

@@ -19,8 +19,38 @@ function ofCommandLog(summary: string, more: Partial<Description>): Description 
   };
 }
 
+function ofMigration(summary: string, more: Partial<Description> = {}): Description {
+  const complexity = "O(N) where N is the number of migrations";
+  return ofCommandLog(summary, {
+    since: "9.0.0",
+    group: "cluster",
+    complexity,
+    flags: ["admin", "stale"],
+    ...more,
+  });
+}
+
+const MULTIPLE = { type: "block", flags: { "~+": ["multiple"] } };
+
 /** Commands that Valkey has and Redis does not. `since` is a version of Valkey. */
 export const valkeyCommands: Descriptions = {
+  "cluster|migrateslots": ofMigration("Moves slots from this shard to others.", {
+    arguments: [{
+      name: "migration",
+      ...MULTIPLE,
+      arguments: [
+        token("SLOTSRANGE"),
+        {
+          name: "range",
+          ...MULTIPLE,
+          arguments: ["start-slot", "end-slot"].map((name) => ({ name, type: "integer" })),
+        },
+        { name: "node-id", type: "string", token: "NODE" },
+      ],
+    }],
+  }),
+  "cluster|getslotmigrations": ofMigration("Returns the running and recent moves of slots."),
+  "cluster|cancelslotmigrations": ofMigration("Cancels the moves of slots from this shard."),
   delifeq: {
     summary: "Deletes a key if its value equals a string.",
     since: "9.0.0",

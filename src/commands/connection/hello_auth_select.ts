@@ -99,13 +99,14 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<R
 }
 
 function greeting({ client, node }: LocalContext): Reply {
+  const mode = node.shards.table.isSharded ? "cluster" : "standalone";
   const zone = node.configGet("availability-zone")[0][1];
   return new MapReply([
     ["server", "redis"],
     ["version", REDIS_VERSION],
     ["proto", client.protocol],
     ["id", client.id],
-    ["mode", client.isSentinel ? "sentinel" : "standalone"],
+    ["mode", client.isSentinel ? "sentinel" : mode],
     ["role", client.isSentinel || node.role.role === "master" ? "master" : "replica"],
     ["modules", MODULE_LIST],
     ...(zone === "" ? [] : [["availability_zone", zone] as const]),

@@ -5,128 +5,122 @@ import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand } from "../define.ts";
 import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
+import { INVALID_SLOT } from "../keys/flush_slots.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
-import { keySlot, SLOTS } from "../key_slot.ts";
+import { countSlots, formatRanges, keySlot, SLOTS } from "../../base/slots.ts";
 import { failureReply } from "../server/cluster_failure.ts";
-import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
+import { type Endpoint, idOf } from "./endpoints.ts";
+import { slotMigrationCommands } from "./slot_migrations.ts";
+import { hostnameOf, type ListedShard, listShards, preferredHost } from "./topology.ts";
 
-const SELF_MANAGED = err("the cluster manages its slots and members itself: see RAFT.NODE");
+const SELF_MANAGED = err(
+  "the cluster manages its slots and members itself: see RAFT.NODE and RAFT.SHARD",
+);
 const NO_CLUSTER = err("This instance has cluster support disabled");
-const INVALID_SLOT = err("Invalid or out of range slot");
+const NO_SETSLOT = err(
+  "slots move in one step: use CLUSTER MIGRATESLOTS SLOTSRANGE start end NODE id, or balsa shard rebalance",
+);
 const INVALID_COUNT = err("Invalid slot or number of keys");
 const LEADS_ALREADY = err("You should send CLUSTER FAILOVER to a replica");
-
-/**
- * Returns the members, with the master first. During an election the last leader stays the master,
- * as in Redis Cluster: some clients never recover from an empty map of slots. A node that has not
- * seen a leader yet names itself.
- */
-function shard(context: LocalContext): readonly Endpoint[] {
-  const endpoints = endpointsFor(context, "cluster");
-  const { lastLeader } = context.node.sentinel;
-  const master = endpoints.find(({ member }) => member.isLeader) ??
-    endpoints.find(({ member }) => member.id === lastLeader) ??
-    endpoints.find(({ isThisNode }) => isThisNode);
-  return master === undefined ? [] : [master, ...endpoints.filter((each) => each !== master)];
-}
 
 function parameter({ node }: LocalContext, name: Bytes): Bytes | undefined {
   return node.configGet(name)[0]?.[1];
 }
 
-function hostnameOf({ member }: Endpoint): Bytes {
-  return member.announcement?.clusterHostname ?? "";
-}
-
-/** The host that a client should connect to; null: the one to which it sent the request. */
-function preferredHost(context: LocalContext, endpoint: Endpoint): Bytes | null {
-  const type = parameter(context, "cluster-preferred-endpoint-type");
-  if (type === "unknown-endpoint") return null;
-  return (type === "hostname" && hostnameOf(endpoint)) || endpoint.host;
-}
-
-/** CLUSTER SLOTS: one range of all slots, with the leader as its master. */
+/** CLUSTER SLOTS: each range with the nodes of its shard. The leader is the master. */
 function slots(context: LocalContext): Reply {
-  const listed = shard(context).filter(({ member }, i) => i === 0 || member.isConnected);
-  if (listed.length === 0) return [];
-  const nodes = listed.map((endpoint) => {
-    const host = preferredHost(context, endpoint);
-    const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
-      .filter(([, name]) => name !== "" && name !== host);
-    return [host, endpoint.port, endpoint.id, others.length === 0 ? [] : new MapReply(others)];
-  });
-  return [[0, SLOTS - 1, ...nodes]];
+  const type = parameter(context, "cluster-preferred-endpoint-type");
+  return listShards(context).flatMap(({ slots, endpoints }) => {
+    const listed = endpoints.filter(({ member }, i) => i === 0 || member.isConnected);
+    const nodes = listed.map((endpoint) => {
+      const host = preferredHost(type, endpoint);
+      const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
+        .filter(([, name]) => name !== "" && name !== host);
+      return [host, endpoint.port, endpoint.id, others.length === 0 ? [] : new MapReply(others)];
+    });
+    return slots.map((range) => [...range, ...nodes] as const);
+  }).sort(([a], [b]) => a - b);
 }
 
-/** CLUSTER SHARDS: a single shard with all members. */
+/** CLUSTER SHARDS */
 function shards(context: LocalContext): Reply {
-  const nodes = shard(context).map((endpoint, i) =>
+  const type = parameter(context, "cluster-preferred-endpoint-type");
+  const describe = (endpoint: Endpoint, i: number) =>
     new MapReply([
       ["id", endpoint.id],
       ["port", endpoint.port],
       ["ip", endpoint.host],
-      ["endpoint", preferredHost(context, endpoint) ?? ""],
+      ["endpoint", preferredHost(type, endpoint) ?? ""],
       ...(hostnameOf(endpoint) === "" ? [] : [["hostname", hostnameOf(endpoint)] as const]),
       ["role", i === 0 ? "master" : "replica"],
       ["replication-offset", endpoint.member.match ?? 0],
       ["health", endpoint.member.isConnected ? "online" : "fail"],
-    ])
+    ]);
+  return listShards(context).map(({ slots, endpoints }) =>
+    new MapReply([["slots", slots.flat()], ["nodes", endpoints.map(describe)]])
   );
-  return nodes.length === 0 ? [] : [new MapReply([["slots", [0, SLOTS - 1]], ["nodes", nodes]])];
 }
 
-function nodeLine({ node }: LocalContext, endpoint: Endpoint, master: Endpoint): string {
-  const { id, host, port, peerPort, member, isThisNode } = endpoint;
-  const isMaster = endpoint === master;
-  const flags = [
-    ...(isThisNode ? ["myself"] : []),
-    isMaster ? "master" : "slave",
-    ...(member.role === "replica" ? ["nofailover"] : []),
-    ...(member.isConnected ? [] : ["fail"]),
-  ].join();
-  const hostname = hostnameOf(endpoint);
-  const address = `${host}:${port}@${peerPort}${hostname === "" ? "" : `,${hostname}`}`;
-  const link = member.isConnected ? "connected" : "disconnected";
-  const range = isMaster ? ` 0-${SLOTS - 1}` : "";
-  const { term } = node.cluster.status();
-  return `${id} ${address} ${flags} ${isMaster ? "-" : master.id} 0 0 ${term} ${link}${range}`;
+/** The lines of a shard in CLUSTER NODES. */
+function nodeLines({ endpoints, slots, epoch }: ListedShard): string[] {
+  const [master] = endpoints;
+  return endpoints.map((endpoint) => {
+    const { id, host, port, peerPort, member, isThisNode } = endpoint;
+    const isMaster = endpoint === master;
+    const flags = [
+      ...(isThisNode ? ["myself"] : []),
+      isMaster ? "master" : "slave",
+      ...(member.role === "replica" ? ["nofailover"] : []),
+      ...(member.isConnected ? [] : ["fail"]),
+    ].join();
+    const hostname = hostnameOf(endpoint);
+    const address = `${host}:${port}@${peerPort}${hostname === "" ? "" : `,${hostname}`}`;
+    const link = member.isConnected ? "connected" : "disconnected";
+    const ranges = isMaster && slots.length > 0 ? ` ${formatRanges(slots)}` : "";
+    return `${id} ${address} ${flags} ${isMaster ? "-" : master.id} 0 0 ${epoch} ${link}${ranges}`;
+  });
 }
 
-/** CLUSTER NODES: one line per member. */
+/** CLUSTER NODES: one line per node. */
 function nodes(context: LocalContext): Reply {
-  if (context.client.isProbingMode) return NO_CLUSTER;
-  const endpoints = shard(context);
-  return endpoints.map((endpoint) => `${nodeLine(context, endpoint, endpoints[0])}\n`).join("");
+  if (context.client.isProbingMode && !context.node.shards.table.isSharded) return NO_CLUSTER;
+  return listShards(context).flatMap(nodeLines).map((line) => `${line}\n`).join("");
 }
 
-/** CLUSTER REPLICAS id: the lines of the other members. `id` must be the master's. */
-function replicas(context: LocalContext, argv: readonly Bytes[]): Reply {
-  const endpoints = shard(context);
-  const asked = endpoints.find(({ id }) => id === argv[2]);
-  if (asked === undefined) return errQuoting(`Unknown node ${quoted(argv[2], 128)}`);
-  if (asked !== endpoints[0]) return err("The specified node is not a master");
-  return endpoints.slice(1).map((endpoint) => nodeLine(context, endpoint, asked));
+/** CLUSTER REPLICAS id: the lines of a shard's other members. `id` must be the master's. */
+function replicas(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
+  const shard = listShards(context).find(({ endpoints }) =>
+    endpoints.some(({ id }) => id === asked)
+  );
+  if (shard === undefined) return errQuoting(`Unknown node ${quoted(asked, 128)}`);
+  if (asked !== shard.endpoints[0].id) return err("The specified node is not a master");
+  return nodeLines(shard).slice(1);
 }
 
-/** With `cluster-enabled no`, the commands that describe the cluster fail as in Redis. */
+/** With one shard and `cluster-enabled no`, the commands that describe the cluster fail. */
 function ifEnabled(run: LocalRun): LocalRun {
   return (context, argv) =>
-    parameter(context, "cluster-enabled") === "no" ? NO_CLUSTER : run(context, argv);
+    !context.node.shards.table.isSharded && parameter(context, "cluster-enabled") === "no"
+      ? NO_CLUSTER
+      : run(context, argv);
 }
 
+/** CLUSTER INFO. The state is that of this shard, as with `cluster-require-full-coverage no`. */
 function info(context: LocalContext): Reply {
   const { term, members } = context.node.cluster.status();
-  const assigned = shard(context)[0]?.member.isLeader ? SLOTS : 0;
+  const shards = listShards(context);
+  const served = countSlots(shards.flatMap(({ isUp, slots }) => isUp ? slots : []));
+  const otherNodes = shards.slice(1).flatMap(({ endpoints }) => endpoints);
   return [
-    `cluster_state:${assigned > 0 ? "ok" : "fail"}`,
+    `cluster_state:${shards[0]?.isUp ? "ok" : "fail"}`,
     `cluster_slots_assigned:${SLOTS}`,
-    `cluster_slots_ok:${assigned}`,
+    `cluster_slots_ok:${served}`,
     "cluster_slots_pfail:0",
-    `cluster_slots_fail:${SLOTS - assigned}`,
-    `cluster_known_nodes:${members.length}`,
-    "cluster_size:1",
-    `cluster_current_epoch:${term}`,
+    `cluster_slots_fail:${SLOTS - served}`,
+    `cluster_known_nodes:${members.length + otherNodes.length}`,
+    `cluster_size:${Math.max(1, shards.filter(({ slots }) => slots.length > 0).length)}`,
+    `cluster_current_epoch:${shards.reduce((max, { epoch }) => Math.max(max, epoch), term)}`,
     `cluster_my_epoch:${term}`,
     "",
   ].join("\r\n");
@@ -136,7 +130,7 @@ function myId({ node }: LocalContext): Reply {
   return idOf(node.cluster.status());
 }
 
-/** CLUSTER MYSHARDID: derived from the cluster ID, as all members form one shard. */
+/** CLUSTER MYSHARDID: derived from the cluster ID of this Raft group. */
 function myShardId({ node }: LocalContext): Reply {
   return node.cluster.status().clusterId.padEnd(40, "0");
 }
@@ -158,6 +152,7 @@ function parseSlot(text: Bytes): number | undefined {
 function countKeys(context: DataContext, argv: readonly Bytes[]): Reply {
   const slot = parseSlot(argv[2]);
   if (slot === undefined) return parseOffset(argv[2]) === undefined ? NOT_INTEGER : INVALID_SLOT;
+  if (!context.ops.shards.owns(slot)) return 0;
   let count = 0;
   for (const key of context.ops.keys(context.db)) if (keySlot(key) === slot) count++;
   return count;
@@ -169,7 +164,7 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[3]);
   if (slot === undefined || count === undefined || count < 0) return INVALID_COUNT;
   const found: Bytes[] = [];
-  if (count === 0) return found;
+  if (count === 0 || !context.ops.shards.owns(slot)) return found;
   for (const key of context.ops.keys(context.db)) {
     if (keySlot(key) !== slot || context.findSilently(key) === undefined) continue;
     context.take(key.length);
@@ -185,16 +180,22 @@ function onKeys(name: string, arity: number, run: DataRun): LocalCommand {
 }
 
 const HELP = [
+  "CANCELSLOTMIGRATIONS",
+  "    Cancel the moves of slots from this shard.",
   "COUNTKEYSINSLOT <slot>",
   "    Return the number of keys in <slot>.",
   "FAILOVER [FORCE|TAKEOVER]",
   "    Have this node lead.",
   "GETKEYSINSLOT <slot> <count>",
   "    Return key names stored by current node in a slot.",
+  "GETSLOTMIGRATIONS",
+  "    Return the running and recent moves of slots.",
   "INFO",
   "    Return information about the cluster.",
   "KEYSLOT <key>",
   "    Return the hash slot for <key>.",
+  "MIGRATESLOTS SLOTSRANGE <start> <end> [<start> <end> ...] NODE <node-id> [SLOTSRANGE ...]",
+  "    Move slots from this shard to the shard of <node-id>.",
   "MYID",
   "    Return the node id.",
   "NODES",
@@ -202,9 +203,9 @@ const HELP = [
   "REPLICAS <node-id>",
   "    Return <node-id> replicas.",
   "SHARDS",
-  "    Return the one shard, which has all slots, and its nodes.",
+  "    Return the shards with their slots and nodes.",
   "SLOTS",
-  "    Return the one range of slots and its nodes.",
+  "    Return the ranges of slots with their nodes.",
 ];
 
 const refuse: LocalRun = () => SELF_MANAGED;
@@ -220,14 +221,9 @@ const MANAGING = [
   ["replicate", 3],
   ["reset", -2],
   ["set-config-epoch", 3],
-  ["setslot", -4],
 ] as const;
 
-/**
- * The commands of Redis Cluster, answered from the members of this cluster. One shard has all
- * slots, and the leader is its master. Clients are never redirected, as every node accepts every
- * command.
- */
+/** The commands of Redis Cluster. Each Raft group is a shard, and its leader is the master. */
 export const clusterCommands: readonly Command[] = [
   localContainer("cluster", [
     ["count-failure-reports", 3, () => 0],
@@ -243,6 +239,8 @@ export const clusterCommands: readonly Command[] = [
     ["shards", 2, ifEnabled(shards)],
     ["slaves", 3, ifEnabled(replicas)],
     ["slots", 2, ifEnabled(slots)],
+    ["setslot", -4, () => NO_SETSLOT],
+    ...slotMigrationCommands,
     ...MANAGING.map(([name, arity]) => [name, arity, refuse] as const),
     ["help", 2, () => helpReply("CLUSTER", HELP)],
   ], [

@@ -30,7 +30,7 @@ const LOOPBACK = /^(127\.[\d.]+|::1|localhost)$/;
 
 /** Returns the members with a known port for clients: the leader first, the others sorted by ID. */
 export function endpointsOf(
-  status: ClusterStatus,
+  status: Pick<ClusterStatus, "clusterId" | "nodeId" | "members">,
   protocol: Protocol,
   viewpoint: Viewpoint,
 ): readonly Endpoint[] {
@@ -97,7 +97,10 @@ export function splitAddress(address: string): { host: string; port: number } {
 }
 
 /** The ID of a member, by default this node, as Sentinel and Cluster clients see it. */
-export function idOf({ clusterId, nodeId }: ClusterStatus, memberId: number = nodeId): string {
+export function idOf(
+  { clusterId, nodeId }: Pick<ClusterStatus, "clusterId" | "nodeId">,
+  memberId: number = nodeId,
+): string {
   return clusterId.slice(0, CLUSTER_DIGITS).padEnd(CLUSTER_DIGITS, "0") +
     memberId.toString(16).padStart(MEMBER_DIGITS, "0");
 }

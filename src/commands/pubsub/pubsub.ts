@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import { err, PushReply, type Reply, SequenceReply } from "../../resp/reply.ts";
+import { tenantOf } from "../../storage/databases.ts";
 import type { Command } from "../command.ts";
 import { ALL_KEYS, FIRST_KEY } from "../define.ts";
 import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
@@ -65,10 +66,11 @@ function spublish(context: LocalContext, argv: readonly Bytes[]): Reply {
 
 function publishTo(
   space: "channel" | "shard",
-  { node }: LocalContext,
+  { client, node }: LocalContext,
   [, channel, message]: readonly Bytes[],
 ): Reply {
   if (channel.length + message.length > PUBLISH_BYTES_MAX) return MESSAGE_TOO_LONG;
+  if (space === "channel") node.shards.publish(tenantOf(client.db), channel, message);
   return node.pubsub.publish(space, channel, message);
 }
 

@@ -20,6 +20,7 @@ import { errQuoting, quoted } from "../help.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
+import { callRefusal } from "../sharding/rules.ts";
 import { isUnknownAt } from "../since.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
@@ -187,7 +188,10 @@ export class ScriptCalls implements ScriptHost {
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
     // The message waits until the script has ended.
     this.#memory.keep(ITEM_BYTES + lengthOf(argv));
-    this.#surroundings.outlets.publish(this.#context.tenantId, space, argv[1], argv[2]);
+    const { tenantId, ops, callObserver } = this.#context;
+    // Only the client's node sends it to other shards.
+    const isForAll = space === "channel" && ops.shards.isSharded && callObserver !== undefined;
+    this.#surroundings.outlets.publish(tenantId, space, argv[1], argv[2], isForAll);
     if (this.#context.tenantId === DEFAULT_TENANT) this.#context.effects?.add(argv);
     return 0;
   }
@@ -244,7 +248,9 @@ export class ScriptCalls implements ScriptHost {
       return scriptDenialReply(denial, this.#context.scriptUser!.name, this.version);
     }
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
-    const { isReplica, isFromSource } = this.#context;
+    const { isReplica, isFromSource, ops: { shards } } = this.#context;
+    const elsewhere = shards.isSharded ? callRefusal(shards, command, argv) : undefined;
+    if (elsewhere !== undefined) return elsewhere;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
     const addsData = command.denyOom &&
       (this.version >= SINCE.redis88Scripts || command.name !== "pfdebug");

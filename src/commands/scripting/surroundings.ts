@@ -39,9 +39,15 @@ export interface CallOutlet extends CallObserver {
 export interface ScriptOutlets {
   /**
    * Sends a message to the subscribers on this node. Each node runs the script and serves its own
-   * subscribers.
+   * subscribers. `isForAll`: it also goes to the other shards.
    */
-  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void;
+  publish(
+    tenant: TenantId,
+    space: "channel" | "shard",
+    channel: Bytes,
+    message: Bytes,
+    isForAll?: boolean,
+  ): void;
   /** redis.log; `level` is Redis's, 0 (debug) to 3 (warning). */
   log(level: number, text: Bytes): void;
   /** Undefined when nobody observes the calls. */

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { localContainer } from "../define_local.ts";
-import { SLOTS } from "../key_slot.ts";
+import { SLOTS } from "../../base/slots.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName } from "../parse.ts";

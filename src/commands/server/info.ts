@@ -18,7 +18,7 @@ export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
 function sentinelInfo({ client, node }: LocalContext, sections: readonly string[]): Bytes {
   const isAll = ["default", "all", "everything"].some((name) => sections.includes(name));
   const parts = SENTINEL_SECTIONS.filter((name) => isAll || sections.includes(name))
-    .map((name) => node.info([name]).replace("redis_mode:standalone", "redis_mode:sentinel"));
+    .map((name) => node.info([name]).replace(/redis_mode:\w+/, "redis_mode:sentinel"));
   if (isAll || sections.includes("sentinel")) parts.push(node.sentinel.infoSection(client));
   return parts.join("\r\n");
 }

@@ -112,7 +112,8 @@ function replace(context: DataContext, tenant: Tenant, [name]: readonly Bytes[])
   return store(context, { ...tenant, id: source.id, replacedAt: context.ops.applied.index + 1 });
 }
 
-function deleteData({ ops, scripting, idempotency }: DataContext, id: TenantId): void {
+/** Deletes all that a removed tenant has stored. */
+export function deleteData({ ops, scripting, idempotency }: DataContext, id: TenantId): void {
   ops.deleteTenant(id);
   scripting!.deleteTenant(id);
   idempotency!.clear(id);

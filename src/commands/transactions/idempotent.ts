@@ -15,6 +15,7 @@ import { writeCommand } from "../define.ts";
 import { runNoted } from "../effects_view.ts";
 import { errQuoting } from "../help.ts";
 import { parseOffset } from "../parse.ts";
+import { routeOf } from "../sharding/rules.ts";
 
 /** Finds the command for an argument list, or returns an error. */
 type Resolve = (argv: readonly Bytes[]) => RunnableCommand | ErrorReply;
@@ -59,7 +60,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const print = fingerprint(db, inner);
   const known = idempotency.find(key, logTimeMs, tenantId);
   if (known !== undefined) {
-    if (known.fingerprint !== print) return OTHER_COMMAND;
+    if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
@@ -70,7 +71,17 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const reply = runNoted(context, command, inner);
   const packed = packReply(reply);
   const kept = packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
-  idempotency.add(key, print, logTimeMs + ttlMs!, kept, tenantId);
+  // The reply moves with this slot, or with every slot if it has none.
+  const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
+  const slot = typeof route === "number" ? route : undefined;
+  context.ops.shards.noteChange(context.ops.applied.index + 1, slot);
+  idempotency.add(
+    key,
+    slot === undefined ? print : `${print} ${slot}`,
+    logTimeMs + ttlMs!,
+    kept,
+    tenantId,
+  );
   return reply;
 }
 

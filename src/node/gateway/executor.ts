@@ -123,7 +123,7 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   if (leader !== nodeId && leaderView?.isConnected !== true) {
     return { ready: false, reason: `the leader, node ${leader}, cannot be reached` };
   }
-  const asked = executeOn(core)([["EXISTS", ""]], { consistency: "linearizable" });
+  const asked = executeOn(core)([["DBSIZE"]], { consistency: "linearizable" });
   const read = asked.then(({ replies }) => replies[0]);
   const reply = await within(READY_WAIT_MS, read);
   if (typeof reply === "number") return { ready: true, reason: "" };

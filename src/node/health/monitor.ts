@@ -64,6 +64,7 @@ export interface HealthMonitorOptions {
   readonly outdatedPeers: () => NodeId[];
   readonly certificate: () => CertificateFacts | undefined;
   readonly consolePorts?: () => ConsolePorts | undefined;
+  readonly shardProblems?: () => HealthFacts["shardProblems"];
   readonly whyNotJoined: () => string | undefined;
 }
 
@@ -252,6 +253,7 @@ export class HealthMonitor {
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,
       whyNotJoined: whyNotJoined(),
+      shardProblems: this.#options.shardProblems?.(),
     };
   }
 }

@@ -22,6 +22,8 @@ export const SEVERITIES = {
   replicaof_disconnected: "critical",
   certificate_expired: "critical",
   certificate_invalid: "critical",
+  shard_down: "critical",
+  shards_differ: "warning",
   member_down: "warning",
   member_lagging: "warning",
   two_voters: "warning",
@@ -69,6 +71,8 @@ export interface HealthFacts {
   readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
   /** Why the node is alone although it was started with --join. */
   readonly whyNotJoined?: string;
+  /** Those between this shard and the others. */
+  readonly shardProblems?: readonly Problem[];
 }
 
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
@@ -85,7 +89,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
     nodes,
     unknowns,
   ];
-  const all = checks.flatMap((check) => [...check(facts)]);
+  const all = checks.flatMap((check) => [...check(facts)]).concat(facts.shardProblems ?? []);
   const having = (wanted: string) => all.filter(({ severity }) => severity === wanted);
   return [...having("critical"), ...having("warning")];
 }

@@ -40,6 +40,7 @@ import { answerRequests, OTHER_CLUSTER, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
 import { MemberSearch, type Whereabouts } from "./search.ts";
 import { type SnapshotCounts, Snapshots } from "../snapshot_transfer/snapshots.ts";
+import { PeerShardLinks } from "./shard_links.ts";
 
 const NOT_JOINED_NOTICE_MS = 30_000;
 const NOT_JOINED_HINT =
@@ -77,6 +78,7 @@ export interface ClusterNodeOptions {
 export class ClusterNode {
   readonly link: ClusterLink;
   readonly router: PeerRouter;
+  readonly shardLinks: PeerShardLinks;
   readonly #config: ServeConfig;
   readonly #logger: Logger;
   readonly #repeated: RepeatedLines;
@@ -155,6 +157,12 @@ export class ClusterNode {
     this.router = new PeerRouter(() => this.#peers, this.#repeated);
     this.link = new ClusterLink((message) => this.#memory.heard(message));
     this.#requests = new PeerRequests(() => this.#peers, outside.clock, logger);
+    this.shardLinks = new PeerShardLinks({
+      peers: () => this.#peers,
+      clock: outside.clock,
+      payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
+      fatal: options.fatal,
+    });
     this.#targets = new JoinTargets(config, outside);
     this.clientPorts = new ClientPorts(storage.log, () => this.#peers);
     this.#search = new MemberSearch({
@@ -311,6 +319,7 @@ export class ClusterNode {
     this.#donor?.stop();
     this.#recordRetry?.cancel();
     this.snapshots.stop();
+    this.shardLinks.stop();
     this.#peers.stop();
   }
 
@@ -418,6 +427,7 @@ export class ClusterNode {
 
   #refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
     const own = this.#identity();
+    if (purpose === "shard") return this.shardLinks.isServing ? undefined : IN_NO_CLUSTER;
     if (purpose === "request") {
       const isForeign = remote.clusterId !== "" && own.clusterId !== "" &&
         remote.clusterId !== own.clusterId;
@@ -464,6 +474,7 @@ export class ClusterNode {
   }
 
   #accepted(connection: PeerConnection): FrameHandler {
+    if (connection.purpose === "shard") return this.shardLinks.accept(connection);
     if (connection.purpose === "request") {
       return answerRequests(connection, (request) => this.#answer(request));
     }

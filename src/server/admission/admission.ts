@@ -10,6 +10,7 @@ import type { Answers } from "../clients/answers.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerMessages } from "../peer_link.ts";
+import type { ShardGate } from "../shards/gate.ts";
 import type { Tenants } from "../tenants/tenants.ts";
 import { FairShare } from "./fair_share.ts";
 import { ClientPause } from "./pause.ts";
@@ -29,6 +30,7 @@ export interface AdmissionOptions {
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
   >;
   readonly tenants: Pick<Tenants, "table" | "refusal" | "holdsBack" | "admitted">;
+  readonly shardGate: Pick<ShardGate, "check">;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
@@ -116,7 +118,7 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    const { answers, access, tenants, group: { versions, source } } = this.#options;
+    const { answers, access, tenants, group: { versions, source, ops } } = this.#options;
     const { replicaLimit, memoryLimit, pause, share, throttle } = this;
     const diskLimit = this.#diskLimit;
     const { deadlines } = this.#options;
@@ -135,6 +137,11 @@ export class Admission {
       const allowed = access.checked(session, command, argv); // ACL
       if (typeof allowed === "boolean") return allowed;
       [command, argv] = allowed;
+    }
+
+    if (ops.shards.isSharded) {
+      const verdict = this.#options.shardGate.check(session, command, argv); // MOVED, CROSSSLOT
+      if (verdict !== true) return verdict && answers.reject(session, command, verdict);
     }
 
     const early = versions.refusal(command, argv);

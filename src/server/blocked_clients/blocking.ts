@@ -304,6 +304,14 @@ export class Blocking implements LocalBlocking {
     );
   }
 
+  /** Ends the blocked reads whose keys have a refusal. */
+  endReads(refusalOf: (keys: readonly Bytes[]) => ErrorReply | undefined): void {
+    for (const { position, keys } of [...this.#readers.all()]) {
+      const refusal = refusalOf(keys);
+      if (refusal !== undefined) this.#leaveReading(position, refusal);
+    }
+  }
+
   #leaveReading(position: number, reply: Reply): void {
     const client = this.#reading.get(position);
     if (client === undefined) return;

@@ -16,7 +16,8 @@ export interface Origin {
   readonly sequence: number;
 }
 
-const NO_MASTER_ANY_MORE = new ErrorReply(
+/** Ends blocked commands when the cluster begins to follow another server. */
+export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
   "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
 );
 
@@ -104,13 +105,18 @@ export class WaitingCommands {
     });
   }
 
-  /** Ends all blocked commands, as the cluster follows another server from now on. */
-  endAll(replied: (reply: Reply) => void): void {
+  /** Ends the blocked commands that have a refusal. */
+  end(
+    refusalOf: (waiter: Waiter) => ErrorReply | undefined,
+    replied: (reply: Reply) => void,
+  ): void {
     const all = [...this.#waiters.all()].sort((a, b) => a.position - b.position);
     for (const waiter of all) {
+      const refusal = refusalOf(waiter);
+      if (refusal === undefined) continue;
       this.#waiters.remove(waiter);
-      replied(NO_MASTER_ANY_MORE);
-      if (this.#isLocal(waiter)) this.#local.served(waiter.sequence, NO_MASTER_ANY_MORE);
+      replied(refusal);
+      if (this.#isLocal(waiter)) this.#local.served(waiter.sequence, refusal);
     }
   }
 

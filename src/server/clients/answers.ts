@@ -2,6 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
 import type { LocalCommand, RunnableCommand } from "../../commands/command.ts";
+import { Moved } from "../../commands/sharding/rules.ts";
 import { findCommand } from "../../commands/table.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { ErrorReply, type Reply, SequenceReply } from "../../resp/reply.ts";
@@ -41,6 +42,8 @@ export interface AnswersOptions {
   readonly node: (session: Session) => NodeView;
   readonly tenants: () => TenantObserver;
   readonly observer?: CommandObserver;
+  /** Adds the address to a redirection. */
+  readonly redirect: (session: Session, moved: Moved) => ErrorReply;
   /** The limit for the unread replies of all clients. */
   readonly repliesBytes: number;
   /** Returns the error for a command in progress that its user may no longer run. */
@@ -205,6 +208,7 @@ export class Answers {
     if (pending.restriction !== session.restriction && pending.command.path === "read") {
       reply = this.#options.revoked(pending) ?? reply;
     }
+    if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, onNoSpace) === false) return false;
     const waiting = session.answered();
@@ -284,6 +288,8 @@ function broken(
     return reply;
   }
   session.endTransaction();
+  // Cluster clients act on these codes.
+  if (/^(MOVED|CROSSSLOT) /.test(reply.text)) return reply;
   const reason = reply.text.replace(/^ERR /, "");
   return new ErrorReply(`EXECABORT Transaction discarded because of: ${reason}`);
 }

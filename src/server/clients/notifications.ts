@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { ShardsView } from "../../commands/shards_view.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { Channels } from "./channels.ts";
-import type { PubSub } from "./pubsub.ts";
 import type { Session } from "./session.ts";
 import type { Touches } from "./touches.ts";
 import type { Tracking } from "./tracking.ts";
@@ -31,6 +31,7 @@ export interface Notifications {
 
 export interface ClientNotificationsOptions {
   readonly channels: Channels;
+  readonly publishToShards: ShardsView["publish"];
   readonly touches: Touches;
   readonly tracking: Tracking;
   readonly watchers: Watchers;
@@ -44,7 +45,7 @@ export interface ClientNotificationsOptions {
 export class ClientNotifications implements Notifications {
   isHolding = false;
   readonly #options: ClientNotificationsOptions;
-  #held: (readonly [PubSub, space: "channel" | "shard", channel: Bytes, message: Bytes])[] = [];
+  #held: (() => void)[] = [];
   #isSilent = false;
 
   constructor(options: ClientNotificationsOptions) {
@@ -62,11 +63,21 @@ export class ClientNotifications implements Notifications {
   }
 
   /** Sends a message to this node's subscribers, once the command that publishes it is done. */
-  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void {
+  publish(
+    tenant: TenantId,
+    space: "channel" | "shard",
+    channel: Bytes,
+    message: Bytes,
+    isForAll = false,
+  ): void {
     const hub = this.#options.channels.hubs.get(tenant);
-    if (this.#isSilent || hub === undefined) return;
-    if (this.isHolding) this.#held.push([hub, space, channel, message]);
-    else hub.publishHere(space, channel, message);
+    if (this.#isSilent || (hub === undefined && !isForAll)) return;
+    const send = (): void => {
+      hub?.publishHere(space, channel, message);
+      if (isForAll) this.#options.publishToShards(tenant, channel, message);
+    };
+    if (this.isHolding) this.#held.push(send);
+    else send();
   }
 
   get hasMessages(): boolean {
@@ -76,7 +87,7 @@ export class ClientNotifications implements Notifications {
   release(): void {
     const held = this.#held;
     this.#held = [];
-    for (const [hub, ...message] of held) hub.publishHere(...message);
+    for (const send of held) send();
   }
 
   retract(): void {

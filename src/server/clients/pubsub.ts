@@ -232,6 +232,14 @@ export class Subscription implements SubscriptionView {
     for (const message of held) this.#subscriber.receive(message);
   }
 
+  /** Unsubscribes the client from channels that have left the shard. */
+  endShardChannels(isMeant: (name: Bytes) => boolean): void {
+    for (const name of this.names("shard").filter(isMeant)) {
+      this.remove("shard", name);
+      this.#subscriber.receive(new PushReply(["sunsubscribe", name, this.count("shard")]));
+    }
+  }
+
   /** Ends all subscriptions. */
   close(): void {
     for (const space of CHANNEL_SPACES) {

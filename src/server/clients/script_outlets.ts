@@ -1,7 +1,6 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CallOutlet, ScriptOutlets } from "../../commands/scripting/surroundings.ts";
-import type { TenantId } from "../../storage/databases.ts";
 import type { ClientNotifications } from "./notifications.ts";
 
 const LOG_TEXT_MAX = 1024;
@@ -18,8 +17,8 @@ export class Outlets implements ScriptOutlets {
     this.#logger = logger;
   }
 
-  publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, message: Bytes): void {
-    this.#notifications.publish(tenant, space, channel, message);
+  publish(...message: Parameters<ScriptOutlets["publish"]>): void {
+    this.#notifications.publish(...message);
   }
 
   log(level: number, text: Bytes): void {

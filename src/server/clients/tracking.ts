@@ -210,6 +210,17 @@ export class Tracking implements TouchListener {
     this.#dueBefore = this.#due.length;
   }
 
+  /** Invalidates keys that have left the shard. Clients that track by prefix drop their caches. */
+  invalidateWhere(isMeant: (key: Bytes) => boolean): void {
+    for (const key of this.#readers.keys()) {
+      if (isMeant(splitScopedName(key)[1])) this.#invalidate(key);
+    }
+    for (const client of this.#clients.values()) {
+      if (client.tracking?.bcast) this.#sendInvalidation(client, null);
+    }
+    this.#dueBefore = this.#due.length;
+  }
+
   /** Asks a client to drop its whole cache. */
   invalidateAll(session: Session): void {
     this.#sendInvalidation(session, null);

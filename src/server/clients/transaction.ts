@@ -40,6 +40,9 @@ export class Transaction {
   /** The database that the queued SELECT commands end in; undefined without one. */
   db: number | undefined;
 
+  /** In a sharded cluster, at EXEC: the hash slot of all keys. */
+  slot: number | undefined;
+
   get hasWrites(): boolean {
     return this.commands.some(({ command }) => command.path === "write");
   }

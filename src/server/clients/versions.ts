@@ -1,5 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { fingerprint } from "../../storage/metadata/idempotency.ts";
@@ -8,9 +9,15 @@ import type { User } from "../../storage/metadata/users.ts";
 /** In place of a database: an EXEC compares the user, or the setting for all nodes, of a name. */
 export const USERS = -1;
 export const SETTINGS = -2;
+/** In place of a database: the name is the hash slot of an EXEC, whose reads the log lacks. */
+export const SLOT = -3;
 
 /** The version that an EXEC compares. 0: there is no such key, user or stored setting. */
 export function versionOf(context: DataContext, db: number, name: Bytes): number {
+  const { shards } = context.ops;
+  if (db === SLOT) return 0;
+  // Another shard may have changed it.
+  if (db >= 0 && shards.isSharded && !shards.owns(keySlot(name))) return -1;
   if (db >= 0) return context.findInDatabase(db, name)?.version ?? 0;
   const { users, settings } = context;
   assert(users !== undefined && settings !== undefined, "it runs where the state is changed");

@@ -56,9 +56,12 @@ export class Watchers implements TouchListener {
     this.#dirtied.push(watches);
   }
 
-  /** The state is now a snapshot's: any key may have changed unseen. */
-  allTouched(): void {
-    for (const all of this.#byKey.values()) for (const watches of all) watches.isDirty = true;
+  /** These keys may change unseen: all with a snapshot, or those that have left the shard. */
+  allTouched(isMeant: (key: Bytes) => boolean = () => true): void {
+    for (const [name, all] of this.#byKey) {
+      if (!isMeant(name.slice(name.indexOf(":") + 1))) continue;
+      for (const watches of all) watches.isDirty = true;
+    }
   }
 
   #databaseTouched(db: number): void {

@@ -41,6 +41,7 @@ export function isUnused(data: Data): boolean {
 function holdsNothing({ ops, metadata }: Data): boolean {
   const { users, tenants, scripts, libraries } = metadata;
   return users.size + tenants.size + scripts.dataBytes + libraries.dataBytes === 0 &&
+    !ops.shards.isSharded &&
     ops.databases(DEFAULT_TENANT).every((db) => ops.size(db) === 0);
 }
 

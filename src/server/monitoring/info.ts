@@ -98,7 +98,7 @@ function serverSection(sources: InfoSources): Lines {
     ["redis_git_sha1", "00000000"],
     ["redis_git_dirty", 0],
     ["redis_build_id", 0],
-    ["redis_mode", "standalone"],
+    ["redis_mode", sources.group.ops.shards.isSharded ? "cluster" : "standalone"],
     ["os", `${type()} ${release()} ${machine()}`],
     ["arch_bits", 64],
     ["runtime", `${RUNTIME_NAME} ${RUNTIME_VERSION}`],
@@ -451,8 +451,9 @@ function errorStatsSection({ metrics }: InfoSources): Lines {
 }
 
 /** Clients of Redis Cluster look here before they ask for slots. */
-function clusterSection({ config }: InfoSources): Lines {
-  return [["cluster_enabled", config.parameters?.["cluster-enabled"] === "no" ? 0 : 1]];
+function clusterSection({ config, group }: InfoSources): Lines {
+  const isEnabled = group.ops.shards.isSharded || config.parameters?.["cluster-enabled"] !== "no";
+  return [["cluster_enabled", Number(isEnabled)]];
 }
 
 function raftSection({ group, log }: InfoSources): Lines {

@@ -17,6 +17,7 @@ import type { LogClock } from "../cluster/log_clock.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { HeldCalls } from "../monitoring/observed_calls.ts";
 import type { PeerLink } from "../peer_link.ts";
+import { shardRefusal } from "../shards/request_route.ts";
 import { DataAge } from "./data_age.ts";
 import { WaitingReads } from "./waiting_reads.ts";
 import { Noops } from "./noops.ts";
@@ -359,6 +360,11 @@ export class Reads {
 
   #answer(pending: Pending, command: DataCommand): Reply | undefined {
     const context = this.#context;
+    const elsewhere = shardRefusal(context.ops.shards, pending.argv);
+    if (elsewhere !== undefined) {
+      pending.session.onGiveUp?.();
+      return elsewhere;
+    }
     const { look } = pending;
     if (look !== undefined && this.noops.isCurrent(look, context)) return look.reply;
     const { unread, readWaiting, undo } = this.#options;

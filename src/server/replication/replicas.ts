@@ -6,10 +6,9 @@ import { DEFAULT_TARGET, type RdbTarget } from "../../commands/rdb/value.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
-import type { SourceTable } from "../../storage/metadata/source.ts";
-import type { StreamTable } from "../../storage/metadata/stream_position.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import type { Identity } from "../../storage/log/types.ts";
+import type { Metadata } from "../metadata.ts";
 import type { RdbFile } from "../rdb_export/task.ts";
 import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
@@ -39,7 +38,7 @@ export interface ReplicasOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly identity: Identity;
-  readonly metadata: { readonly stream: StreamTable; readonly source: SourceTable };
+  readonly metadata: Pick<Metadata, "stream" | "source" | "settings">;
   readonly logTimeMs: () => number;
   readonly versions: StateVersions;
   /** Runs a command in the log, before all that comes after this call. */
@@ -169,12 +168,12 @@ export class Replicas {
 
   /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
   tick(nowMs: number): void {
-    const { config, metadata: { stream }, logTimeMs } = this.#options;
+    const { config, metadata: { stream, settings }, logTimeMs } = this.#options;
     for (const [session, { offset }] of this.#all) {
       const timeoutMs = 1000 * (config.number("repl-timeout") || 60);
       // Those that came by SYNC confirm nothing.
       const isSilent = offset >= 0 && nowMs - session.lastActiveMs > timeoutMs;
-      if (isSilent) session.close(true);
+      if (isSilent || settings.shards.isSharded) session.close(true);
       if (session.closed) this.#all.delete(session);
     }
     if (!stream.state.isOn) this.problem = "";

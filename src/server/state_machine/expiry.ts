@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { EXPIRE_KEYS_PER_ENTRY } from "../../constants.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
+import { expireHidden } from "../shards/target_steps.ts";
 
 /**
  * Deletes a bounded number of expired keys and hash fields; later entries delete the rest. Returns
@@ -18,7 +19,10 @@ export function deleteExpired(
   let left = EXPIRE_KEYS_PER_ENTRY;
   for (const { db, key } of ops.expired(logTimeMs, EXPIRE_KEYS_PER_ENTRY)) {
     const record = ops.find(db, key);
-    if (record !== undefined && record.expireAtMs > logTimeMs) {
+    if (ops.shards.hides(key)) {
+      expireHidden(context, db, key);
+      left--;
+    } else if (record !== undefined && record.expireAtMs > logTimeMs) {
       const { seen, deleted } = deleteExpiredFields(context, db, key, left);
       fields += deleted;
       left -= seen;

@@ -9,6 +9,7 @@ import { RAISE, RAISE_NAME } from "../cluster/state_versions.ts";
 import { EVICT, EVICT_NAME } from "../eviction/evict_command.ts";
 import { SOURCE, SOURCE_NAME } from "../replication/source_command.ts";
 import { STREAM, STREAM_NAME } from "../replication/stream_command.ts";
+import { SHARD_NAME, SHARD_STEP } from "../shards/shard_command.ts";
 import { RETIME, RETIME_NAME } from "../writes/late_keys.ts";
 import { DELETE_MOVED, MOVED_NAME } from "../writes/moved_key.ts";
 import { AS_NAME, FULL_NAME, resolveScript } from "../entries/run_as.ts";
@@ -28,6 +29,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
     if (argv[0] === USERS_NAME) return REPLACE_USERS;
     if (argv[0] === TOKEN_KEY_NAME) return SET_TOKEN_KEY;
     if (argv[0] === TENANT_NAME) return CHANGE_TENANT;
+    if (argv[0] === SHARD_NAME) return SHARD_STEP;
     if (argv[0] === SOURCE_NAME) return SOURCE;
     if (argv[0] === STREAM_NAME) return STREAM;
     if (argv[0] !== AS_NAME && argv[0] !== FULL_NAME) {

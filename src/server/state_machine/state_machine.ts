@@ -22,6 +22,8 @@ import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
 import { NOT_DONE } from "../errors.ts";
+import { shardRefusal } from "../shards/request_route.ts";
+import { SHARD_NAME } from "../shards/shard_command.ts";
 import { deleteExpired } from "./expiry.ts";
 import { Pieces } from "../writes/pieces.ts";
 import type { Effects } from "../replication/effects.ts";
@@ -34,8 +36,10 @@ import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import {
   type LocalBlocking,
+  NO_MASTER_ANY_MORE,
   type Origin,
   resolveWaiting,
+  REWAIT_NAME,
   WaitingCommands,
 } from "../blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
@@ -284,7 +288,10 @@ export class StateMachine implements Applying {
   #begin(batch: Batch, logTimeMs: number): void {
     const context = this.#context;
     context.entryPrng = new Prng(batch.seed);
-    if (this.#ops.nextExpiryMs() <= logTimeMs && this.#begins() === undefined) {
+    // Expiry would keep changing the keys that a move is about to release.
+    const isExpiryDue = this.#ops.nextExpiryMs() <= logTimeMs &&
+      this.#ops.shards.paused === undefined;
+    if (isExpiryDue && this.#begins() === undefined) {
       this.#running = null;
       const startMs = this.#local.monotonicMs();
       const { keys, fields } = deleteExpired(context, this.#metadata.changes.recorder);
@@ -333,6 +340,7 @@ export class StateMachine implements Applying {
     if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
     if (logged === undefined || logged.argv.length === 0) return;
     if (tenantOf(logged.db) !== DEFAULT_TENANT) failure = this.#failureInTenant(logged, failure);
+    failure ??= shardRefusal(this.#ops.shards, logged.argv);
     const client = failure === undefined && !this.#mustRunWithoutClient ? pending : undefined;
     const command = client?.command ?? resolveLogged(logged.argv);
     // A read is logged only for its order, so it runs only where its client waits.
@@ -531,7 +539,14 @@ export class StateMachine implements Applying {
   #endCommand({ name }: DataCommand, argv: readonly Bytes[], session?: Session): void {
     this.#local.applied(session);
     if (this.#context.isReplica && this.#waiters.size > 0) {
-      this.#waiting.endAll((reply) => this.#digestReply(reply));
+      this.#waiting.end(() => NO_MASTER_ANY_MORE, (reply) => this.#digestReply(reply));
+    }
+    const { shards } = this.#ops;
+    if (shards.isSharded && (argv[0] === SHARD_NAME || argv[0] === REWAIT_NAME)) {
+      this.#waiting.end(
+        (waiter) => shardRefusal(shards, waiter.argv),
+        (reply) => this.#digestReply(reply),
+      );
     }
     const isWrapped = name === "idempotent";
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;

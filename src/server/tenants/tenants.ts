@@ -19,6 +19,7 @@ import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import { argumentsBytes } from "../entries/batch.ts";
 import type { LoopOptions } from "../options.ts";
+import type { Shards } from "../shards/shards.ts";
 import { TenantActivity } from "./activity.ts";
 import { permissionRefusal } from "./permissions.ts";
 import type { TenantShare } from "./share.ts";
@@ -29,6 +30,7 @@ const CATCH_UP = readCommand("tenant", 1, () => OK, { isStep: true });
 
 export interface TenantsOptions
   extends TenantViewOptions, Pick<LoopOptions, "metadata" | "clock" | "deadlines" | "limits"> {
+  readonly shards: Pick<Shards, "table" | "changeTenant">;
   readonly submit: Submit;
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
@@ -155,7 +157,8 @@ export class Tenants implements TenantsView, TenantObserver {
   }
 
   async change(words: readonly Bytes[]): Promise<Reply> {
-    const { versions, runStep } = this.#options.group;
+    const { shards, group: { versions, runStep } } = this.#options;
+    if (shards.table.isSharded) return shards.changeTenant(words);
     const argv = [TENANT_NAME, ...words];
     return await versions.refusalInTime(CHANGE_TENANT, argv) ?? runStep(CHANGE_TENANT, argv);
   }

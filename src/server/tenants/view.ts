@@ -61,6 +61,7 @@ export function tenantView(
     // Shared by all tenants.
     tenants: node.tenants,
     cluster: node.cluster,
+    shards: node.shards,
     dumps: node.dumps,
     get role() {
       return node.role;

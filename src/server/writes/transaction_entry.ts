@@ -35,7 +35,7 @@ interface TransactionEntry {
   readonly writes: readonly BatchCommand[];
 }
 
-function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
+export function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
   const watched: WatchedKey[] = [];
   let at = 3;
   for (let left = Number(words[2]); left > 0; left--, at += 3) {

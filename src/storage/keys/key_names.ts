@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { NAME_KINDS, type NameKind, type RowsByName } from "../flush/rows_by_name.ts";
+import type { ShardTable } from "../metadata/shards.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import type { FoldersRequest, NamePage, NameRange, NamesRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
@@ -32,8 +33,10 @@ export class KeyNames {
   readonly #slot: number;
   readonly #records: CachedKeys;
   readonly #created: CreatedKeys;
+  readonly #shards: Pick<ShardTable, "hides">;
 
-  constructor(rows: RowsByName, keys: CachedKeys) {
+  constructor(rows: RowsByName, keys: CachedKeys, shards: Pick<ShardTable, "hides">) {
+    this.#shards = shards;
     this.#rows = rows;
     this.#slot = keys.slot;
     this.#records = keys;
@@ -130,7 +133,7 @@ export class KeyNames {
 
   /** Whether the key of a row exists, and is not among the created ones. */
   #isAsStored({ id, key }: { readonly id: number; readonly key: Bytes }): boolean {
-    if (id > this.#created.storedLastId) return false;
+    if (id > this.#created.storedLastId || this.#shards.hides(key)) return false;
     const record = this.#records.peek(key);
     return record === undefined || record.id === id;
   }
@@ -157,7 +160,7 @@ export class KeyNames {
       const name = this.#created.at(id)?.name;
       if (name === undefined || name < from || (end !== undefined && name >= end)) continue;
       const entry = entryOf(name);
-      if (entry === undefined) continue;
+      if (entry === undefined || this.#shards.hides(name)) continue;
       found.add(entry);
       if (found.size >= 2 * count) cut();
     }

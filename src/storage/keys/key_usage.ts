@@ -37,7 +37,9 @@ export class KeyUsage {
 
   /** The keys in these databases. */
   get totalKeys(): number {
-    return this.#state().keyspaces.totals.keys;
+    const { keyspaces, shards } = this.#state();
+    const hidden = shards.state.hidden.flatMap(({ counts }) => Object.values(counts));
+    return hidden.reduce((left, [keys]) => left - keys, keyspaces.totals.keys);
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */

@@ -31,6 +31,8 @@ export interface KeyspaceContext extends ValueContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
   readonly keyspaces: { noteChange(keyspace: Keyspace): void };
+  /** Called before a key changes. `isReplaced`: it is created, overwritten or deleted. */
+  readonly willChange?: (db: number, record: CacheRecord, isReplaced: boolean) => void;
   /** Called at each change of a key. */
   changed(kind: TouchKind, keyspace: Keyspace, key: Bytes): void;
 }
@@ -252,6 +254,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   #replace(key: Bytes, flags: number, valueBytes: number, expireAtMs: number): CacheRecord {
     const cache = this.#cache;
     const record = this.peek(key) ?? this.#load(key) ?? this.#add(key, valueBytes);
+    this.context.willChange?.(this.db, record, true);
     let queuedAtMs = NO_EXPIRY;
     const wasDirty = !cache.change(record);
     if (record.has(ABSENT)) {
@@ -300,6 +303,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   remove(key: Bytes, purges = true): boolean {
     const record = this.recordOf(key);
     if (record === undefined) return false;
+    this.context.willChange?.(this.db, record, true);
     this.#cache.change(record);
     this.#release(record, purges);
     this.keys--;
@@ -356,6 +360,7 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Makes an existing key dirty. */
   #change(record: CacheRecord): void {
+    this.context.willChange?.(this.db, record, false);
     if (!this.#cache.change(record) || record.dueAtMs === NO_EXPIRY) return;
     this.#expiries.push(record.dueAtMs, record.id, record.hash);
   }

@@ -1,7 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
 import { isInternal } from "../databases.ts";
 import type { ChangeRecorder, TouchKind } from "../metadata/change_recorder.ts";
+import type { ShardTable } from "../metadata/shards.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import { Cache } from "../cache/cache.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
@@ -27,6 +29,7 @@ import { Ledger } from "./ledger.ts";
 
 export interface OpenStateOptions extends FlushScheduleOptions {
   readonly hashSeed: number;
+  readonly shards: ShardTable;
   readonly flushWriter: FlushWriter | undefined;
   readonly spill: SpillFile | undefined;
   readonly work: WorkMeter;
@@ -48,7 +51,9 @@ export class OpenState implements KeyspaceContext {
   readonly flusher: StateFlusher;
   readonly schedule: FlushSchedule;
   readonly keyspaces: Keyspaces;
+  readonly shards: ShardTable;
   applied: AppliedState;
+  willChange: KeyspaceContext["willChange"];
   /** Whether anything changed since the last `setApplied`. */
   isBetween = false;
   /** Whether anything changed or was applied since the last freeze. */
@@ -64,6 +69,7 @@ export class OpenState implements KeyspaceContext {
     const { applied, version } = this.tables.applied();
     this.applied = applied;
     this.work = options.work;
+    this.shards = options.shards;
     this.ledger = new Ledger(version, options.hashSeed, former?.ledger);
     this.cache = new Cache({
       limitBytes: cacheBytes,
@@ -89,6 +95,13 @@ export class OpenState implements KeyspaceContext {
     this.isBetween = this.isChanged = true;
     this.work.step();
     if (isInternal(db)) return;
+    const { shards } = this;
+    if (shards.isSharded) {
+      if (kind !== "flush" && shards.hides(key)) return;
+      if (shards.paused !== undefined) {
+        shards.noteChange(this.applied.index + 1, kind === "flush" ? undefined : keySlot(key));
+      }
+    }
     this.#options.changes?.touch(kind, db, key);
     this.work.spendOfTenant(db, TENANT_UNITS.change);
     if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);

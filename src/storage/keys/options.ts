@@ -1,5 +1,6 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import type { ChangeRecorder } from "../metadata/change_recorder.ts";
+import type { ShardTable } from "../metadata/shards.ts";
 import type { SideTable } from "../metadata/side_table.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import type { Checkpointer } from "../flush/checkpointer.ts";
@@ -31,6 +32,8 @@ export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimi
   readonly spill?: SpillFile;
   /** Other parts of the state, which the same transactions write. */
   readonly sideTables?: readonly SideTable[];
+  /** Decides which keys are visible. Its settings must be among `sideTables`. */
+  readonly shards?: ShardTable;
   /** Records each change of a key or database. */
   readonly changes?: ChangeRecorder;
 }

@@ -23,7 +23,10 @@ export function randomKeyOf(
   const place = Math.floor(scaled);
   const page = { count: RANDOM_PAGE, gapsMax: Infinity };
   let { found } = ops.page(db, { ...page, before: place + 2 });
-  if (found.length === 0) found = ops.page(db, { ...page, before: Infinity }).found;
+  // A page may have only hidden keys.
+  for (let before = Infinity; found.length === 0 && before !== 0 && ops.size(db) > 0;) {
+    ({ found, next: before } = ops.page(db, { ...page, before }));
+  }
   return found[Math.floor((scaled - place) * found.length)]?.key;
 }
 

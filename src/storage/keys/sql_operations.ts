@@ -16,6 +16,8 @@ import type { StateFlusher } from "../flush/flusher.ts";
 import { FlushRetry } from "../flush/retry.ts";
 import { FLUSH_LIMITS, type FlushSchedule } from "../flush/schedule.ts";
 import type { UnwrittenData } from "../flush/unwritten_data.ts";
+import { SettingsTable } from "../metadata/settings.ts";
+import type { ShardTable } from "../metadata/shards.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { TENANT_UNITS, WorkMeter } from "../meters/work_meter.ts";
 import {
@@ -37,6 +39,7 @@ import type { Keyspace } from "./keyspace.ts";
 import { OpenState } from "./open_state.ts";
 import { type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
 import { randomKeyOf } from "./random_key.ts";
+import { RawKeys } from "./raw_keys.ts";
 import { FoundKey, valueOf } from "./values.ts";
 
 /** The records that the clock hand passes in a step of the background work. */
@@ -57,6 +60,8 @@ export class SqlRedisOperations implements RedisOperations {
   readonly #options: SqlRedisOperationsOptions;
   readonly usage = new KeyUsage(() => this.#state);
   readonly indexes = new IndexStore(() => this.#state);
+  readonly shards: ShardTable;
+  readonly raw: RawKeys = new RawKeys(() => this.#state);
   /** Reports long commands while they run. */
   readonly work: WorkMeter;
   /** The error that stopped the last write to state.db. */
@@ -69,6 +74,7 @@ export class SqlRedisOperations implements RedisOperations {
   /** Takes an open connection to state.db. No other connection may write. */
   constructor(sql: SqlDatabase, options: SqlRedisOperationsOptions) {
     this.#options = options;
+    this.shards = options.shards ?? new SettingsTable().shards;
     const { stepsPerCheck, commandUnitsMax } = { ...WORK_LIMITS, ...options };
     this.work = new WorkMeter(stepsPerCheck, commandUnitsMax);
     this.#checkpointer = options.checkpointer ?? new InlineCheckpointer(sql);
@@ -88,6 +94,7 @@ export class SqlRedisOperations implements RedisOperations {
       hashSeed,
       sideTables,
       flushWriter,
+      shards: this.shards,
       indexes: this.indexes,
       work: this.work,
     }, former);
@@ -95,6 +102,7 @@ export class SqlRedisOperations implements RedisOperations {
 
   #reopen(sql: SqlDatabase): void {
     this.#state = this.#open(sql, this.#state);
+    this.raw.observe(this.raw.observer);
     this.indexes.observer?.reopened();
   }
 
@@ -306,11 +314,11 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   size(db: number): number {
-    return this.#state.keyspaces.find(db)?.keys ?? 0;
+    return (this.#state.keyspaces.find(db)?.keys ?? 0) - this.shards.hiddenCount(db, 0);
   }
 
   sizeWithExpiry(db: number): number {
-    return this.#state.keyspaces.find(db)?.expiring ?? 0;
+    return (this.#state.keyspaces.find(db)?.expiring ?? 0) - this.shards.hiddenCount(db, 1);
   }
 
   sizeWithFieldExpiry(db: number): number {
@@ -330,20 +338,28 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   scan(db: number, cursor: number, count: number): ScanPage {
-    return this.#state.keyspaces.get(db).pages.up(cursor, count);
+    const page = this.#state.keyspaces.get(db).pages.up(cursor, count);
+    if (!this.shards.hasHidden) return page;
+    return { ...page, keys: page.keys.filter((key) => !this.shards.hides(key)) };
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
     this.work.spendOfTenant(db, Math.min(request.count, this.size(db)) * TENANT_UNITS.listedKey);
-    return this.#state.keyspaces.get(db).pages.down(request);
+    const page = this.raw.page(db, request);
+    if (!this.shards.hasHidden) return page;
+    return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(key)) };
   }
 
   names(db: number, request: NamesRequest): NamePage<ScannedKey> {
-    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces.get(db)).page(request);
+    return this.#keyNames(db).page(request);
   }
 
   folders(db: number, request: FoldersRequest): NamePage<Bytes> {
-    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces.get(db)).folders(request);
+    return this.#keyNames(db).folders(request);
+  }
+
+  #keyNames(db: number): KeyNames {
+    return new KeyNames(this.#state.tables.byName, this.#state.keyspaces.get(db), this.shards);
   }
 
   lineage(db: number): number {
@@ -357,6 +373,8 @@ export class SqlRedisOperations implements RedisOperations {
   deleteAll(db: number): void {
     const keyspace = this.#state.keyspaces.find(db);
     if (keyspace !== undefined && keyspace.keys > 0) this.#state.changed("flush", keyspace, "");
+    this.shards.emptied(db);
+    this.raw.observer?.emptied(db);
     this.#state.keyspaces.empty(db);
     this.indexes.observer?.flushed(db);
   }

@@ -11,13 +11,13 @@ import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
 /** The stored reply to a command that came with an idempotency key. */
 export interface Remembered {
-  /** Identifies the command; see `fingerprint`. */
+  /** Identifies the command: see `fingerprint`. A space and the hash slot of its keys may follow. */
   readonly fingerprint: Bytes;
   /** The encoded reply. */
   readonly reply: Bytes;
 }
 
-interface RememberedRow extends Remembered, ExpiryItem {
+export interface RememberedRow extends Remembered, ExpiryItem {
   readonly tenant: TenantId;
   readonly key: Bytes;
   /** Whether a flush has written this row, or the current flush will. */
@@ -66,6 +66,11 @@ export class IdempotencyTable implements SideTable {
 
   get size(): number {
     return this.#rows.size;
+  }
+
+  /** All replies, oldest first. An iteration also finds those that are added meanwhile. */
+  get rows(): IterableIterator<RememberedRow> {
+    return this.#rows.values();
   }
 
   /** Whether the table takes no more replies until one expires. */

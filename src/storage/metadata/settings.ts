@@ -1,14 +1,23 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
+import type { SqlDatabase } from "../sqlite/types.ts";
 import { NamedTable } from "./named_table.ts";
+import { ShardTable } from "./shards.ts";
 
 /** The setting with the number of the default tenant's databases. It never decreases. */
 export const DATABASES_IN_EFFECT = "\0databases";
 
 /** The parameters that CONFIG SET has set for all nodes. They are part of the state. */
 export class SettingsTable extends NamedTable<Bytes> {
+  readonly shards: ShardTable = new ShardTable(this);
+
   constructor() {
     super("setting", "value");
+  }
+
+  override load(sql: SqlDatabase): void {
+    super.load(sql);
+    this.shards.load();
   }
 
   get databaseCount(): number {

@@ -25,6 +25,8 @@ export class TreeCursor {
   index = 0;
   /** Whether the last `seek` found its entry. */
   isFound = false;
+  /** Called before the entries from one position to another are set or removed. */
+  onEdit: ((root: CacheRecord, from: Position, to: Position) => void) | undefined;
   readonly #store: PageStore;
   readonly #cache: Cache;
   /** The pages from the root to the leaf, and the index of the child in each inner one. */
@@ -119,6 +121,11 @@ export class TreeCursor {
     return this.#path[0].record;
   }
 
+  /** The position of an entry of the leaf. */
+  positionAt(index: number): Position {
+    return [this.leaf.section(index), this.leaf.key(index), this.leaf.name(index)];
+  }
+
   /** The number of entries before the position. */
   get rank(): number {
     let rank = this.index;
@@ -131,6 +138,10 @@ export class TreeCursor {
 
   /** Sets the entry that the last `seek` looked for. The root must be dirty. */
   put(tag: number, value: EntryValue): void {
+    if (this.onEdit !== undefined) {
+      const position = [this.#section, this.#key, this.#name] as const;
+      this.onEdit(this.root, position, position);
+    }
     this.changes++;
     const isNew = !this.isFound;
     this.#cache.change(this.leaf.record);
@@ -161,6 +172,7 @@ export class TreeCursor {
 
   /** Removes `count` entries of the leaf, from the position on. The root must be dirty. */
   remove(count: number): void {
+    this.onEdit?.(this.root, this.positionAt(this.index), this.positionAt(this.index + count - 1));
     this.changes++;
     const { leaf } = this;
     this.#cache.change(leaf.record);
@@ -310,7 +322,8 @@ export class TreeCursor {
   }
 }
 
-type Position = readonly [section: number, key: number, name: Bytes];
+/** Where an entry is in its tree. */
+export type Position = readonly [section: number, key: number, name: Bytes];
 
 /** The number of leaf entries in a page and below it. */
 export function countOf(page: PackedPage): number {

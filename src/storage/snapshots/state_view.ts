@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { SqlRedisOperations } from "../keys/sql_operations.ts";
+import { SettingsTable } from "../metadata/settings.ts";
 import type { Tenant } from "../metadata/tenants.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
@@ -33,7 +34,13 @@ export class StateView {
     try {
       // The first read in a transaction decides which state all others see.
       this.#sql.exec("BEGIN");
-      this.ops = new SqlRedisOperations(this.#sql, { cacheBytes: CACHE_BYTES, now: () => 0 });
+      const settings = new SettingsTable();
+      this.ops = new SqlRedisOperations(this.#sql, {
+        cacheBytes: CACHE_BYTES,
+        now: () => 0,
+        sideTables: [settings],
+        shards: settings.shards,
+      });
       this.#tenant = tenant === undefined ? DEFAULT_TENANT : this.#idOf(tenant);
     } catch (error) {
       this.#sql.close();

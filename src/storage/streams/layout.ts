@@ -90,15 +90,27 @@ export const DELIVERY_BYTES = 9;
 
 /** A name that sorts the delivered entries by time and id, and the released ones by their turn. */
 export function deliveryName(entry: PendingEntry): Bytes {
-  const { consumer, deliveredAtMs } = entry;
-  // The bytes of a negative f64 sort in reverse, and after those of the others.
-  const flip = (byte: Bytes, at: number) =>
-    String.fromCharCode(byte.charCodeAt(0) ^ (deliveredAtMs < 0 ? 0xff : at === 0 ? 0x80 : 0));
-  const time = packNumbers([deliveredAtMs + 0]);
-  const ordered = deliveredAtMs < 0
-    ? Array.from(time, flip).join("")
-    : flip(time, 0) + time.slice(1);
-  return (consumer === undefined ? RELEASED : DELIVERED) + ordered + idName(entry);
+  const kind = entry.consumer === undefined ? RELEASED : DELIVERED;
+  return kind + orderedTime(entry.deliveredAtMs) + idName(entry);
+}
+
+/** The `deliveryName` of the same entry, if it had been delivered `byMs` later. */
+export function shiftDeliveryName(name: Bytes, byMs: number): Bytes {
+  if (name[0] !== DELIVERED) return name;
+  const time = flipped(name.slice(1, DELIVERY_BYTES), name.charCodeAt(1) < 0x80);
+  const deliveredAtMs = unpackNumbers(time, 1).numbers[0] as number;
+  return DELIVERED + orderedTime(deliveredAtMs + byMs) + name.slice(DELIVERY_BYTES);
+}
+
+function orderedTime(ms: number): Bytes {
+  return flipped(packNumbers([ms + 0]), ms < 0);
+}
+
+/** The bytes of a negative f64 sort in reverse, and after those of the others. */
+function flipped(time: Bytes, isNegative: boolean): Bytes {
+  const flip = (byte: Bytes) =>
+    String.fromCharCode(byte.charCodeAt(0) ^ (isNegative ? 0xff : 0x80));
+  return isNegative ? Array.from(time, flip).join("") : flip(time) + time.slice(1);
 }
 
 /** Words are stored as JSON, so that the views of state.db can show them. */

@@ -110,6 +110,8 @@ class StateScan {
 
   /** Returns the digest of the value. */
   #scanTree(row: SqlRow, isCompared: boolean): number {
+    // A part of a document has arrived from another shard.
+    if (row.type === "ReJSON-RL" && detailsFromSql(row).size === 0) isCompared = false;
     const digest = isCompared ? new ValueDigest(row.type as KeyType) : undefined;
     const pageOf = (id: number): Uint8Array | undefined => {
       const page = this.#tables.pages.page(id, Number(row.owner));

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { NodeView } from "../../../src/commands/local_context.ts";
-import { keySlot } from "../../../src/commands/key_slot.ts";
+import { keySlot } from "../../../src/base/slots.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../../src/resp/reply.ts";
 import { FakeClient } from "../fake_views.ts";

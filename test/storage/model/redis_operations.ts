@@ -1,5 +1,6 @@
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { DATABASE_COUNT } from "../../../src/constants.ts";
+import { SettingsTable } from "../../../src/storage/metadata/settings.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import type { Collections, CollectionType } from "../../../src/storage/collections/types.ts";
 import type { KeyUsage } from "../../../src/storage/keys/key_usage.ts";
@@ -82,6 +83,9 @@ export class ModelRedisOperations implements RedisOperations {
   #version = 0;
   #applied: AppliedState = NOTHING_APPLIED;
   readonly work = new WorkMeter();
+  readonly shards = new SettingsTable().shards;
+  /** The model has no stored form. */
+  declare readonly raw: RedisOperations["raw"];
   /** The model does not count how keys are used. */
   readonly usage = {
     use: { isReported: false, isKept: false, counting: [], takeReads: () => [], configure() {} },

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { keySlot } from "../../src/commands/key_slot.ts";
+import { keySlot } from "../../src/base/slots.ts";
 
 test("keySlot is that of Redis Cluster", () => {
   // CRC16 (XMODEM) of the digits is 0x31C3; the others are what redis-server answers.

@@ -1,0 +1,81 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { type SlotRange, SLOTS } from "../../base/slots.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { type ShardId, type ShardState, slotsOf } from "../../storage/metadata/shard_state.ts";
+import type { LocalContext } from "../local_context.ts";
+import { type Endpoint, endpointsFor, endpointsOf, type Viewpoint } from "./endpoints.ts";
+
+/** A shard as one client sees it. */
+export interface ListedShard {
+  readonly id: ShardId;
+  readonly slots: readonly SlotRange[];
+  /** At least one. The first is the master. */
+  readonly endpoints: readonly Endpoint[];
+  readonly epoch: number;
+  readonly isUp: boolean;
+}
+
+/** The shards with a known address, this node's first. */
+export function listShards(context: LocalContext): readonly ListedShard[] {
+  const { isSharded, state } = context.node.shards.table;
+  const { clusterId, term } = context.node.cluster.status();
+  const endpoints = ownEndpoints(context);
+  const own: ListedShard = {
+    id: isSharded ? state.self : clusterId,
+    slots: isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]],
+    endpoints,
+    epoch: term,
+    isUp: endpoints[0]?.member.isLeader,
+  };
+  const others = state.roster.shards.filter(({ id }) => id !== state.self).map(({ id }) => ({
+    id,
+    slots: slotsOf(state.runs, id),
+    endpoints: endpointsOfShard(state, id, context.client),
+    epoch: state.nodes[id]?.term,
+    isUp: !state.nodes[id]?.isDown,
+  }));
+  return [own, ...others].filter(({ endpoints }) => endpoints.length > 0);
+}
+
+/**
+ * During an election the last leader stays the master, as in Redis Cluster: some clients never
+ * recover from an empty map of slots. A node that has not seen a leader yet names itself.
+ */
+function ownEndpoints(context: LocalContext): readonly Endpoint[] {
+  const endpoints = endpointsFor(context, "cluster");
+  const { lastLeader } = context.node.sentinel;
+  const master = endpoints.find(({ member }) => member.isLeader) ??
+    endpoints.find(({ member }) => member.id === lastLeader) ??
+    endpoints.find(({ isThisNode }) => isThisNode);
+  return master === undefined ? [] : [master, ...endpoints.filter((each) => each !== master)];
+}
+
+/** The nodes of another shard, with its last known leader first. */
+export function endpointsOfShard(
+  state: ShardState,
+  id: ShardId,
+  viewpoint: Viewpoint,
+): readonly Endpoint[] {
+  const { members = [], isDown = false } = state.nodes[id] ?? {};
+  const shown = isDown ? members.map((member) => ({ ...member, isConnected: false })) : members;
+  return endpointsOf({ clusterId: id, nodeId: 0, members: shown }, "cluster", viewpoint);
+}
+
+export function hostnameOf({ member }: Endpoint): Bytes {
+  return member.announcement?.clusterHostname ?? "";
+}
+
+/**
+ * The host that a client should connect to; null: the one to which it sent the request. `type` is
+ * `cluster-preferred-endpoint-type`.
+ */
+export function preferredHost(type: Bytes | undefined, endpoint: Endpoint): Bytes | null {
+  if (type === "unknown-endpoint") return null;
+  return (type === "hostname" && hostnameOf(endpoint)) || endpoint.host;
+}
+
+/** The reply that sends a client to the master of a slot. */
+export function movedReply(slot: number, master: Endpoint | undefined, type: Bytes): ErrorReply {
+  if (master === undefined) return new ErrorReply("CLUSTERDOWN Hash slot not served");
+  return new ErrorReply(`MOVED ${slot} ${preferredHost(type, master) ?? ""}:${master.port}`);
+}

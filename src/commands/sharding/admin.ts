@@ -1,0 +1,31 @@
+import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { Command } from "../command.ts";
+import { localContainer } from "../define_local.ts";
+import { helpReply } from "../help.ts";
+
+const HELP = [
+  "ADD <host:peer-port>",
+  "    Add the empty cluster of that node as a shard without slots.",
+  "REMOVE <shard-id>",
+  "    Remove a shard that has no slots.",
+  "SIZES <cursor>",
+  "    Iterate over the keys of this shard, and return their number and size by slot.",
+  "STATUS",
+  "    Return the status of all shards as JSON.",
+  "SYNC",
+  "    Give all shards the users and functions of this one.",
+];
+
+/** RAFT.SHARD: the steps of `balsa shard`. */
+export const shardCommand: Command = {
+  ...localContainer("raft.shard", [
+    ["add", 3, ({ node }, argv) => node.shards.add(utf8Decode(argv[2]))],
+    ["remove", 3, ({ node }, argv) => node.shards.remove(argv[2])],
+    ["sizes", 3, ({ node }, argv) => node.shards.sizes(argv[2]), { inMulti: "refused" }],
+    ["status", 2, async ({ node }) => utf8Encode(JSON.stringify(await node.shards.status()))],
+    ["sync", 2, ({ node }) => node.shards.sync()],
+    ["help", 2, () => helpReply("RAFT.SHARD", HELP)],
+  ]),
+  since: SINCE.shards,
+};

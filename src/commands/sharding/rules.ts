@@ -1,0 +1,148 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
+import { err, ErrorReply } from "../../resp/reply.ts";
+import type { ShardTable } from "../../storage/metadata/shards.ts";
+import { catalogNow } from "../acl/catalog.ts";
+import type { RunnableCommand } from "../command.ts";
+import { statusesOf } from "../command_docs/metadata.ts";
+import { findKeys, mayHaveKeys } from "../command_keys.ts";
+import { optionName } from "../parse.ts";
+
+/** The slot of a request's keys; undefined without keys; or why a sharded cluster refuses it. */
+export type Route = number | undefined | ErrorReply;
+
+export const CROSS_SLOT: ErrorReply = new ErrorReply(
+  "CROSSSLOT Keys in request don't hash to the same slot",
+);
+export const TAKING_OVER: ErrorReply = new ErrorReply(
+  "TRYAGAIN This shard is taking over slots: the command was not carried out",
+);
+const NON_LOCAL = err("Script attempted to access a non local key in a cluster node script");
+const NO_SEARCH = err(
+  "Search is not available with several shards, as an index would cover only one of them",
+);
+const NO_REPLICAS = err(
+  "A replica would get only one of several shards: use balsa export to copy all of them",
+);
+const NO_SOURCE = err(
+  "REPLICAOF not allowed in cluster mode: use balsa import, which sends each key to its shard",
+);
+
+/** By the name of a command, or the start of names up to "." or "|". */
+const REFUSED: ReadonlyMap<string, ErrorReply> = new Map([
+  ["ft.", NO_SEARCH],
+  ["search.", NO_SEARCH],
+  [
+    "sentinel|",
+    err("This cluster has several shards, so no single master: use a Redis Cluster client"),
+  ],
+  ["swapdb", err("SWAPDB is not allowed in cluster mode")],
+  ["replicaof", NO_SOURCE],
+  ["slaveof", NO_SOURCE],
+  ["psync", NO_REPLICAS],
+  ["sync", NO_REPLICAS],
+]);
+
+/** The slot is another shard's. The client's node adds the address, which the log cannot know. */
+export class Moved extends ErrorReply {
+  readonly slot: number;
+
+  constructor(slot: number) {
+    super(`MOVED ${slot}`);
+    this.slot = slot;
+  }
+}
+
+type Router = (argv: readonly Bytes[]) => Route;
+
+/** By the name of the command. */
+const routers = new Map<string, Router>([
+  ["spublish", (argv) => keySlot(argv[1])],
+  ["ssubscribe", (argv) => routeOfKeys(argv.slice(1))],
+]);
+
+/** The route of one request, as a client or a script sends it. */
+export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route {
+  let router = routers.get(command.name);
+  if (router === undefined) routers.set(command.name, router = routerOf(command));
+  return router(argv);
+}
+
+function routerOf(command: RunnableCommand): Router {
+  const { name, keys } = command;
+  const refusal = REFUSED.get(name.replace(/([.|]).*/, "$1"));
+  if (refusal !== undefined) return () => refusal;
+  if (name === "debug") {
+    return (argv) =>
+      /^(object|digest-value)$/i.test(argv[1]) ? routeOfKeys(argv.slice(2)) : undefined;
+  }
+  const catalog = catalogNow();
+  assert(catalog !== undefined, "the key specifications are loaded before anything runs");
+  const metadata = catalog.get(name)?.metadata;
+  if (metadata === undefined || !mayHaveKeys(metadata)) {
+    return (argv) => routeOfKeys(command.findKeys?.(argv) ?? []);
+  }
+  const isFixed = !statusesOf(metadata.info[1]).includes("movablekeys");
+  if (isFixed && keys !== undefined && keys.first === keys.last) {
+    return (argv) => keys.first < argv.length ? keySlot(argv[keys.first]) : undefined;
+  }
+  const router: Router = (argv) =>
+    routeOfKeys(findKeys(command, metadata, argv).map(({ key }) => key));
+  return name.startsWith("sort") ? (argv) => patternRefusal(argv) ?? router(argv) : router;
+}
+
+/** The patterns of SORT must have the hash tag of its key. */
+function patternRefusal(argv: readonly Bytes[]): ErrorReply | undefined {
+  for (let at = 2; at + 1 < argv.length; at++) {
+    const option = optionName(argv[at]);
+    if (option === "store") at++;
+    if (option !== "by" && option !== "get") continue;
+    const [start, rest] = argv[++at].split("*", 2);
+    const isTagged = /^[^{]*\{[^}]+\}/.test(start) && keySlot(start) === keySlot(argv[1]);
+    if (rest === undefined || isTagged) continue;
+    return err(
+      `${option.toUpperCase()} option of SORT denied in Cluster mode when keys formed by the ` +
+        "pattern may be in different slots.",
+    );
+  }
+  return undefined;
+}
+
+function routeOfKeys(keys: readonly Bytes[]): Route {
+  return keys.reduce((route: Route, key) => joinRoutes(route, keySlot(key)), undefined);
+}
+
+/** The route of two requests that run as one. */
+export function joinRoutes(a: Route, b: Route): Route {
+  if (b === undefined || a === b || a instanceof ErrorReply) return a;
+  return a === undefined || b instanceof ErrorReply ? b : CROSS_SLOT;
+}
+
+/** As `routeOf`. It also refuses to delete the keys of a move that their source may have released. */
+export function routeIn(
+  shards: ShardTable,
+  command: RunnableCommand,
+  argv: readonly Bytes[],
+): Route {
+  const isRefused = shards.hasHidden && /^(flushdb|flushall|sflush)$/.test(command.name) &&
+    shards.state.hidden.some(({ phase }) => phase === "complete");
+  return isRefused ? TAKING_OVER : routeOf(command, argv);
+}
+
+/** Why this shard does not run a request with this route. */
+export function routeRefusal(shards: ShardTable, route: Route): ErrorReply | undefined {
+  if (typeof route !== "number") return route;
+  return shards.owns(route) ? undefined : new Moved(route);
+}
+
+/** The same for a call of a script, which may already have written and so cannot be redirected. */
+export function callRefusal(
+  shards: ShardTable,
+  command: RunnableCommand,
+  argv: readonly Bytes[],
+): ErrorReply | undefined {
+  const refusal = routeRefusal(shards, routeIn(shards, command, argv));
+  if (refusal === TAKING_OVER) return err("Script attempted to flush while slots are taken over");
+  return refusal instanceof Moved ? NON_LOCAL : refusal;
+}

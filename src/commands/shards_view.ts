@@ -1,0 +1,67 @@
+import type { Bytes } from "../base/bytes.ts";
+import type { SlotRange } from "../base/slots.ts";
+import type { Reply } from "../resp/reply.ts";
+import type { Move, ShardId, ShardNode } from "../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../storage/metadata/shards.ts";
+import type { ClusterStatus, Problem } from "./server/cluster_view.ts";
+
+export type { Move, ShardId };
+
+/** Slots that are to move to a shard. */
+export interface MoveRequest {
+  readonly target: ShardId;
+  readonly slots: readonly SlotRange[];
+}
+
+/** One shard in RAFT.SHARD STATUS. */
+export interface ShardStatus {
+  readonly id: ShardId;
+  readonly slots: readonly SlotRange[];
+  /** As they were last known, if the shard does not answer. */
+  readonly members: readonly ShardNode[];
+  /** Why it does not answer. The fields below are absent then. */
+  readonly error?: string;
+  /** The status of the node that has answered, usually the leader. */
+  readonly status?: ClusterStatus;
+  /** Of all tenants. `bytes` is as maxmemory counts, and includes the keys of `isPurging`. */
+  readonly keys?: number;
+  readonly bytes?: number;
+  /** Whether it still deletes keys of slots that it does not own. */
+  readonly isPurging?: boolean;
+  /** Its moves to other shards that have not ended. */
+  readonly moves?: readonly (Move & { readonly sentKeys: number; readonly sentBytes: number })[];
+}
+
+/** The reply of RAFT.SHARD STATUS, as JSON. A cluster that is not sharded has one shard. */
+export interface ShardsStatus {
+  /** The shard of the node that was asked. After its removal it is not among `shards`. */
+  readonly self: ShardId;
+  /** In the order in which they were added. */
+  readonly shards: readonly ShardStatus[];
+  /** Those between shards. Each shard has its own in its `status`. */
+  readonly problems: readonly Problem[];
+}
+
+/** The shards of the cluster, as commands see them. No promise rejects. */
+export interface ShardsView {
+  readonly table: Pick<ShardTable, "state" | "isSharded">;
+  status(): Promise<ShardsStatus>;
+  /** Adds the empty cluster with a node at this peer address. Resolves to its id. */
+  add(address: string): Promise<Reply>;
+  /** Removes a shard that has no slots. */
+  remove(id: ShardId): Promise<Reply>;
+  /** Gives all shards the users and functions of this one. */
+  sync(): Promise<Reply>;
+  /** A page of `[next cursor, [slot, keys, bytes, …]]` for this shard's keys, as with SCAN. */
+  sizes(cursor: Bytes): Reply;
+  /** Queues moves from this shard. */
+  migrate(requests: readonly MoveRequest[]): Promise<Reply>;
+  cancelMigrations(): Promise<Reply>;
+  /** Sends a message of a tenant to the subscribers of all other shards. */
+  publish(tenant: number, channel: Bytes, payload: Bytes): void;
+}
+
+/** A shard as messages and tables name it. */
+export function shortShardId(id: ShardId): string {
+  return id.slice(0, 8);
+}

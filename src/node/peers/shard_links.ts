@@ -1,0 +1,189 @@
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { REQUEST_TIMEOUT_MS } from "../../constants.ts";
+import { err, unknownOutcome } from "../../resp/reply.ts";
+import { packReply } from "../../resp/reply_pack.ts";
+import {
+  argumentsBytes,
+  BatchFormatError,
+  decodeArguments,
+  encodeArguments,
+} from "../../server/entries/batch.ts";
+import { OVERLOADED } from "../../server/errors.ts";
+import { LinkError, type ShardLinks } from "../../server/shards/calls.ts";
+import { FRAME, type Frame } from "../../transport/frame.ts";
+import type { PeerConnection } from "../../transport/peer_connection.ts";
+import type { FrameHandler, Peers } from "../../transport/peers.ts";
+
+const CONNECT_MS = 1000;
+/** The unanswered requests to one node, with REQUEST_BYTES for each besides its words. */
+const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+const REQUEST_BYTES = 512;
+
+/** A connection that this node has dialed. */
+interface Link {
+  opened: Promise<PeerConnection>;
+  readonly waiting: Map<string, (answer: Bytes | LinkError) => void>;
+  waitingBytes: number;
+  answers: number;
+}
+
+export interface PeerShardLinksOptions {
+  readonly peers: () => Peers;
+  readonly clock: Clock;
+  readonly payloadBytesMax: number;
+  readonly fatal: (error: unknown) => void;
+}
+
+/**
+ * Requests between the nodes of different shards, on one connection for each address. A request is
+ * `id, word …`, and its response `id, reply`.
+ */
+export class PeerShardLinks implements ShardLinks {
+  readonly #options: PeerShardLinksOptions;
+  readonly #links = new Map<string, Link>();
+  #answer: ((words: readonly Bytes[]) => Promise<Bytes>) | undefined;
+  #lastId = 0;
+  #isStopped = false;
+
+  constructor(options: PeerShardLinksOptions) {
+    this.#options = options;
+  }
+
+  get isServing(): boolean {
+    return this.#answer !== undefined;
+  }
+
+  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void {
+    this.#answer = answer;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Answers the requests of a connection that another node has dialed. */
+  accept(connection: PeerConnection): FrameHandler {
+    const { payloadBytesMax, fatal } = this.#options;
+    const frame = ({ type, payload }: Frame): void => {
+      if (type !== FRAME.request) return;
+      const [id, ...words] = wordsOf(payload);
+      if (words.length === 0) return connection.close("it sends what is no request");
+      this.#answer!(words).then((reply) => {
+        const fits = reply.length + REQUEST_BYTES <= payloadBytesMax;
+        const sent = fits
+          ? reply
+          : packReply(unknownOutcome("The reply is too long for another shard"));
+        connection.send(FRAME.response, toBuffer(encodeArguments([id, sent])));
+      }).catch((error) => this.#isStopped || fatal(error));
+    };
+    return { frame, closed: () => {} };
+  }
+
+  async request(
+    ...[{ shard, address }, words, timeoutMs]: Parameters<ShardLinks["request"]>
+  ): Promise<Bytes> {
+    const bytes = REQUEST_BYTES + argumentsBytes(words);
+    if (bytes > this.#options.payloadBytesMax) {
+      return packReply(err("a request or a single element is too large for another shard"));
+    }
+    if (this.#isStopped) throw new LinkError("this node is stopping", false);
+    const link = this.#links.get(address) ?? this.#open(address);
+    if (link.waitingBytes > WAITING_BYTES_MAX) return packReply(OVERLOADED);
+    link.waitingBytes += bytes;
+    try {
+      const connection = await link.opened;
+      if (shard !== "" && connection.remote.clusterId !== shard) {
+        throw new LinkError("it belongs to another shard", false);
+      }
+      return await this.#exchange(link, connection, { words, timeoutMs });
+    } finally {
+      link.waitingBytes -= bytes;
+    }
+  }
+
+  #exchange(
+    link: Link,
+    connection: PeerConnection,
+    { words, timeoutMs }: { readonly words: readonly Bytes[]; readonly timeoutMs: number },
+  ): Promise<Bytes> {
+    const id = String(++this.#lastId);
+    if (!connection.send(FRAME.request, toBuffer(encodeArguments([id].concat(words))))) {
+      throw new LinkError("the connection was closed", false);
+    }
+    const { answers } = link;
+    return new Promise((resolve, reject) => {
+      const timer = this.#options.clock.after(timeoutMs, () => {
+        link.waiting.get(id)?.(new LinkError("no answer in time", true));
+        if (link.answers !== answers) return;
+        // TCP may need minutes to recover. The other requests still get their time.
+        this.#forget(link);
+        this.#options.clock.after(
+          REQUEST_TIMEOUT_MS,
+          () => connection.close("it does not respond"),
+        );
+      });
+      link.waiting.set(id, (answer) => {
+        timer.cancel();
+        link.waiting.delete(id);
+        if (answer instanceof LinkError) reject(answer);
+        else resolve(answer);
+      });
+    });
+  }
+
+  #open(address: string): Link {
+    const { peers, clock } = this.#options;
+    const handler: FrameHandler = {
+      frame: ({ payload }) => {
+        const [id, reply] = wordsOf(payload);
+        link.answers++;
+        link.waiting.get(id)?.(reply);
+      },
+      closed: (reason) => {
+        this.#forget(link);
+        const error = new LinkError(reason || "the connection was closed", true);
+        for (const settle of link.waiting.values()) settle(error);
+      },
+    };
+    const opened = new Promise<PeerConnection>((resolve, reject) => {
+      // Requests try other nodes from then on, until this attempt has a result.
+      const timer: Timer = clock.after(
+        CONNECT_MS,
+        () => reject(new LinkError("no connection in time", false)),
+      );
+      peers().open(address, { nodeId: 0, purpose: "shard" }, handler).then((connection) => {
+        // The acceptor waits for a first frame.
+        connection.send(FRAME.ping, new Uint8Array(0));
+        resolve(connection);
+        link.opened = Promise.resolve(connection);
+      }, (error: Error) => {
+        this.#forget(link);
+        const isOld = error.message.includes('"shard"');
+        reject(
+          new LinkError(
+            isOld ? "it runs an earlier release: upgrade it first" : error.message,
+            false,
+          ),
+        );
+      }).finally(() => timer.cancel());
+    });
+    const link: Link = { opened, waiting: new Map(), waitingBytes: 0, answers: 0 };
+    this.#links.set(address, link);
+    return link;
+  }
+
+  #forget(link: Link): void {
+    for (const [address, each] of this.#links) if (each === link) this.#links.delete(address);
+  }
+}
+
+/** None if the payload is malformed. */
+function wordsOf(payload: Uint8Array): readonly Bytes[] {
+  try {
+    return decodeArguments(payload);
+  } catch (error) {
+    if (error instanceof BatchFormatError) return [];
+    throw error;
+  }
+}

@@ -1,0 +1,116 @@
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { oneLine } from "../../commands/help.ts";
+import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
+import { packReply, unpackReply } from "../../resp/reply_pack.ts";
+import type { ShardId } from "../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../storage/metadata/shards.ts";
+
+/** A request between shards has no answer. */
+export class LinkError extends Error {
+  /** Whether the other node may have received it. */
+  readonly isSent: boolean;
+
+  constructor(message: string, isSent: boolean) {
+    super(message);
+    this.isSent = isSent;
+  }
+}
+
+/** Connections to the nodes of other shards, which have proven the cluster secret. */
+export interface ShardLinks {
+  /** Sends a request to a node of `shard` ("": of any). Rejects with LinkError. */
+  request(
+    to: { readonly shard: ShardId; readonly address: string },
+    words: readonly Bytes[],
+    timeoutMs: number,
+  ): Promise<Bytes>;
+  /** Sets the receiver of requests. */
+  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
+}
+
+/** Answers a request. `words[0]` is its name. */
+export type CallHandler = (words: readonly Bytes[]) => Reply | Promise<Reply>;
+
+export interface CallOptions {
+  readonly timeoutMs?: number;
+  /** Peer addresses, instead of the known ones. */
+  readonly addresses?: readonly string[];
+}
+
+const CALL_TIMEOUT_MS = 3000;
+
+/** Whether the same request may succeed later. */
+export function isTransient(reply: Reply): boolean {
+  return reply instanceof ErrorReply &&
+    /^(BUSY|CLUSTERDOWN|LOADING|SHUTDOWN|TRYAGAIN|UNKNOWN) /.test(reply.text);
+}
+
+/** Requests to a shard, which any of its nodes answers. */
+export class ShardCalls {
+  readonly #links: ShardLinks;
+  readonly #table: ShardTable;
+  readonly #self: ShardId;
+  readonly #handlers = new Map<string, CallHandler>();
+  /** The node to ask first, until the shard reports a change of its nodes. */
+  readonly #preferred = new Map<ShardId, { readonly address: string; readonly term?: number }>();
+
+  constructor(links: ShardLinks, table: ShardTable, self: ShardId) {
+    this.#links = links;
+    this.#table = table;
+    this.#self = self;
+    links.serve(async (words) => packReply(await this.#answer(words)));
+  }
+
+  /** Whether the data are a copy of another cluster's shard. It must not speak for that shard. */
+  get isDetached(): boolean {
+    return this.#table.isSharded && this.#table.state.self !== this.#self;
+  }
+
+  on(name: string, handler: CallHandler): void {
+    this.#handlers.set(name, handler);
+  }
+
+  prefer(shard: ShardId, address: string): void {
+    this.#preferred.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
+  }
+
+  /** The peer addresses of a shard, the most promising first. */
+  addressesOf(shard: ShardId): readonly string[] {
+    const { nodes, roster } = this.#table.state;
+    const members = (nodes[shard]?.members ?? []).toSorted((a, b) => +b.isLeader - +a.isLeader);
+    const first = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
+    const all = [...new Set([...members.map(({ address }) => address), ...first])];
+    const preferred = this.#preferred.get(shard);
+    if (preferred === undefined || preferred.term !== nodes[shard]?.term) return all;
+    const at = all.indexOf(preferred.address);
+    return at < 0 ? [preferred.address, ...all] : [...all.slice(at), ...all.slice(0, at)];
+  }
+
+  /** Sends a request at most once. Without an answer, the reply is CLUSTERDOWN or UNKNOWN. */
+  async call(shard: ShardId, words: readonly Bytes[], options: CallOptions = {}): Promise<Reply> {
+    if (shard === this.#self || (shard !== "" && shard === this.#table.state.self)) {
+      return this.#answer(words);
+    }
+    const {
+      timeoutMs = CALL_TIMEOUT_MS,
+      addresses = this.isDetached ? [] : this.addressesOf(shard),
+    } = options;
+    let reason = "no address is known";
+    for (const [at, address] of addresses.entries()) {
+      try {
+        return unpackReply(await this.#links.request({ shard, address }, words, timeoutMs));
+      } catch (error) {
+        if (!(error instanceof LinkError)) throw error;
+        this.prefer(shard, addresses[(at + 1) % addresses.length]);
+        reason = oneLine(utf8Encode(`${address}: ${error.message}`));
+        if (error.isSent) return unknownOutcome(`A shard has not answered (${reason})`);
+      }
+    }
+    return new ErrorReply(`CLUSTERDOWN A shard cannot be reached (${reason})`);
+  }
+
+  #answer(words: readonly Bytes[]): Reply | Promise<Reply> {
+    const handler = this.#handlers.get(words[0]);
+    return handler ? handler(words) : err("the shard runs an earlier release: upgrade it first");
+  }
+}

@@ -1,0 +1,69 @@
+import { crc32 } from "node:zlib";
+import type { Bytes } from "../../base/bytes.ts";
+import { TOKEN_KEY_NAME } from "../../commands/acl/rest_token.ts";
+import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
+import { userVersion } from "../clients/versions.ts";
+import type { ShardOptions } from "./options.ts";
+import type { Inheritance, SharedDefinitions } from "./roster_steps.ts";
+
+/** A new shard gets the newest cached scripts up to this size. Clients load the others again. */
+const SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
+const SHA1_LENGTH = 40;
+
+/** Equal on shards that have the same definitions. */
+export interface DefinitionDigests {
+  /** The default user, whose password may come from a flag. */
+  readonly password: number;
+  readonly users: number;
+  readonly functions: number;
+}
+
+type Sources = Pick<ShardOptions, "metadata" | "connections">;
+
+/** A row never changes. */
+const libraryDigests = new WeakMap<object, number>();
+
+export function definitionDigests(
+  { metadata: { users, libraries }, connections }: Sources,
+): DefinitionDigests {
+  const sum = (digests: readonly number[]) => digests.reduce((a, b) => (a + b) >>> 0, 0);
+  const ofUser = (name: Bytes) => crc32(`${name} ${userVersion(connections.access.user(name))}`);
+  return {
+    password: ofUser("default"),
+    users: sum([...users.names].filter((name) => name !== "default").map(ofUser)),
+    functions: sum(libraries.rows.map((row) => {
+      if (!libraryDigests.has(row)) libraryDigests.set(row, crc32(row[1], row[2]));
+      return libraryDigests.get(row)!;
+    })),
+  };
+}
+
+/** This shard's definitions, for one with these digests. */
+export function sharedDefinitions(sources: Sources, other: DefinitionDigests): SharedDefinitions {
+  const { metadata: { users, libraries }, connections: { access } } = sources;
+  const names = new Set(users.names);
+  // Where both have the same --password, that flag stays in effect.
+  if (other.password !== definitionDigests(sources).password) names.add("default");
+  return {
+    users: [...names].map((name) => [name, users.find(name) ?? access.user(name)!]),
+    libraries: libraries.rows.map(([, code, tenant]) => [tenant, code]),
+  };
+}
+
+/** The settings and cached scripts that a new shard takes over. */
+export function inheritedDefaults(
+  { settings, scripts }: Sources["metadata"],
+): Pick<Inheritance, "settings" | "scripts"> {
+  const isShared = (name: Bytes) =>
+    name[0] !== "\0" || name === DATABASES_IN_EFFECT || name === TOKEN_KEY_NAME;
+  let bytes = 0;
+  const newest = scripts.rows.toReversed().filter(([, data]) =>
+    (bytes += data.length) <= SCRIPT_BYTES_MAX
+  );
+  return {
+    settings: [...settings.names].filter(isShared).map((name) => [name, settings.find(name)!]),
+    scripts: newest.toReversed().map((
+      [, data, tenant],
+    ) => [tenant, data.slice(0, SHA1_LENGTH), data.slice(SHA1_LENGTH)]),
+  };
+}

@@ -1,0 +1,155 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { readCommand } from "../../commands/define.ts";
+import { errQuoting, quoted } from "../../commands/help.ts";
+import { shortShardId } from "../../commands/shards_view.ts";
+import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../resp/reply.ts";
+import {
+  isInRoster,
+  type Roster,
+  type ShardId,
+  type ShardState,
+} from "../../storage/metadata/shard_state.ts";
+import { inheritedDefaults, sharedDefinitions } from "./definitions.ts";
+import type { ReportExchange, ShardReport } from "./exchange.ts";
+import type { ShardOptions } from "./options.ts";
+import { SHARDS_MAX } from "./roster_steps.ts";
+import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
+
+/** A read without effect: after it, this node has applied all that its shard has committed. */
+const CATCH_UP = readCommand("raft.shard", 1, () => OK, { isStep: true });
+const REMOVED = err("This shard was removed from its cluster: use a node of another shard");
+
+/** Adds and removes shards, and changes what all of them share. Any node may do that. */
+export class ShardMembership {
+  readonly #options: ShardOptions;
+  readonly #exchange: ReportExchange;
+
+  constructor(options: ShardOptions, exchange: ReportExchange) {
+    this.#options = options;
+    this.#exchange = exchange;
+    options.calls.on("change", ([, ...words]) => this.#changeHere(words));
+  }
+
+  get #state(): ShardState {
+    return this.#options.ops.shards.state;
+  }
+
+  async add(address: string): Promise<Reply> {
+    const { calls, run, metadata, requestTimeoutMs: timeoutMs } = this.#options;
+    const there = { addresses: [address], timeoutMs };
+    const probe = await calls.call("", ["report"], there);
+    if (probe instanceof ErrorReply) {
+      return err(`Cannot add the shard: ${probe.text.replace(/^[^(]*\((.*)\)$/, "$1")}`);
+    }
+    const added = fromJson<ShardReport>(probe);
+    const own = this.#exchange.report();
+    if (added.id === own.id) {
+      return err("That node belongs to this shard: name a node of a new, empty cluster");
+    }
+    const refusal = errorOf(await run(step("found", memberOf(own)))) ?? await this.#refresh();
+    if (refusal !== undefined) return refusal;
+    const { roster, runs } = this.#state;
+    if (isInRoster({ roster }, added.id)) {
+      return err(`That node belongs to shard ${shortShardId(added.id)} already`);
+    }
+    if (roster.shards.length >= SHARDS_MAX) {
+      return err(`A cluster has at most ${SHARDS_MAX} shards`);
+    }
+    const inherited = {
+      ...this.#exchange.rosterCopy(),
+      ...sharedDefinitions(this.#options, added.digests),
+      ...inheritedDefaults(metadata),
+      self: added.id,
+      runs,
+    };
+    const joined = await calls.call(added.id, step("join", inherited), there);
+    if (joined instanceof ErrorReply) {
+      return new ErrorReply(joined.text.replace(" ", " Cannot add the shard. "));
+    }
+    const next = {
+      ...roster,
+      version: roster.version + 1,
+      shards: [...roster.shards, memberOf(added)],
+    };
+    const nodes = { [added.id]: added.nodes };
+    return errorOf(await this.change(step("changeRoster", { roster: next, nodes }))) ?? added.id;
+  }
+
+  async remove(id: ShardId): Promise<Reply> {
+    const { calls, ops } = this.#options;
+    const refusal = ops.shards.isSharded ? await this.#refresh() : undefined;
+    if (refusal !== undefined) return refusal;
+    if (!ops.shards.isSharded) return err("The cluster has only one shard");
+    const copy = this.#exchange.rosterCopy();
+    const { roster } = copy;
+    if (!isInRoster(copy, id)) {
+      return errQuoting(`Unknown shard ${quoted(id, 128)}: balsa status lists all`);
+    }
+    const shards = roster.shards.filter((each) => each.id !== id);
+    const next = { ...roster, version: roster.version + 1, shards };
+    return errorOf(await calls.call(id, step("adopt", copy))) ??
+      errorOf(await calls.call(id, step("leave", roster.version))) ??
+      this.change(step("changeRoster", { roster: next, nodes: {} }));
+  }
+
+  async sync(): Promise<Reply> {
+    const { calls, ops } = this.#options;
+    if (!ops.shards.isSharded) return OK;
+    const refusal = await this.#refresh();
+    if (refusal !== undefined) return refusal;
+    const others = this.#state.roster.shards.filter(({ id }) => id !== this.#state.self);
+    const errors = await Promise.all(others.map(async ({ id }) => {
+      const report = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
+        await calls.call(id, ["report"]);
+      if (report instanceof ErrorReply) return report;
+      const { digests } = fromJson<ShardReport>(report);
+      return errorOf(
+        await calls.call(id, step("define", sharedDefinitions(this.#options, digests))),
+      );
+    }));
+    const error = errors.find((each) => each !== undefined);
+    return error === undefined ? OK : unknownOutcome(`Not all shards were changed: ${error.text}`);
+  }
+
+  /** Runs a step on the first shard. Resolves when all reachable shards have its result. */
+  async change(words: readonly Bytes[]): Promise<Reply> {
+    const { calls, group, requestTimeoutMs: timeoutMs } = this.#options;
+    if (!isInRoster(this.#state, this.#state.self)) return REMOVED;
+    const reply = await calls.call(this.#state.roster.shards[0].id, ["change", ...words], {
+      timeoutMs,
+    });
+    await group.runStep(CATCH_UP, [SHARD_NAME]);
+    return reply;
+  }
+
+  async #changeHere(words: readonly Bytes[]): Promise<Reply> {
+    const { calls, run } = this.#options;
+    const reachable = () => {
+      const { self, roster, nodes } = this.#state;
+      return roster.shards.filter(({ id }) => id !== self && !nodes[id]?.isDown)
+        .map(({ id }) => [id, calls.addressesOf(id)] as const);
+    };
+    const before = reachable();
+    const reply = await run(words);
+    if (reply instanceof ErrorReply) return reply;
+    const adopt = step("adopt", this.#exchange.rosterCopy());
+    // A shard that misses it fetches it after its next exchange of reports.
+    const receivers = [...new Map([...before, ...reachable()])];
+    await Promise.all(receivers.map(([id, addresses]) => calls.call(id, adopt, { addresses })));
+    return reply;
+  }
+
+  /** Gets the latest roster. */
+  async #refresh(): Promise<ErrorReply | undefined> {
+    const reply = await this.#exchange.fetchRoster(this.#state.roster.shards[0].id);
+    return errorOf(reply) ?? (isInRoster(this.#state, this.#state.self) ? undefined : REMOVED);
+  }
+}
+
+function memberOf({ id, nodes }: ShardReport): Roster["shards"][number] {
+  return { id, addresses: nodes.members.map(({ address }) => address) };
+}
+
+function errorOf(reply: Reply): ErrorReply | undefined {
+  return reply instanceof ErrorReply ? reply : undefined;
+}

@@ -1,0 +1,55 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
+import { resolve } from "../../commands/table.ts";
+import { joinRoutes, type Route, routeIn, routeRefusal } from "../../commands/sharding/rules.ts";
+import { TENANT_NAME } from "../../commands/tenant_admin/change.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import type { ShardTable } from "../../storage/metadata/shards.ts";
+import { SLOT, VERSION_NAME } from "../clients/versions.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import { SOURCE_NAME } from "../replication/source_command.ts";
+import { STREAM_NAME } from "../replication/stream_command.ts";
+import { MOVED_NAME } from "../writes/moved_key.ts";
+import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
+
+const SHARD_ADDED = new ErrorReply("TRYAGAIN A shard was added: the command was not carried out");
+
+/** The route of a request, as a client sends it or as the log has it. */
+export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Route {
+  const argv = withoutUser(words);
+  switch (argv[0]) {
+    case EXEC_NAME:
+      return routeOfTransaction(shards, argv);
+    case MOVED_NAME:
+    case VERSION_NAME:
+      return keySlot(argv[1]);
+    case TENANT_NAME:
+    case SOURCE_NAME:
+    case STREAM_NAME:
+      return SHARD_ADDED;
+  }
+  if (argv.length === 0 || argv[0][0] === "\0") return undefined;
+  let request = argv;
+  let command = resolve(request);
+  if (!(command instanceof ErrorReply) && command.name === "idempotent") {
+    command = resolve(request = argv.slice(3));
+  }
+  return command instanceof ErrorReply ? undefined : routeIn(shards, command, request);
+}
+
+function routeOfTransaction(shards: ShardTable, argv: readonly Bytes[]): Route {
+  const { watched, writes } = decodeTransaction(argv);
+  const slot = watched.find(({ db }) => db === SLOT)?.key;
+  return writes.reduce(
+    (route: Route, write) => joinRoutes(route, routeOfRequest(shards, write.argv)),
+    slot === undefined ? undefined : Number(slot),
+  );
+}
+
+/**
+ * Why this shard does not run a request now. It decides for a write when that is applied, and for a
+ * read at its read index.
+ */
+export function shardRefusal(shards: ShardTable, argv: readonly Bytes[]): ErrorReply | undefined {
+  return shards.isSharded ? routeRefusal(shards, routeOfRequest(shards, argv)) : undefined;
+}

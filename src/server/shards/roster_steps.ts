@@ -1,0 +1,264 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { SLOTS } from "../../base/slots.ts";
+import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import {
+  CHANGE_TENANT,
+  deleteData,
+  LAST_ID,
+  TENANT_NAME,
+} from "../../commands/tenant_admin/change.ts";
+import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import {
+  hasEnded,
+  isInRoster,
+  NO_SHARDS,
+  type Roster,
+  type ShardId,
+  type ShardNodes,
+  type ShardState,
+  type SlotRun,
+  slotsOf,
+  withClaims,
+} from "../../storage/metadata/shard_state.ts";
+import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { User } from "../../storage/metadata/users.ts";
+import { Aborted } from "../writes/undo.ts";
+import type { OpenAttempts } from "./source_steps.ts";
+import { discardAbandoned } from "./target_steps.ts";
+
+export const SHARDS_MAX = 256;
+
+const ROSTER_CHANGED = new ErrorReply(
+  "TRYAGAIN A shard or tenant has just changed: the command was not carried out",
+);
+
+/** A version of the roster, with what all shards copy along with it. */
+export interface RosterCopy {
+  readonly roster: Roster;
+  readonly tenants: readonly Tenant[];
+  readonly lastTenant: Bytes;
+  /** For shards that the receiver does not know yet. */
+  readonly nodes: ShardState["nodes"];
+}
+
+/** What each shard stores for itself, and all should have alike. */
+export interface SharedDefinitions {
+  readonly users: readonly (readonly [name: Bytes, user: User])[];
+  readonly libraries: readonly (readonly [tenant: TenantId, code: Bytes])[];
+}
+
+/** What a new shard takes over. */
+export interface Inheritance extends RosterCopy, SharedDefinitions {
+  readonly self: ShardId;
+  readonly runs: readonly SlotRun[];
+  readonly settings: readonly (readonly [name: Bytes, value: Bytes])[];
+  readonly scripts: readonly (readonly [tenant: TenantId, sha1: Bytes, text: Bytes])[];
+}
+
+/** The committed facts that a leader reports about its shard. */
+export interface ShardFacts {
+  readonly id: ShardId;
+  readonly nodes: ShardNodes;
+  readonly claims: readonly SlotRun[];
+  readonly attempts: OpenAttempts;
+}
+
+/** What a report changes in the hints of another shard. */
+export function hintsFrom(
+  state: ShardState,
+  { id, nodes, claims }: ShardFacts,
+): Partial<ShardState> {
+  const known = state.nodes[id];
+  const shown = (each?: ShardNodes) => JSON.stringify([each?.term, each?.members, each?.isDown]);
+  const isOld = known !== undefined &&
+    (nodes.term - known.term || nodes.applied - known.applied) < 0;
+  const runs = withClaims(state.runs, claims, state.self);
+  return {
+    ...(runs !== state.runs && { runs }),
+    ...(!isOld && shown(known) !== shown(nodes) && { nodes: { ...state.nodes, [id]: nodes } }),
+  };
+}
+
+/** Why a cluster cannot be one of several shards. */
+function obstacle({ search, isReplica }: DataContext): ErrorReply | undefined {
+  if (isReplica) {
+    return err(
+      "A cluster that follows another server cannot be sharded: run REPLICAOF NO ONE first",
+    );
+  }
+  if (search!.all.length === 0) return undefined;
+  return err(
+    "A cluster with search indexes cannot be sharded: drop them first, also those of tenants",
+  );
+}
+
+function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes"]): void {
+  const { ops: { shards }, stream } = context;
+  const { self, nodes: known, roster: before } = shards.state;
+  const nodes = Object.entries({ ...more, ...known })
+    .filter(([id]) => id !== self && isInRoster({ roster }, id));
+  shards.update({ roster, nodes: Object.fromEntries(nodes) });
+  for (const { id } of before.shards) {
+    if (id !== self && !isInRoster({ roster }, id)) {
+      discardAbandoned(context, id, { last: Infinity, open: [] });
+    }
+  }
+  // A replica would miss the other shards.
+  if (shards.isSharded && stream!.state.isOn) stream!.update({ isOn: false });
+}
+
+function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): void {
+  const table = context.tenants!;
+  const ids = new Set(tenants.map(({ id }) => id));
+  const names = new Set(tenants.map(({ name }) => name));
+  const before = new Map(
+    [...table.all].sort((a, b) => a.id - b.id).map((each) => [each.name, each]),
+  );
+  const nameOf = new Map(tenants.map(({ id, name }) => [id, name]));
+  for (const { id, name } of before.values()) {
+    if (!ids.has(id)) deleteData(context, id);
+    // After TENANT REPLACE, its id belongs to another name.
+    if (!names.has(name) || (nameOf.get(id) ?? name) !== name) table.delete(name);
+  }
+  for (const tenant of tenants) {
+    const known = before.get(tenant.name);
+    const isReplaced = known !== undefined && known.id !== tenant.id;
+    const own = {
+      ...tenant,
+      replacedAt: isReplaced ? context.ops.applied.index + 1 : known?.replacedAt,
+    };
+    if (JSON.stringify(own) !== JSON.stringify(known)) table.set(own.name, own);
+  }
+  context.settings!.set(LAST_ID, lastTenant);
+}
+
+function setDefinitions(context: DataContext, { users, libraries }: SharedDefinitions): Reply {
+  const wanted = new Map(users);
+  for (const name of [...context.users!.names]) {
+    if (!wanted.has(name) && name !== "default") context.users!.delete(name);
+  }
+  for (const [name, user] of users) context.users!.set(name, user);
+  const tenants = [...context.tenants!.all].map(({ id }) => id).sort((a, b) => a - b);
+  for (const tenant of [DEFAULT_TENANT, ...tenants]) {
+    const codes = libraries.filter(([id]) => id === tenant).map(([, code]) => code);
+    const refusal = context.scripting!.librariesOf(tenant).restore(codes, "flush", context.version);
+    if (refusal !== undefined) throw new Aborted(refusal);
+  }
+  return OK;
+}
+
+function isFirst({ self, roster }: ShardState): boolean {
+  return roster.shards[0]?.id === self;
+}
+
+/** The steps that change which shards there are, and what one knows of the others. */
+export const ROSTER_STEPS = {
+  /** Prepares a cluster for its second shard. It still behaves as before. */
+  found(context: DataContext, shard: Roster["shards"][number]): Reply {
+    const { shards } = context.ops;
+    const { id } = shard;
+    const refusal = obstacle(context);
+    if (refusal !== undefined || shards.isSharded || shards.state.self === id) return refusal ?? OK;
+    const roster = { id, version: 1, shards: [shard] };
+    shards.update({ ...NO_SHARDS, self: id, roster, runs: [[0, SLOTS - 1, id, 1]] });
+    return OK;
+  },
+
+  /** Makes an empty cluster a shard without slots, which is not in the roster yet. */
+  join(context: DataContext, inherited: Inheritance): Reply {
+    const { ops, scripting } = context;
+    const { state, isSharded, hasHidden } = ops.shards;
+    const { self, runs, roster, nodes } = inherited;
+    if (isSharded && isInRoster(state, state.self)) {
+      return err("It is a shard of a cluster already: remove it there first");
+    }
+    if (hasHidden) return new ErrorReply("TRYAGAIN It is still deleting the keys that it had");
+    if (state.roster.id === roster.id && state.roster.version > roster.version) {
+      return ROSTER_CHANGED;
+    }
+    const hasOwn = !isSharded &&
+      context.tenants!.size + scripting!.librariesOf(DEFAULT_TENANT).all.length > 0;
+    if (hasOwn || ops.usage.totalKeys > 0) {
+      return err("It is not empty: a new shard must have no keys, tenants or functions");
+    }
+    const refusal = obstacle(context);
+    if (refusal !== undefined) return refusal;
+    // An outdated hint must not give slots back to a shard that was removed.
+    const hints = runs.map((
+      [first, last, owner, epoch],
+    ): SlotRun => [first, last, owner === self ? "" : owner, epoch]);
+    ops.shards.update({ self, runs: hints, leavingAt: 0, nodes: {} });
+    setRoster(context, roster, nodes);
+    setTenants(context, inherited);
+    CHANGE_SETTINGS.run(context, [SETTINGS_NAME, ...inherited.settings.flat()]);
+    for (const [tenant, sha1, text] of inherited.scripts) {
+      if (scripting!.table.find(tenant, sha1) === undefined) {
+        scripting!.table.add(tenant, sha1, text);
+      }
+    }
+    return setDefinitions(context, inherited);
+  },
+
+  /** Promises to stay without slots, so that the version after `version` may leave this shard out. */
+  leave({ ops: { shards } }: DataContext, version: number): Reply {
+    const { self, runs, moves, roster } = shards.state;
+    if (roster.version !== version) return ROSTER_CHANGED;
+    if (slotsOf(runs, self).length > 0 || !moves.every(hasEnded)) {
+      return err("The shard has slots or migrations: balsa shard remove empties it first");
+    }
+    shards.update({ leavingAt: version });
+    return OK;
+  },
+
+  /** On the first shard: sets the next version of the roster. */
+  changeRoster(
+    context: DataContext,
+    { roster, nodes }: Pick<RosterCopy, "roster" | "nodes">,
+  ): Reply {
+    const { state } = context.ops.shards;
+    if (!isFirst(state) || roster.id !== state.roster.id) return ROSTER_CHANGED;
+    if (roster.version !== state.roster.version + 1) return ROSTER_CHANGED;
+    const refusal = obstacle(context);
+    if (refusal === undefined) setRoster(context, roster, nodes);
+    return refusal ?? OK;
+  },
+
+  /** On the first shard: a step of CHANGE_TENANT. */
+  changeTenant(context: DataContext, words: readonly Bytes[]): Reply {
+    const { shards } = context.ops;
+    if (!isFirst(shards.state)) return ROSTER_CHANGED;
+    const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...words]);
+    const { roster } = shards.state;
+    if (!(reply instanceof ErrorReply)) {
+      shards.update({ roster: { ...roster, version: roster.version + 1 } });
+    }
+    return reply;
+  },
+
+  adopt(context: DataContext, copy: RosterCopy): Reply {
+    const { id, version } = context.ops.shards.state.roster;
+    if (copy.roster.id !== id) return err("the shard belongs to another cluster");
+    if (copy.roster.version <= version) return OK;
+    setRoster(context, copy.roster, copy.nodes);
+    setTenants(context, copy);
+    return OK;
+  },
+
+  define: setDefinitions,
+
+  learn(context: DataContext, facts: ShardFacts): Reply {
+    const { shards } = context.ops;
+    if (!isInRoster(shards.state, facts.id) || facts.id === shards.state.self) return OK;
+    shards.update(hintsFrom(shards.state, facts));
+    discardAbandoned(context, facts.id, facts.attempts);
+    return OK;
+  },
+
+  down({ ops: { shards } }: DataContext, id: ShardId): Reply {
+    const { nodes } = shards.state;
+    if (id in nodes) shards.update({ nodes: { ...nodes, [id]: { ...nodes[id], isDown: true } } });
+    return OK;
+  },
+};

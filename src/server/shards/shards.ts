@@ -1,0 +1,208 @@
+import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { sleep } from "../../base/clock.ts";
+import type { Task } from "../../base/deadlines.ts";
+import { SLOTS } from "../../base/slots.ts";
+import type { Problem } from "../../commands/server/cluster_view.ts";
+import type {
+  MoveRequest,
+  ShardsStatus,
+  ShardStatus,
+  ShardsView,
+} from "../../commands/shards_view.ts";
+import { PROMPT_CHECK_MS, PUBLISH_BYTES_MAX } from "../../constants.ts";
+import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import {
+  hasEnded,
+  type ShardId,
+  type ShardState,
+  slotsOf,
+} from "../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../storage/metadata/shards.ts";
+import { OVERLOADED, STOPPING } from "../errors.ts";
+import { ShardCalls, type ShardLinks } from "./calls.ts";
+import { ReportExchange, shardDown, type ShardReport, shardsDiffer } from "./exchange.ts";
+import { ShardGate } from "./gate.ts";
+import { ShardMembership } from "./membership.ts";
+import { Mover } from "./mover.ts";
+import type { ShardOptions } from "./options.ts";
+import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
+import { slotSizes } from "./slot_sizes.ts";
+
+/** How long a chunk waits for state.db before its source is asked to send it again. */
+const LOAD_WAIT_MS = 2000;
+
+export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm"> & {
+  readonly shardLinks: ShardLinks;
+};
+
+/** This node's part in a sharded cluster. With one shard it does nothing. See README.md. */
+export class Shards implements ShardsView {
+  readonly table: ShardTable;
+  readonly calls: ShardCalls;
+  readonly gate: ShardGate;
+  readonly #options: ShardOptions;
+  readonly #exchange: ReportExchange;
+  readonly #membership: ShardMembership;
+  readonly #mover: Mover;
+  readonly #task: Task;
+  /** The state to which this node has reacted. */
+  #seen: ShardState;
+  #isStopped = false;
+
+  constructor(given: ShardsOptions) {
+    const { group, connections, deadlines } = given;
+    this.table = given.ops.shards;
+    this.#seen = this.table.state;
+    const calls = this.calls = new ShardCalls(
+      given.shardLinks,
+      this.table,
+      group.identity.clusterId,
+    );
+    const options = this.#options = {
+      ...given,
+      calls,
+      run: (words: readonly Bytes[]) => this.#run(words),
+      leadingTerm: () => group.leadership.isLeader && !this.#isStopped ? group.leadership.term : 0,
+    };
+    const exchange = this.#exchange = new ReportExchange(
+      options,
+      () => deadlines.runSoon(this.#task),
+    );
+    this.#membership = new ShardMembership(options, exchange);
+    this.#mover = new Mover(options, () => exchange.rosterCopy());
+    this.gate = new ShardGate(options, this.#mover);
+    this.#task = deadlines.add((nowMs) => {
+      if (!this.table.isSharded) return Infinity;
+      this.#mover.review();
+      return exchange.tick(nowMs);
+    });
+    calls.on(SHARD_NAME, async (words) => await this.#refusal(words) ?? this.#run(words));
+    calls.on("status", () => toJson([exchange.report(), this.#ownStatus()]));
+    calls.on("publish", ([, tenant, channel, payload]) => {
+      const id = Number(tenant);
+      const exists = id === DEFAULT_TENANT || given.metadata.tenants.withId(id) !== undefined;
+      return exists ? connections.channels.of(id).publish("channel", channel, payload) : 0;
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Entries or a snapshot were applied. */
+  applied(): void {
+    const [before, { state }] = [this.#seen, this.table];
+    if (state === before) return;
+    this.#seen = state;
+    if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);
+    this.gate.resume();
+    this.#options.deadlines.runSoon(this.#task);
+  }
+
+  problems(): readonly Problem[] {
+    return this.table.isSharded ? this.#exchange.problems() : [];
+  }
+
+  async #run(words: readonly Bytes[]): Promise<Reply> {
+    const { versions, runStep } = this.#options.group;
+    const refusal = await versions.refusalInTime(SHARD_STEP, words);
+    return refusal ?? (this.#isStopped ? STOPPING : runStep(SHARD_STEP, words));
+  }
+
+  /** The admission checks for a step from another shard. */
+  async #refusal([, name, json]: readonly Bytes[]): Promise<ErrorReply | undefined> {
+    if (!isStepName(name)) return err("the shard runs an earlier release: upgrade it first");
+    if (name !== "load" || fromJson<{ isLast: boolean }>(json).isLast) return undefined;
+    const { group: { disk, dataLimits }, unwritten, clock } = this.#options;
+    if (!disk.takesData) return err("the disk of the target is full");
+    if (dataLimits.of(DEFAULT_TENANT).some((limit) => dataLimits.refusesWrites(limit))) {
+      return err("the target has reached maxmemory");
+    }
+    for (const untilMs = clock.monotonicMs() + LOAD_WAIT_MS; unwritten().isMuch;) {
+      if (clock.monotonicMs() > untilMs) return OVERLOADED;
+      await sleep(clock, PROMPT_CHECK_MS);
+    }
+    return undefined;
+  }
+
+  async status(): Promise<ShardsStatus> {
+    const { state, isSharded } = this.table;
+    const own = this.#exchange.report();
+    if (!isSharded) return { self: own.id, shards: [this.#ownStatus()], problems: [] };
+    const problems: Problem[] = [];
+    const shards = await Promise.all(
+      state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
+        const reply = await this.calls.call(id, ["status"]);
+        if (reply instanceof ErrorReply) {
+          problems.push(shardDown(state, id));
+          const members = state.nodes[id]?.members ?? [];
+          return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
+        }
+        const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
+        problems.push(...shardsDiffer(own, report));
+        return status;
+      }),
+    );
+    return { self: state.self, shards, problems };
+  }
+
+  #ownStatus(): ShardStatus {
+    const { usage } = this.#options.ops;
+    const { state: { self, runs, moves, hidden }, isSharded } = this.table;
+    const { attempt } = this.#mover;
+    const status = this.#options.status();
+    return {
+      id: isSharded ? self : status.clusterId,
+      slots: isSharded ? slotsOf(runs, self) : [[0, SLOTS - 1]],
+      members: status.members,
+      status,
+      keys: usage.totalKeys,
+      bytes: usage.totalBytes,
+      isPurging: hidden.some(({ phase }) => phase === "discarded"),
+      moves: moves.filter((move) => move.source === self && !hasEnded(move)).map((move) => {
+        const copy = attempt?.move.name === move.name ? attempt.copy : undefined;
+        const sentKeys = Object.values(copy?.counts ?? {}).reduce((sum, [keys]) => sum + keys, 0);
+        return { ...move, sentKeys, sentBytes: copy?.sentBytes ?? 0 };
+      }),
+    };
+  }
+
+  add(address: string): Promise<Reply> {
+    return this.#membership.add(address);
+  }
+
+  remove(id: ShardId): Promise<Reply> {
+    return this.#membership.remove(id);
+  }
+
+  sync(): Promise<Reply> {
+    return this.#membership.sync();
+  }
+
+  /** Runs a step of CHANGE_TENANT for all shards. */
+  changeTenant(words: readonly Bytes[]): Promise<Reply> {
+    return this.#membership.change(step("changeTenant", words));
+  }
+
+  sizes(cursor: Bytes): Reply {
+    return slotSizes(this.#options.ops, cursor);
+  }
+
+  migrate(requests: readonly MoveRequest[]): Promise<Reply> {
+    return this.#run(step("queue", requests));
+  }
+
+  cancelMigrations(): Promise<Reply> {
+    return this.#run(step("cancel", null));
+  }
+
+  publish(tenant: TenantId, channel: Bytes, payload: Bytes): void {
+    if (!this.table.isSharded || channel.length + payload.length > PUBLISH_BYTES_MAX) return;
+    const { self, roster, nodes } = this.table.state;
+    for (const { id } of roster.shards) {
+      if (id === self || nodes[id]?.isDown) continue;
+      this.calls.call(id, ["publish", String(tenant), channel, payload]).catch(this.#options.fatal);
+    }
+  }
+}

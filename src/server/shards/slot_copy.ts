@@ -1,0 +1,233 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { keySlot, slotMask, type SlotRange } from "../../base/slots.ts";
+import { isInternal } from "../../storage/databases.ts";
+import type { RawKey, RawObserver } from "../../storage/keys/raw_keys.ts";
+import type { TimeShift } from "../../storage/keys/time_shift.ts";
+import type { IdempotencyTable, RememberedRow } from "../../storage/metadata/idempotency.ts";
+import type { KeyCounts } from "../../storage/metadata/shard_state.ts";
+import { addCount } from "../../storage/metadata/shards.ts";
+import type { Position } from "../../storage/pages/tree.ts";
+import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
+import { ChunkWriter } from "./chunks.ts";
+
+const SCANNED_KEYS = 2048;
+/** With this many unsent keys and entries, writers are slowed down, and then the copy fails. */
+const BACKLOG_HIGH = 8192;
+const BACKLOG_MAX = 100_000;
+const WHOLE_TREE = { from: [0, -Infinity, ""], to: [Infinity, 0, ""], isEmptied: true } as const;
+const WHOLE_ID = "";
+
+/** Entries that the target must get as they are when they are sent. */
+interface EntryRange {
+  readonly from: Position;
+  readonly to: Position;
+  /** Whether the target has already removed its own. */
+  readonly isEmptied: boolean;
+}
+
+/** A key that differs from the target's copy. */
+interface StaleKey {
+  readonly db: number;
+  readonly key: Bytes;
+  /** What differs in its tree, in the order of sending. Undefined: the whole key. */
+  ranges: Map<string, EntryRange> | undefined;
+}
+
+/**
+ * Copies the keys of some slots from the live data. It scans each database once, and remembers what
+ * has changed since it was sent, down to the entries of a tree. So it holds names, but no values.
+ */
+export class SlotCopy implements RawObserver {
+  /** Counts the keys that are sent and unchanged since: all of the slots, once `isDrained`. */
+  readonly counts: Record<number, KeyCounts[number]> = {};
+  /** Whether the last chunk has left nothing to send. */
+  isDrained = false;
+  /** The number of chunks since each key was sent once. */
+  catchUpChunks = 0;
+  sentBytes = 0;
+  /** Why the copy cannot be completed. */
+  failure: string | undefined;
+  readonly #ops: RedisOperations;
+  readonly #idempotency: IdempotencyTable;
+  readonly #mask: Uint8Array;
+  readonly #shift: TimeShift;
+  /** By database: keys with a lower id are still to be scanned. */
+  readonly #unscanned = new Map<number, number>();
+  /** In the order of sending. */
+  readonly #stale = new Map<string, StaleKey>();
+  /** The scanned keys whose first copy is not complete. */
+  readonly #scanned = new Set<StaleKey>();
+  readonly #sentDatabases = new Set<number>();
+  readonly #sentReplies = new WeakSet<RememberedRow>();
+  #rangeCount = 0;
+  #lastRangeId = 0;
+  /** The applied index at the last chunk. An undo applies earlier entries again. */
+  #index: number;
+
+  constructor(
+    { ops, idempotency }: { readonly ops: RedisOperations; readonly idempotency: IdempotencyTable },
+    slots: readonly SlotRange[],
+    shift: TimeShift,
+  ) {
+    this.#ops = ops;
+    this.#idempotency = idempotency;
+    this.#mask = slotMask(slots);
+    this.#shift = shift;
+    this.#index = ops.applied.index;
+    for (const db of ops.databases()) {
+      if (!isInternal(db) && ops.size(db) > 0) this.#unscanned.set(db, Infinity);
+    }
+  }
+
+  /** Whether changes of this slot come faster than they are sent. */
+  isBehindOn(slot: number): boolean {
+    const isCatchingUp = this.catchUpChunks > 1 && !this.isDrained;
+    return this.#mask[slot] === 1 && (isCatchingUp || this.#backlog > BACKLOG_HIGH);
+  }
+
+  get #backlog(): number {
+    return this.#stale.size + this.#rangeCount;
+  }
+
+  get #isObserving(): boolean {
+    if (this.#backlog > BACKLOG_MAX) this.failure ??= "the keys change faster than they are sent";
+    return this.failure === undefined && this.#ops.applied.index >= this.#index;
+  }
+
+  #isUnscanned(db: number, { id }: Pick<RawKey, "id">): boolean {
+    return id < (this.#unscanned.get(db) ?? 0);
+  }
+
+  willChange(...[db, key, before, isWhole]: Parameters<RawObserver["willChange"]>): void {
+    if (this.#mask[keySlot(key)] === 0 || isInternal(db) || !this.#isObserving) return;
+    let stale = this.#stale.get(idOf(db, key));
+    if (stale === undefined) {
+      if (before !== undefined && this.#isUnscanned(db, before)) return;
+      if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
+      this.#stale.set(idOf(db, key), stale = { db, key, ranges: isWhole ? undefined : new Map() });
+    }
+    if (isWhole) this.#forgetRanges(stale);
+  }
+
+  willEdit(db: number, key: Bytes, from: Position, to: Position): void {
+    const ranges = this.#stale.get(idOf(db, key))?.ranges;
+    if (ranges === undefined || !this.#isObserving) return;
+    const id = from.every((part, at) => part === to[at]) ? from.join() : `${++this.#lastRangeId}`;
+    if (!ranges.has(id)) this.#rangeCount++;
+    ranges.set(id, { from, to, isEmptied: false });
+  }
+
+  emptied(db: number): void {
+    if (isInternal(db) || !this.#isObserving) return;
+    if (this.#sentDatabases.has(db)) this.failure = "a database was flushed on the source";
+    // Its ids begin again.
+    else if (this.#unscanned.has(db) || this.#ops.size(db) > 0) this.#unscanned.set(db, Infinity);
+  }
+
+  /** Sends keys again that the target lacks: `db, key, …`. */
+  resend(missing: readonly Bytes[]): void {
+    for (let at = 0; at < missing.length; at += 2) {
+      const [db, key] = [Number(missing[at]), missing[at + 1]];
+      this.willChange(db, key, this.#ops.raw.find(db, key), true);
+      this.isDrained = false;
+    }
+  }
+
+  /** Returns the next chunk, which may be empty. Call it between log entries. */
+  take(): readonly Bytes[] {
+    const chunk = new ChunkWriter(this.#shift);
+    this.#index = this.#ops.applied.index;
+    this.#ops.readTogether(() => {
+      if (this.#scanned.size === 0) this.#scan();
+      const isCatchingUp = this.#unscanned.size + this.#scanned.size === 0;
+      if (isCatchingUp) {
+        this.catchUpChunks++;
+        this.#writeReplies(chunk);
+      }
+      for (const [id, stale] of this.#stale) {
+        if (chunk.isFull) break;
+        this.#stale.delete(id);
+        if (this.#write(chunk, stale)) this.#forgetRanges(stale);
+        else this.#stale.set(id, stale);
+      }
+      this.isDrained = isCatchingUp && !chunk.isFull;
+    });
+    this.sentBytes += chunk.bytes;
+    return chunk.words;
+  }
+
+  #forgetRanges(stale: StaleKey): void {
+    this.#rangeCount -= stale.ranges?.size ?? 0;
+    stale.ranges = undefined;
+    this.#scanned.delete(stale);
+  }
+
+  #scan(): void {
+    let count = SCANNED_KEYS;
+    for (const [db, before] of this.#unscanned) {
+      const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: SCANNED_KEYS });
+      for (const { key } of found) {
+        if (this.#mask[keySlot(key)] === 0 || this.#stale.has(idOf(db, key))) continue;
+        const stale = { db, key, ranges: undefined };
+        this.#stale.set(idOf(db, key), stale);
+        this.#scanned.add(stale);
+      }
+      if (next !== 0) return void this.#unscanned.set(db, next);
+      this.#unscanned.delete(db);
+      if ((count -= found.length + 1) <= 0) return;
+    }
+  }
+
+  /** Returns false if the rest of the key does not fit into the chunk. */
+  #write(chunk: ChunkWriter, stale: StaleKey): boolean {
+    const { db, key } = stale;
+    const { raw, applied: { wall, logTimeMs } } = this.#ops;
+    const found = raw.find(db, key);
+    if (found !== undefined && this.#isUnscanned(db, found)) return true;
+    this.#sentDatabases.add(db);
+    chunk.select(db);
+    if (found === undefined || dueMs(wall, found.expireAtMs) <= logTimeMs) chunk.delete(key);
+    else if (typeof found.value === "string") chunk.string(key, found.value, found);
+    else if (this.#writeEntries(chunk, stale, found)) chunk.close(found.value, found);
+    else return false;
+    if (found !== undefined) addCount(this.counts, db, 1, found.expireAtMs !== NO_EXPIRY);
+    return true;
+  }
+
+  #writeEntries(chunk: ChunkWriter, stale: StaleKey, { type }: RawKey): boolean {
+    const { db, key } = stale;
+    chunk.open(key, type, stale.ranges === undefined);
+    if (stale.ranges === undefined) this.#rangeCount++;
+    const ranges = stale.ranges ??= new Map([[WHOLE_ID, WHOLE_TREE]]);
+    for (const [id, { from, to, isEmptied }] of ranges) {
+      if (chunk.isFull) return false;
+      ranges.delete(id);
+      if (!isEmptied) chunk.remove(type, from, to);
+      for (const entry of this.#ops.raw.entries(db, key, from, to)) {
+        if (chunk.isFull) {
+          ranges.set(id, { from: entry.position, to, isEmptied: true });
+          return false;
+        }
+        chunk.entry(type, entry);
+      }
+      this.#rangeCount--;
+      if (id === WHOLE_ID) this.#scanned.delete(stale);
+    }
+    return true;
+  }
+
+  #writeReplies(chunk: ChunkWriter): void {
+    for (const row of this.#idempotency.rows) {
+      if (chunk.isFull) return;
+      if (this.#sentReplies.has(row)) continue;
+      this.#sentReplies.add(row);
+      const [, slot] = row.fingerprint.split(" ");
+      if (slot === undefined || this.#mask[Number(slot)] === 1) chunk.reply(row);
+    }
+  }
+}
+
+function idOf(db: number, key: Bytes): string {
+  return `${db} ${key}`;
+}

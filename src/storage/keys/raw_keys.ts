@@ -1,0 +1,168 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ABSENT, type CacheRecord, TREE } from "../cache/record.ts";
+import { BY_EXPIRY } from "../collections/hash.ts";
+import { hasChildren } from "../pages/page.ts";
+import type { PagedValue } from "../pages/paged_value.ts";
+import type { Position } from "../pages/tree.ts";
+import { NO_EXPIRY, type ScannedKey } from "../redis_operations.ts";
+import type { KeyType, Page, PageRequest } from "../types.ts";
+import type { Keyspace } from "./keyspace.ts";
+import type { OpenState } from "./open_state.ts";
+import { valueOf } from "./values.ts";
+
+/** A key without the entries of its tree. */
+export interface RawKey {
+  /** Its position in SCAN. */
+  readonly id: number;
+  readonly type: KeyType;
+  readonly encoding: Bytes | undefined;
+  readonly expireAtMs: number;
+  /** A string that is no tree, or the counters of a tree. */
+  readonly value: Bytes | TreeCounters;
+}
+
+export type TreeCounters = Readonly<
+  Pick<CacheRecord, "size" | "elementBytes" | "lastInsertion" | "nextExpiryMs">
+>;
+
+export interface TreeEntry {
+  readonly position: Position;
+  readonly tag: number;
+  readonly value: Bytes;
+}
+
+/** Is called before each change. It must not use the data. */
+export interface RawObserver {
+  /** `before` is absent for a new key. Unless `isWhole`, `willEdit` reports the changed entries. */
+  willChange(
+    db: number,
+    key: Bytes,
+    before: Pick<RawKey, "id" | "expireAtMs"> | undefined,
+    isWhole: boolean,
+  ): void;
+  willEdit(db: number, key: Bytes, from: Position, to: Position): void;
+  emptied(db: number): void;
+}
+
+/**
+ * Reads and writes keys in their stored form, whatever their type, and also the hidden ones. Its
+ * changes reach no listener.
+ */
+export class RawKeys {
+  observer: RawObserver | undefined;
+  readonly #state: () => OpenState;
+
+  constructor(state: () => OpenState) {
+    this.#state = state;
+  }
+
+  observe(observer: RawObserver | undefined): void {
+    const state = this.#state();
+    this.observer = observer;
+    state.willChange = observer && ((db, record, isReplaced) => {
+      const isWhole = isReplaced || !record.has(TREE) || !hasChildren(record);
+      observer.willChange(db, record.name, record.has(ABSENT) ? undefined : record, isWhole);
+    });
+    state.cursor.onEdit = observer && ((root, from, to) => {
+      observer.willEdit(state.keyspaces.bySpace.get(root.space)!.db, root.name, from, to);
+    });
+  }
+
+  page(db: number, request: PageRequest): Page<ScannedKey> {
+    return this.#state().keyspaces.get(db).pages.down(request);
+  }
+
+  find(db: number, key: Bytes): RawKey | undefined {
+    this.#state().cache.trim();
+    const record = this.#state().keyspaces.find(db)?.recordOf(key);
+    if (record === undefined) return undefined;
+    const { id, type, encoding, expireAtMs } = record;
+    if (!record.has(TREE)) return { id, type, encoding, expireAtMs, value: record.text };
+    const { size, elementBytes, lastInsertion, nextExpiryMs } = record;
+    const value = { size, elementBytes, lastInsertion, nextExpiryMs };
+    return { id, type, encoding, expireAtMs, value };
+  }
+
+  /** The entries of a tree from one position to another. Use no data during the iteration. */
+  *entries(db: number, key: Bytes, from: Position, to: Position): Generator<TreeEntry> {
+    const tree = this.#tree(this.#state().keyspaces.get(db), key);
+    const { cursor } = tree;
+    for (let [rank, end] = ranksOf(tree, from, to); rank < end && tree.seekRank(rank);) {
+      const { leaf } = cursor;
+      for (let at = cursor.index; at < leaf.count && rank < end; at++, rank++) {
+        yield { position: cursor.positionAt(at), tag: leaf.tag(at), value: leaf.value(at) };
+      }
+    }
+  }
+
+  putString(db: number, key: Bytes, text: Bytes, expireAtMs: number, encoding?: Bytes): void {
+    this.#toChange(db).putString(key, text, expireAtMs, encoding);
+  }
+
+  /** Replaces a key by an empty tree. */
+  putTree(db: number, key: Bytes, type: KeyType): void {
+    this.#toChange(db).putTree(key, type, "raw", NO_EXPIRY);
+  }
+
+  putEntry(db: number, key: Bytes, { position, tag, value }: TreeEntry): void {
+    this.#tree(this.#toChange(db), key).put(...position, tag, value);
+  }
+
+  removeEntries(db: number, key: Bytes, from: Position, to: Position): void {
+    const tree = this.#tree(this.#toChange(db), key);
+    const [rank, end] = ranksOf(tree, from, to);
+    tree.deleteRanks(rank, end - rank);
+  }
+
+  /** Sets all of a tree besides its entries, and gives it a new version. */
+  describeTree(
+    db: number,
+    key: Bytes,
+    counters: TreeCounters,
+    expireAtMs: number,
+    encoding?: Bytes,
+  ): void {
+    const keyspace = this.#toChange(db);
+    const record = this.#tree(keyspace, key).edit();
+    keyspace.dataBytes += counters.elementBytes - record.elementBytes;
+    record.size = counters.size;
+    record.elementBytes = counters.elementBytes;
+    record.lastInsertion = counters.lastInsertion;
+    record.encoding = encoding;
+    keyspace.setExpiry(record, expireAtMs);
+    // After a TimeShift, another field may be the first to expire.
+    const first = this.#tree(keyspace, key).walkFrom(BY_EXPIRY);
+    const expires = counters.nextExpiryMs !== NO_EXPIRY && first.next();
+    this.setNextExpiry(db, key, expires ? first.key : NO_EXPIRY);
+  }
+
+  /** Sets when a hash is next checked for expired fields. */
+  setNextExpiry(db: number, key: Bytes, nextExpiryMs: number): void {
+    const keyspace = this.#toChange(db);
+    keyspace.setNextExpiry(this.#tree(keyspace, key).edit(), nextExpiryMs);
+  }
+
+  remove(db: number, key: Bytes): void {
+    this.#toChange(db).remove(key);
+  }
+
+  #toChange(db: number): Keyspace {
+    const state = this.#state();
+    state.isBetween = state.isChanged = true;
+    state.cache.trim();
+    return state.keyspaces.get(db);
+  }
+
+  #tree(keyspace: Keyspace, key: Bytes): PagedValue {
+    return valueOf(keyspace, key, keyspace.recordOf(key)!.type);
+  }
+}
+
+/** The rank of the first entry of a range, and of the first one after it. */
+function ranksOf(
+  tree: PagedValue,
+  from: Position,
+  [section, key, name]: Position,
+): [number, number] {
+  return [tree.rankOf(...from), tree.rankOf(section, key, `${name}\0`)];
+}

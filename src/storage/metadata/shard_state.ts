@@ -1,0 +1,172 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { SlotRange } from "../../base/slots.ts";
+
+/** The cluster id of a shard's Raft group. */
+export type ShardId = string;
+
+/** The shards of a cluster. The first one changes it and the tenants; the others copy both. */
+export interface Roster {
+  /** Identifies the sharded cluster. */
+  readonly id: string;
+  readonly version: number;
+  /** With the peer addresses that each had when it was added. */
+  readonly shards: readonly { readonly id: ShardId; readonly addresses: readonly string[] }[];
+}
+
+/** Slots with their owner. Each move gives them a higher epoch. */
+export type SlotRun = readonly [first: number, last: number, owner: ShardId, epoch: number];
+
+/** A node of another shard. `MemberView` describes the fields. */
+export interface ShardNode {
+  readonly id: number;
+  readonly address: string;
+  readonly role: "voter" | "learner" | "replica";
+  readonly isLeader: boolean;
+  readonly isConnected: boolean;
+  readonly clientPort?: number;
+  readonly clientTlsPort?: number;
+  readonly announcement?: object;
+}
+
+/** The nodes of another shard, as its leader has reported them at a term and applied index. */
+export interface ShardNodes {
+  readonly term: number;
+  readonly applied: number;
+  readonly members: readonly ShardNode[];
+  /** No leader of it has answered for some seconds. */
+  readonly isDown?: boolean;
+}
+
+/** A move of slots from or to this shard. server/shards/README.md describes the phases. */
+export interface Move {
+  readonly name: string;
+  readonly source: ShardId;
+  readonly target: ShardId;
+  readonly slots: readonly SlotRange[];
+  readonly phase: "queued" | "copying" | "paused" | "released" | "success" | "failed" | "cancelled";
+  /** The number of the current attempt among all of the source, and how many the move has had. */
+  readonly attempt: number;
+  readonly attempts: number;
+  /** The epoch that the slots get. */
+  readonly epoch: number;
+  /** While it is paused: the last log entry that has changed a key of the slots. */
+  readonly changedAt: number;
+  /** Unix times. */
+  readonly createdMs: number;
+  readonly updatedMs: number;
+  /** Why it, or its last attempt, has failed. */
+  readonly message: string;
+}
+
+/** By database id: the number of keys, and of those with an expiry. */
+export type KeyCounts = Readonly<Record<number, readonly [keys: number, expiring: number]>>;
+
+/** Slots that this shard does not own, but has keys of. No two have a slot in common. */
+export interface HiddenSlots {
+  /** The attempt that has brought the keys, or has taken them away. */
+  readonly source: ShardId;
+  readonly attempt: number;
+  readonly slots: readonly SlotRange[];
+  readonly phase: "loading" | "complete" | "discarded";
+  readonly counts: KeyCounts;
+  /** The number of loaded chunks, and the reply to the last one. */
+  readonly chunks: number;
+  readonly missing: readonly Bytes[];
+}
+
+/** What the log of a shard says about the sharded cluster. */
+export interface ShardState {
+  /** "" in a cluster that never had a second shard. */
+  readonly self: ShardId;
+  readonly roster: Roster;
+  /** The shard accepts no slots until the roster has a higher version, as it may be removed. */
+  readonly leavingAt: number;
+  /** All slots, ascending. Those of this shard are certain; the others are hints. */
+  readonly runs: readonly SlotRun[];
+  readonly nodes: Readonly<Record<ShardId, ShardNodes>>;
+  /** Those in progress, and the latest that have ended. Oldest first. */
+  readonly moves: readonly Move[];
+  readonly hidden: readonly HiddenSlots[];
+  /** The last attempt of each source, including this shard. */
+  readonly lastAttempts: Readonly<Record<ShardId, number>>;
+}
+
+export const NO_SHARDS: ShardState = {
+  self: "",
+  roster: { id: "", version: 0, shards: [] },
+  leavingAt: 0,
+  runs: [],
+  nodes: {},
+  moves: [],
+  hidden: [],
+  lastAttempts: {},
+};
+
+export function hasEnded({ phase }: Move): boolean {
+  return phase === "success" || phase === "failed" || phase === "cancelled";
+}
+
+export function isInRoster({ roster }: Pick<ShardState, "roster">, shard: ShardId): boolean {
+  return roster.shards.some(({ id }) => id === shard);
+}
+
+/** The slots of a shard, as ranges that do not touch each other. */
+export function slotsOf(runs: readonly SlotRun[], shard: ShardId): SlotRange[] {
+  const ranges: [number, number][] = [];
+  for (const [first, last, owner] of runs) {
+    if (owner !== shard) continue;
+    const before = ranges.at(-1);
+    if (before?.[1] === first - 1) before[1] = last;
+    else ranges.push([first, last]);
+  }
+  return ranges;
+}
+
+/** The position of the run with a slot. */
+export function runIndexOf(runs: readonly SlotRun[], slot: number): number {
+  let [low, high] = [0, runs.length - 1];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (runs[middle][1] < slot) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/**
+ * Gives each slot to the claim with the highest epoch, except the slots of `keeper`. Returns `runs`
+ * itself if that changes nothing.
+ */
+export function withClaims(
+  runs: readonly SlotRun[],
+  claims: readonly SlotRun[],
+  keeper?: ShardId,
+): readonly SlotRun[] {
+  let changed: SlotRun[] | undefined;
+  for (const [first, last, owner, epoch] of claims) {
+    for (let slot = first; slot <= last;) {
+      const at = runIndexOf(changed ?? runs, slot);
+      const [from, to, ...before] = (changed ?? runs)[at];
+      const end = Math.min(to, last);
+      if (before[1] < epoch && before[0] !== keeper) {
+        const parts: SlotRun[] = [
+          [from, slot - 1, ...before],
+          [slot, end, owner, epoch],
+          [end + 1, to, ...before],
+        ];
+        (changed ??= [...runs]).splice(at, 1, ...parts.filter(([a, b]) => a <= b));
+      }
+      slot = end + 1;
+    }
+  }
+  return changed === undefined ? runs : joined(changed);
+}
+
+function joined(runs: readonly SlotRun[]): SlotRun[] {
+  const result: SlotRun[] = [];
+  for (const [first, last, owner, epoch] of runs) {
+    const isSame = result.at(-1)?.[2] === owner && result.at(-1)?.[3] === epoch;
+    result.push([isSame ? result.pop()![0] : first, last, owner, epoch]);
+  }
+  return result;
+}

@@ -1,0 +1,128 @@
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { hasSlot, keySlot } from "../../base/slots.ts";
+import type { NamedTable } from "./named_table.ts";
+import {
+  type HiddenSlots,
+  isInRoster,
+  type KeyCounts,
+  type Move,
+  NO_SHARDS,
+  runIndexOf,
+  type ShardId,
+  type ShardState,
+} from "./shard_state.ts";
+
+/** Each member of ShardState is a setting with this prefix. No parameter has it. */
+const PREFIX = "\0shards ";
+
+/** The ShardState of a node, and what commands and the storage need of it. */
+export class ShardTable {
+  state: ShardState = NO_SHARDS;
+  /** Whether the rules of Redis Cluster apply. A removed shard stays sharded, without slots. */
+  isSharded = false;
+  /** Whether some stored keys are invisible. */
+  hasHidden = false;
+  /** The move from this shard whose requests wait. */
+  paused: Move | undefined;
+  readonly #settings: NamedTable<Bytes>;
+
+  constructor(settings: NamedTable<Bytes>) {
+    this.#settings = settings;
+  }
+
+  /** The settings are those of another state.db. */
+  load(): void {
+    const stored = Object.keys(NO_SHARDS).flatMap((name) => {
+      const json = this.#settings.find(PREFIX + name);
+      return json === undefined ? [] : [[name, JSON.parse(utf8Decode(json))]];
+    });
+    this.#take(stored.length === 0 ? NO_SHARDS : { ...NO_SHARDS, ...Object.fromEntries(stored) });
+  }
+
+  update(changes: Partial<ShardState>): void {
+    for (const [name, value] of Object.entries(changes)) {
+      this.#settings.set(PREFIX + name, utf8Encode(JSON.stringify(value)));
+    }
+    this.#take({ ...this.state, ...changes });
+  }
+
+  updateMove(move: Move, changes: Partial<Move>): void {
+    const moves = this.state.moves.map((each) => each === move ? { ...move, ...changes } : each);
+    this.update({ moves });
+  }
+
+  /** Without `changes`, removes the slots from the hidden ones. */
+  updateHidden(slots: HiddenSlots, changes?: Partial<HiddenSlots>): void {
+    const after = changes === undefined ? [] : [{ ...slots, ...changes }];
+    this.update({ hidden: this.state.hidden.flatMap((each) => each === slots ? after : [each]) });
+  }
+
+  #take(state: ShardState): void {
+    const { self, roster, moves, hidden } = this.state = state;
+    this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
+    this.hasHidden = hidden.length > 0;
+    this.paused = moves.find(({ phase }) => phase === "paused");
+  }
+
+  /** Only while it is sharded. */
+  ownerOf(slot: number): ShardId {
+    const { runs } = this.state;
+    return runs[runIndexOf(runs, slot)][2];
+  }
+
+  owns(slot: number): boolean {
+    return !this.isSharded || this.ownerOf(slot) === this.state.self;
+  }
+
+  /** Whether a stored key with this name is invisible. */
+  hides(key: Bytes): boolean {
+    return this.hasHidden && !this.owns(keySlot(key));
+  }
+
+  /** The number of hidden keys of a database (0), or of those with an expiry (1). */
+  hiddenCount(db: number, kind: 0 | 1): number {
+    if (!this.hasHidden) return 0;
+    return this.state.hidden.reduce((sum, { counts }) => sum + (counts[db]?.[kind] ?? 0), 0);
+  }
+
+  /** A hidden key was deleted. */
+  hiddenDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
+    const slot = keySlot(key);
+    const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot))!;
+    const counts = { ...slots.counts };
+    addCount(counts, db, -1, hadExpiry);
+    this.updateHidden(slots, { counts });
+  }
+
+  /** A database was emptied, with its hidden keys. A move that has brought some must start again. */
+  emptied(db: number): void {
+    for (const slots of this.state.hidden) {
+      const { [db]: lost, ...counts } = slots.counts;
+      if (lost === undefined) continue;
+      // Only the removal of a tenant empties a database while a move is complete.
+      const phase = slots.phase === "loading" ? "discarded" : slots.phase;
+      this.updateHidden(slots, { counts, phase });
+    }
+  }
+
+  /** The log entry `index` changes something in a slot, or without one in any slot. */
+  noteChange(index: number, slot?: number): void {
+    const { paused } = this;
+    if (paused === undefined || paused.changedAt === index) return;
+    if (slot === undefined || hasSlot(paused.slots, slot)) {
+      this.updateMove(paused, { changedAt: index });
+    }
+  }
+}
+
+/** Adds a key to the counts (1), or takes it out (-1). */
+export function addCount(
+  counts: Record<number, KeyCounts[number]>,
+  db: number,
+  sign: 1 | -1,
+  hasExpiry: boolean,
+): void {
+  const [keys, expiring] = counts[db] ?? [0, 0];
+  if (keys + sign === 0) delete counts[db];
+  else counts[db] = [keys + sign, expiring + (hasExpiry ? sign : 0)];
+}
