@@ -1,5 +1,6 @@
 import { availableParallelism } from "node:os";
 import process from "node:process";
+import type { SimulationOptions } from "../src/simulator/options.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { type Flag, type FlagTable } from "./flag.ts";
 import { UsageError } from "./usage_error.ts";
@@ -33,6 +34,12 @@ const SIM_FLAGS = {
     defaultText: "chosen by the seed",
     help: "initial number of nodes: 3..7",
   },
+  shards: {
+    ...own,
+    kind: kinds.integer("N", 2, 256),
+    defaultText: "one Raft group",
+    help: "simulate this many shards, and moves of slots between them",
+  },
   jobs: {
     ...own,
     kind: kinds.integer("N", 1, 256),
@@ -63,13 +70,13 @@ export async function sim(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (positionals.length > 0) throw new UsageError(`sim takes flags only: ${positionals[0]}`);
-  const { ticks, nodes, jobs } = settings;
+  const { ticks, nodes, shards, jobs } = settings;
   const isOne = settings.seed !== undefined;
   const firstSeed = settings.seed ?? Math.floor(Math.random() * SEED_MAX / 2);
   const seeds = settings.seeds ?? (isOne ? 1 : 20);
-  if (settings.trace) return await printTrace(firstSeed, ticks, nodes);
+  if (settings.trace) return await printTrace({ seed: firstSeed, ticks, nodes, shards });
   const { runAsChild, runMany } = await import("../src/simulator/many.ts");
-  if (settings.child) return await runAsChild({ firstSeed, seeds, ticks, nodes });
+  if (settings.child) return await runAsChild({ firstSeed, seeds, ticks, nodes, shards });
   const { summary } = await import("../src/simulator/report.ts");
   console.log(`seeds ${firstSeed}..${firstSeed + seeds - 1}, ${ticks} ticks each`);
   const startMs = performance.now();
@@ -79,6 +86,7 @@ export async function sim(args: readonly string[]): Promise<number> {
     seeds,
     ticks,
     nodes,
+    shards,
     jobs,
     progress: (totals) => {
       if (performance.now() - printedMs < PROGRESS_MS) return;
@@ -98,9 +106,9 @@ export async function sim(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-async function printTrace(seed: number, ticks: number, nodes: number | undefined) {
+async function printTrace(options: Omit<SimulationOptions, "real">): Promise<number> {
   const { traceSeed } = await import("../src/simulator/many.ts");
-  const { trace, violation } = await traceSeed({ seed, ticks, nodes });
+  const { trace, violation } = await traceSeed(options);
   console.log(trace.lines.join("\n"));
   console.log(`hash ${trace.hash.toString(16).padStart(8, "0")}`);
   if (violation === undefined) return 0;
@@ -111,7 +119,7 @@ async function printTrace(seed: number, ticks: number, nodes: number | undefined
 /** The text of `balsa sim --help`. */
 export function simHelp(): string {
   return [
-    "Usage: balsa sim [--seed N] [--seeds N] [--ticks N] [--nodes 3..7]",
+    "Usage: balsa sim [--seed N] [--seeds N] [--ticks N] [--nodes 3..7] [--shards N]",
     "",
     "Runs clusters of this program in one process, in virtual time, with networks, disks and",
     "clocks that fail, and checks data and replies after every step. The same seed always gives",

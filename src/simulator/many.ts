@@ -11,6 +11,7 @@ export interface ManyOptions {
   readonly seeds: number;
   readonly ticks: number;
   readonly nodes: number | undefined;
+  readonly shards?: number;
   /** The number of processes at a time. */
   readonly jobs: number;
   /** Called after every few seeds. */
@@ -28,25 +29,25 @@ const SEEDS_PER_REPORT = 5;
 
 /** Runs one seed, and keeps its whole trace. */
 export async function traceSeed(
-  options: Pick<SimulationOptions, "seed" | "ticks" | "nodes">,
+  options: Pick<SimulationOptions, "seed" | "ticks" | "nodes" | "shards">,
 ): Promise<SimulationResult> {
   return await simulate({ ...options, real: await loadSqlite(), isTraced: true });
 }
 
 /** Runs seeds in this process, until one fails. */
 export async function runSeeds(options: ManyOptions): Promise<ManyResult> {
-  const { firstSeed, seeds, ticks, nodes, progress } = options;
+  const { firstSeed, seeds, ticks, nodes, shards, progress } = options;
   const real = await loadSqlite();
   const totals = noTotals();
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    const result = await simulate({ seed, ticks, nodes, real }).catch((error) => {
+    const result = await simulate({ seed, ticks, nodes, shards, real }).catch((error) => {
       throw new Error(`Seed ${seed}: the simulator itself fails`, { cause: error });
     });
     addResult(totals, result);
     if (result.violation !== undefined) {
       // Runs the seed again, with each message in the trace.
-      const again = await simulate({ seed, ticks, nodes, real, isTraced: true });
-      return { totals, failure: failure(again, ticks, nodes) };
+      const again = await simulate({ seed, ticks, nodes, shards, real, isTraced: true });
+      return { totals, failure: failure(again, options) };
     }
     progress(totals);
   }
@@ -102,13 +103,14 @@ export async function runMany(options: ManyOptions): Promise<ManyResult> {
 }
 
 function startChild(
-  { firstSeed, seeds, ticks, nodes }: ManyOptions,
+  { firstSeed, seeds, ticks, nodes, shards }: ManyOptions,
   report: (report: Report) => void,
 ): { readonly ended: Promise<void>; stop(): void } {
   const { program, args } = selfCommand();
   const own = ["sim", "--child", "--seed", String(firstSeed), "--seeds", String(seeds)];
   own.push("--ticks", String(ticks));
   if (nodes !== undefined) own.push("--nodes", String(nodes));
+  if (shards !== undefined) own.push("--shards", String(shards));
   const child = spawn(program, [...args, ...own], { stdio: ["pipe", "pipe", "inherit"] });
   let isDone = false;
   createInterface({ input: child.stdout }).on("line", (line) => {

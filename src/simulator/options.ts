@@ -8,6 +8,8 @@ export interface SimulationOptions {
   readonly ticks: number;
   /** The number of nodes that found the cluster; undefined: the seed decides. */
   readonly nodes?: number;
+  /** Simulates this many shards and moves between them, instead of one Raft group. */
+  readonly shards?: number;
   /** Keeps the whole trace, with single messages. */
   readonly isTraced?: boolean;
   readonly real: SqliteDriver;

@@ -1,3 +1,4 @@
+import type { SimulationOptions } from "./options.ts";
 import type { SimulationResult } from "./simulation.ts";
 
 /** The totals of many seeds. */
@@ -33,8 +34,7 @@ export function summary({ seeds, ticks, counts, coverage }: Totals): string {
     names.reduce((sum, name) => sum + (coverage[name] ?? 0), 0).toLocaleString("en");
   const kinds = Object.entries(coverage).sort((a, b) => b[1] - a[1])
     .map(([name, count]) => `${name} ${count.toLocaleString("en")}`);
-  return [
-    `seeds ${seeds.toLocaleString("en")}, ticks ${ticks.toLocaleString("en")}`,
+  const ofGroup = [
     `elections ${of("elections")}, crashes ${
       times("kill", "power loss", "power loss of all", "crash amid a write", "I/O error")
     }, partitions ${times("partition", "one-way partition", "isolation")}, ` +
@@ -45,15 +45,24 @@ export function summary({ seeds, ticks, counts, coverage }: Totals): string {
     `unknown ${of("unknown")}, refused ${of("refused")}`,
     `entries committed ${of("commits")}, purges ${of("purges")}, ` +
     `snapshots installed ${of("snapshots")}, frames ${of("frames")}`,
+  ];
+  return [
+    `seeds ${seeds.toLocaleString("en")}, ticks ${ticks.toLocaleString("en")}`,
+    // A run with shards has only coverage.
+    ..."operations" in counts ? ofGroup : [],
     "coverage:",
     ...wrapped(kinds, 98),
   ].join("\n");
 }
 
 /** The report of a violation: how to see it again, what it is, and what came before. */
-export function failure(result: SimulationResult, ticks: number, nodes: number | undefined) {
+export function failure(
+  result: SimulationResult,
+  { ticks, nodes, shards }: Pick<SimulationOptions, "ticks" | "nodes" | "shards">,
+): string {
   const { seed, violation, trace } = result;
-  const only = nodes === undefined ? "" : ` --nodes ${nodes}`;
+  const only = (nodes === undefined ? "" : ` --nodes ${nodes}`) +
+    (shards === undefined ? "" : ` --shards ${shards}`);
   return [
     ...trace.tail(80).map((line) => line.slice(0, 300)),
     "",

@@ -1,4 +1,6 @@
 import { Prng } from "../base/prng.ts";
+import { loadCatalog } from "../commands/acl/catalog.ts";
+import { commands } from "../commands/table.ts";
 import { nextForgettingMs } from "../server/metadata.ts";
 import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { Acceptance, type AcceptanceOptions } from "./acceptance.ts";
@@ -17,6 +19,7 @@ import { Sequences } from "./clients/sequences.ts";
 import { drawNetRules, SimNetwork } from "./nodes/net.ts";
 import { listOrName } from "./nodes/names.ts";
 import { PEER_PORT, SimNode } from "./nodes/node.ts";
+import { simulateShards } from "./shards/shard_simulation.ts";
 import { Trace } from "./trace.ts";
 import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
@@ -60,6 +63,8 @@ const SETTLE_MS = 20_000;
 
 /** Runs one seed to its end. */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
+  await loadCatalog(commands);
+  if (options.shards !== undefined) return simulateShards(options, options.shards);
   const simulation = new Simulation(options);
   try {
     return await simulation.run();

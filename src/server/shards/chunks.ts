@@ -29,8 +29,6 @@ import type { KeyType } from "../../storage/types.ts";
  * nothing of it expires.
  */
 
-/** With its last item, most chunks still go into the log in one piece. */
-const CHUNK_BYTES = 192 * 1024;
 const WORD_BYTES = 4;
 const POSITION = Buffer.alloc(17);
 const OPEN: TreeCounters = { size: 0, elementBytes: 0, lastInsertion: 0, nextExpiryMs: NO_EXPIRY };
@@ -40,14 +38,16 @@ export class ChunkWriter {
   readonly words: Bytes[] = [];
   bytes = 0;
   readonly #shift: TimeShift;
+  readonly #bytesMax: number;
   #db = -1;
 
-  constructor(shift: TimeShift) {
+  constructor(shift: TimeShift, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#shift = shift;
   }
 
   get isFull(): boolean {
-    return this.bytes >= CHUNK_BYTES;
+    return this.bytes >= this.#bytesMax;
   }
 
   select(db: number): void {

@@ -83,7 +83,7 @@ export class MoveAttempt {
   }
 
   async #begin(): Promise<SlotCopy> {
-    const { ops, metadata: { settings, idempotency }, group, clock } = this.#options;
+    const { ops, metadata: { settings }, group, clock } = this.#options;
     const { move } = this;
     await this.#sendRoster();
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
@@ -98,7 +98,7 @@ export class MoveAttempt {
       // The target's time was taken after this one, and is rounded down.
       const shift = new TimeShift(logTimeMs + 1 - sentMs, () => ops.applied.wall, wall);
       this.#check();
-      const copy = new SlotCopy({ ops, idempotency }, move.slots, shift);
+      const copy = new SlotCopy(this.#options, move.slots, shift);
       ops.raw.observe(copy);
       return copy;
     }

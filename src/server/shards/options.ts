@@ -19,6 +19,7 @@ export interface ShardOptions extends
     | "unwritten"
     | "requestTimeoutMs"
     | "status"
+    | "pieceBytes"
   > {
   readonly group: RaftGroup;
   readonly connections: Connections;

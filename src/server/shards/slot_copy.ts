@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { keySlot, slotMask, type SlotRange } from "../../base/slots.ts";
+import { PIECE_BYTES } from "../../constants.ts";
 import { isInternal } from "../../storage/databases.ts";
 import type { RawKey, RawObserver } from "../../storage/keys/raw_keys.ts";
 import type { TimeShift } from "../../storage/keys/time_shift.ts";
@@ -10,8 +11,12 @@ import type { Position } from "../../storage/pages/tree.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { ChunkWriter } from "./chunks.ts";
+import type { ShardOptions } from "./options.ts";
 
-const SCANNED_KEYS = 2048;
+/** With its last item, a chunk of this share of a piece mostly still fits into one. */
+const CHUNK_SHARE = 3 / 4;
+/** The scan for a chunk assumes keys of this size. */
+const KEY_BYTES = 96;
 /** With this many unsent keys and entries, writers are slowed down, and then the copy fails. */
 const BACKLOG_HIGH = 8192;
 const BACKLOG_MAX = 100_000;
@@ -50,6 +55,7 @@ export class SlotCopy implements RawObserver {
   failure: string | undefined;
   readonly #ops: RedisOperations;
   readonly #idempotency: IdempotencyTable;
+  readonly #chunkBytes: number;
   readonly #mask: Uint8Array;
   readonly #shift: TimeShift;
   /** By database: keys with a lower id are still to be scanned. */
@@ -66,12 +72,16 @@ export class SlotCopy implements RawObserver {
   #index: number;
 
   constructor(
-    { ops, idempotency }: { readonly ops: RedisOperations; readonly idempotency: IdempotencyTable },
+    { ops, metadata, pieceBytes = PIECE_BYTES }: Pick<
+      ShardOptions,
+      "ops" | "metadata" | "pieceBytes"
+    >,
     slots: readonly SlotRange[],
     shift: TimeShift,
   ) {
     this.#ops = ops;
-    this.#idempotency = idempotency;
+    this.#idempotency = metadata.idempotency;
+    this.#chunkBytes = pieceBytes * CHUNK_SHARE;
     this.#mask = slotMask(slots);
     this.#shift = shift;
     this.#index = ops.applied.index;
@@ -136,7 +146,7 @@ export class SlotCopy implements RawObserver {
 
   /** Returns the next chunk, which may be empty. Call it between log entries. */
   take(): readonly Bytes[] {
-    const chunk = new ChunkWriter(this.#shift);
+    const chunk = new ChunkWriter(this.#shift, this.#chunkBytes);
     this.#index = this.#ops.applied.index;
     this.#ops.readTogether(() => {
       if (this.#scanned.size === 0) this.#scan();
@@ -164,9 +174,9 @@ export class SlotCopy implements RawObserver {
   }
 
   #scan(): void {
-    let count = SCANNED_KEYS;
+    let count = Math.ceil(this.#chunkBytes / KEY_BYTES);
     for (const [db, before] of this.#unscanned) {
-      const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: SCANNED_KEYS });
+      const { next, found } = this.#ops.raw.page(db, { before, count, gapsMax: count });
       for (const { key } of found) {
         if (this.#mask[keySlot(key)] === 0 || this.#stale.has(idOf(db, key))) continue;
         const stale = { db, key, ranges: undefined };
@@ -201,11 +211,11 @@ export class SlotCopy implements RawObserver {
     if (stale.ranges === undefined) this.#rangeCount++;
     const ranges = stale.ranges ??= new Map([[WHOLE_ID, WHOLE_TREE]]);
     for (const [id, { from, to, isEmptied }] of ranges) {
-      if (chunk.isFull) return false;
       ranges.delete(id);
       if (!isEmptied) chunk.remove(type, from, to);
+      const { bytes } = chunk;
       for (const entry of this.#ops.raw.entries(db, key, from, to)) {
-        if (chunk.isFull) {
+        if (chunk.isFull && chunk.bytes > bytes) {
           ranges.set(id, { from: entry.position, to, isEmptied: true });
           return false;
         }
@@ -213,8 +223,9 @@ export class SlotCopy implements RawObserver {
       }
       this.#rangeCount--;
       if (id === WHOLE_ID) this.#scanned.delete(stale);
+      if (chunk.isFull) break;
     }
-    return true;
+    return ranges.size === 0;
   }
 
   #writeReplies(chunk: ChunkWriter): void {

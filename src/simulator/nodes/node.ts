@@ -14,6 +14,7 @@ import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { type Damage, damageOf } from "../../storage/errors.ts";
 import { isDiskFull } from "../../storage/files.ts";
+import { simConfig } from "./config.ts";
 import { MemoryMachine, RealMachine } from "./machine.ts";
 import type { NodeRules } from "../invariants/node_rules.ts";
 import { type ClockRules, Process, ProcessDied } from "../process.ts";
@@ -351,36 +352,11 @@ export class SimNode {
   #config(): ServeConfig {
     const { rules, bootstrapExpect, replica, world } = this.#options;
     return {
-      dataDirectory: "",
-      host: this.name,
-      port: 0,
-      httpPort: "off",
-      peerPort: this.peerPort,
-      password: "",
-      token: "",
-      readonlyToken: "",
-      corsOrigin: "",
-      httpHostNames: [],
-      hasConsole: false,
-      sentinelName: "",
-      changesBytes: rules.changesBytes,
-      cacheBytes: rules.cacheBytes,
-      repliesBytes: Infinity,
-      clientsMax: 1000,
-      clientIdleTimeoutMs: 0,
-      logLevel: "info",
-      logFormat: "text",
-      sqliteDriver: "auto",
-      logWriter: rules.logWriter,
-      isPeerPortFixed: true,
-      peerHost: this.name,
-      advertise: this.address,
+      ...simConfig(this.name, this.peerPort, rules),
       join: this.join,
       bootstrapExpect,
       replica,
       feedFrom: replica ? `n${1 + this.#options.number % 4}:${PEER_PORT}` : "",
-      clusterSecrets: ["simulated"],
-      requestTimeoutMs: rules.requestTimeoutMs,
       backup: world.backups?.config,
       // Machines differ, so the limit changes with the members. Only scripts reach it.
       commandMemoryBytes: (8 + this.#options.number % 3) * 1024 * 1024,
@@ -427,10 +403,10 @@ export class SimNode {
   }
 }
 
-const PLANTED = "a planted defect";
+export const PLANTED = "a planted defect";
 
 /** Makes commands that write a certain key throw, after a part of their work. */
-function plantDefect({ metadata }: NodeStorage): void {
+export function plantDefect({ metadata }: NodeStorage): void {
   const { recorder } = metadata.changes;
   const touch = recorder.touch.bind(recorder);
   recorder.touch = (kind, db, key) => {

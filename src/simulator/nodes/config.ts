@@ -1,0 +1,40 @@
+import type { ServeConfig } from "../../server/config.ts";
+import type { NodeRules } from "../invariants/node_rules.ts";
+
+/** The settings that all simulated nodes have. */
+export function simConfig(
+  host: string,
+  peerPort: number,
+  rules: NodeRules,
+): Omit<ServeConfig, "commandMemoryBytes"> {
+  return {
+    dataDirectory: "",
+    host: host,
+    port: 0,
+    httpPort: "off",
+    peerPort,
+    password: "",
+    token: "",
+    readonlyToken: "",
+    corsOrigin: "",
+    httpHostNames: [],
+    hasConsole: false,
+    sentinelName: "",
+    changesBytes: rules.changesBytes,
+    cacheBytes: rules.cacheBytes,
+    repliesBytes: Infinity,
+    clientsMax: 1000,
+    clientIdleTimeoutMs: 0,
+    logLevel: "info",
+    logFormat: "text",
+    sqliteDriver: "auto",
+    logWriter: rules.logWriter,
+    isPeerPortFixed: true,
+    peerHost: host,
+    advertise: `${host}:${peerPort}`,
+    join: [],
+    bootstrapExpect: 0,
+    clusterSecrets: ["simulated"],
+    requestTimeoutMs: rules.requestTimeoutMs,
+  };
+}

@@ -1,0 +1,104 @@
+import { keySlot, overlap } from "../../base/slots.ts";
+import { isInternal } from "../../storage/databases.ts";
+import {
+  hasEnded,
+  isInRoster,
+  type ShardId,
+  type ShardState,
+  slotsOf,
+} from "../../storage/metadata/shard_state.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { ShardMachine } from "./shard_machine.ts";
+import type { ShardWorld } from "./shard_world.ts";
+
+const INSPECTED_SHARE = 0.2;
+
+/** What must hold for the states of all shards after each step. */
+export class ShardInvariants {
+  /** The state of each shard at the highest index that a node has applied, which is committed. */
+  readonly latest: Map<ShardId, { readonly index: number; readonly state: ShardState }> = new Map();
+  readonly #world: ShardWorld;
+  readonly #digests = new Map<string, number>();
+
+  constructor(world: ShardWorld) {
+    this.#world = world;
+  }
+
+  check(machine: ShardMachine): void {
+    const world = this.#world;
+    const group = machine.core?.group;
+    if (group === undefined) return;
+    const { applied: { index, digest }, shards: { state } } = group.ops;
+    const position = `${machine.shardId} ${index}`;
+    if ((this.#digests.get(position) ?? digest) !== digest) {
+      world.violate("the nodes of a shard have the same state", `${machine.name} at ${index}`);
+    }
+    this.#digests.set(position, digest);
+    const before = this.latest.get(machine.shardId);
+    if (before !== undefined && index <= before.index) return;
+    this.latest.set(machine.shardId, { index, state });
+    for (const { keys } of group.waiters.all()) {
+      if (group.ops.shards.owns(keySlot(keys[0]))) continue;
+      world.violate("a client is blocked only where its keys are", `${machine.name}: ${keys}`);
+    }
+    if (state === before?.state) return;
+    const hasNewOwners = state.runs !== before?.state.runs;
+    if (hasNewOwners || state.roster !== before?.state.roster) this.#checkOwners(state);
+    if (hasNewOwners || world.random.next() < INSPECTED_SHARE) this.checkKeys(machine);
+    const phases = (each?: ShardState) =>
+      [each?.moves.at(-1), ...each?.hidden ?? []].map((part) => part?.phase).join();
+    if (phases(state) === phases(before?.state)) return;
+    world.note(`${machine.name} at ${index}: ${phases(state)}`);
+    world.onStep(machine);
+  }
+
+  #checkOwners(state: ShardState): void {
+    const own = slotsOf(state.runs, state.self);
+    if (own.length > 0 && !isInRoster(state, state.self)) {
+      this.#world.violate("a removed shard has no slots", state.self);
+    }
+    for (const [id, { state: other }] of this.latest) {
+      if (id === state.self || !overlap(own, slotsOf(other.runs, id))) continue;
+      this.#world.violate("a slot has at most one owner", `${state.self} and ${id}`);
+    }
+  }
+
+  /** Listings and counts must have exactly the stored keys of the shard's own slots. */
+  checkKeys({ name, core }: ShardMachine): void {
+    const { ops } = core!.group!;
+    for (const db of ops.databases().filter((db) => !isInternal(db))) {
+      const stored = ops.raw.page(db, { before: Infinity, count: 1e6, gapsMax: Infinity }).found;
+      const own = stored.filter(({ key }) => ops.shards.owns(keySlot(key)));
+      const expiring = own.filter(({ expireAtMs }) => expireAtMs !== NO_EXPIRY);
+      const found = [ops.size(db), [...ops.keys(db)].length, ops.sizeWithExpiry(db)].join();
+      const wanted = [own.length, own.length, expiring.length].join();
+      if (found === wanted) continue;
+      this.#world.violate(
+        "keys of other slots are invisible",
+        `${name}, database ${db}: ${found}, not ${wanted}`,
+      );
+    }
+  }
+
+  /** What a cluster without faults still has to do; undefined if it is at rest. */
+  get unsettled(): string | undefined {
+    const states = [...this.latest.values()].map(({ state }) => state).filter(({ self }) =>
+      self !== ""
+    );
+    const { runs, roster } = states.reduce((a, b) => b.roster.version > a.roster.version ? b : a);
+    for (const state of states.filter(({ self }) => isInRoster({ roster }, self))) {
+      if (!state.moves.every(hasEnded)) {
+        return `${state.self} has moves: ${JSON.stringify(state.moves.at(-1))}`;
+      }
+      if (state.hidden.length > 0) return `${state.self} has hidden keys`;
+      if (state.roster.version !== roster.version) return `${state.self} has an old roster`;
+      if (state.runs.join() !== runs.join()) return `${state.self} has other owners`;
+      if (Object.values(state.nodes).some(({ isDown }) => isDown)) {
+        return `${state.self} misses a shard`;
+      }
+    }
+    return runs.some(([, , owner]) => !isInRoster({ roster }, owner))
+      ? "a slot has no owner"
+      : undefined;
+  }
+}

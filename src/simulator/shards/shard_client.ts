@@ -1,0 +1,231 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { DataContext } from "../../commands/data_context.ts";
+import { resolve } from "../../commands/table.ts";
+import { encodeReply } from "../../resp/encoder.ts";
+import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { isTransient } from "../../server/shards/calls.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
+import { DEFECT_KEY } from "../workload/commands.ts";
+import type { ShardMachine } from "./shard_machine.ts";
+import type { ShardWorld } from "./shard_world.ts";
+
+/** The hash tags of all keys. A write of the key with the name of the last one throws. */
+export const TAGS: readonly Bytes[] = ["a", "b", "c", DEFECT_KEY];
+const LIFE_MS = 3_600_000;
+/** An expiry may be late by the transit of all its moves. Log time is uncertain after an election. */
+const LATE_MS = 60_000;
+const EARLY_MS = 100;
+/** Returns a 1 for each tag whose keys it has deleted. */
+const FLUSH = `redis.call('flushdb') local own = {}
+for i, tag in ipairs(ARGV) do own[i] = redis.pcall('exists', tag) == 0 and 1 or 0 end return own`;
+/** Reads of whole values, by the last letter of the key. */
+const READS: Readonly<Record<string, readonly string[]>> = {
+  s: ["GET $"],
+  h: ["HGETALL $", "HLEN $"],
+  l: ["LRANGE $ 0 -1"],
+  z: ["ZRANGE $ 0 -1 WITHSCORES"],
+  x: ["XRANGE $ - +", "XPENDING $ g", "XINFO GROUPS $"],
+  j: ["JSON.GET $"],
+};
+
+/** The increments of a counter that all clients share. */
+export interface SharedCounter {
+  sent: number;
+  /** The highest value that a client has seen. */
+  seen: number;
+  readonly results: Set<number>;
+}
+
+export interface ShardClientOptions {
+  readonly name: string;
+  /** No other client has it, except for the counters in database 0. */
+  readonly db: number;
+  readonly flushes: boolean;
+  readonly counters: ReadonlyMap<Bytes, SharedCounter>;
+  /** The groups that are shards, or were. */
+  readonly groups: readonly (readonly ShardMachine[])[];
+}
+
+/**
+ * A cluster client. It repeats each write with an idempotency key until it has the reply, which must
+ * be that of a single store without shards.
+ */
+export class ShardClient {
+  readonly #world: ShardWorld;
+  readonly #options: ShardClientOptions;
+  readonly #store: SqlRedisOperations;
+  readonly #reference: DataContext;
+  readonly #owners = new Map<Bytes, readonly ShardMachine[]>();
+  /** The reads of remaining times, with when their expiry was requested. */
+  readonly #lives = new Map<string, number>();
+  #requests = 0;
+
+  constructor(world: ShardWorld, options: ShardClientOptions) {
+    this.#world = world;
+    this.#options = options;
+    const sql = world.real.open(":memory:", { synchronous: "normal" });
+    this.#store = new SqlRedisOperations(sql, { cacheBytes: 64 * 1024 * 1024, now: () => 0 });
+    this.#store.setApplied({ ...this.#store.applied, version: STATE_VERSION_NEWEST });
+    this.#reference = new DataContext(this.#store, new Prng(1));
+  }
+
+  close(): void {
+    void this.#store.close(false);
+  }
+
+  /** Sends one random request, and checks its reply. */
+  async step(): Promise<void> {
+    const world = this.#world;
+    const tag = world.pick(TAGS);
+    const draw = world.random.next();
+    if (draw < 0.2) return this.#count(tag, draw < 0.1);
+    if (draw < 0.22 && this.#options.flushes) return this.#flush();
+    if (draw < 0.3) return this.#unchecked(tag);
+    if (draw < 0.33 && !this.#options.flushes) return this.#giveLife(tag);
+    const type = world.pick([..."sshhlzxxj"]);
+    const key = `{${tag}}${type === "s" ? world.random.below(12) : 0}${type}`;
+    await this.#compare(tag, key, draw < 0.5 ? world.pick(READS[type]) : this.#write(type, key));
+  }
+
+  #write(type: string, key: Bytes): string {
+    const { random } = this.#world;
+    const value = () => `${++this.#requests}`.padEnd(random.below(700), "v");
+    const name = () => random.below(60);
+    const some = (make: () => string) =>
+      Array.from({ length: 1 + random.below(12) }, make).join(" ");
+    const rarely = random.next() < 0.1 ? ["DEL $", `RENAME $ ${key.replace("}", "}r")}`] : [];
+    const id = ++this.#requests;
+    const writes: Record<string, () => string[]> = {
+      s: () => [`SET $ ${id}`, `APPEND $ ${id}`, "GETDEL $", `PEXPIRE $ ${LIFE_MS}`, "PERSIST $"],
+      h: () => [
+        `HSET $ ${some(() => `${name()} ${value()}`)}`,
+        `HDEL $ ${name()} ${name()}`,
+        `HPEXPIRE $ ${LIFE_MS} FIELDS 2 ${name()} ${name()}`,
+      ],
+      l: () => [`RPUSH $ ${some(value)}`, "LPOP $ 2", "LTRIM $ -40 -1", `LSET $ 3 ${id}`],
+      z: () => [`ZADD $ ${some(() => `${name()} ${`${name()}`.padEnd(200, "m")}`)}`, "ZPOPMIN $ 2"],
+      x: () => [
+        `XADD $ MAXLEN 20 ${id} f ${value()} g ${value()} h ${value()}`,
+        "XGROUP CREATE $ g 0 MKSTREAM",
+        `XREADGROUP GROUP g c${id % 2} COUNT 2 STREAMS $ >`,
+        `XAUTOCLAIM $ g c${id % 2} 0 0 JUSTID`,
+      ],
+      j: () => ["JSON.SET $ . {} NX", `JSON.SET $ .f${id % 9} "${value()}${value()}${value()}"`],
+    };
+    return this.#world.pick([...writes[type](), ...rarely]);
+  }
+
+  async #compare(tag: Bytes, key: Bytes, line: string): Promise<void> {
+    const argv = line.replace("$", key).split(" ");
+    const reply = await this.#request(tag, this.#options.db, argv);
+    const wanted = (resolve(argv) as DataCommand).run(this.#reference, argv);
+    const [got, expected] = [reply, wanted].map((each) => encodeReply(each, 3));
+    if (got === expected) return;
+    const detail = JSON.stringify([this.#options.name, argv.slice(0, 3), got, expected]);
+    this.#world.violate("replies are those of a single store", detail.replace(/(v|m){4,}/g, "…"));
+  }
+
+  async #count(tag: Bytes, isRead: boolean): Promise<void> {
+    const counter = this.#options.counters.get(tag)!;
+    const least = counter.seen + Number(!isRead);
+    if (!isRead) counter.sent++;
+    const value = Number(await this.#request(tag, 0, [isRead ? "GET" : "INCR", `{${tag}}counter`]));
+    if (!(value >= least && value <= counter.sent) || (!isRead && counter.results.has(value))) {
+      this.#world.violate(
+        "a key is linearizable",
+        `{${tag}}counter is ${value}, not ${least} to ${counter.sent}`,
+      );
+    }
+    if (!isRead) counter.results.add(value);
+    counter.seen = Math.max(counter.seen, value);
+  }
+
+  /** Requests for the invariants: keys and fields that expire soon, a blocked client, an undo. */
+  async #unchecked(tag: Bytes): Promise<void> {
+    const world = this.#world;
+    const [key, lifeMs] = [`{${tag}}e${world.random.below(9)}`, 1 + world.random.below(600)];
+    const line = world.pick([
+      `SET ${key} v PX ${lifeMs}`,
+      `HSETEX ${key}h PX ${lifeMs} FIELDS 1 f v`,
+      `BLPOP ${key}l 0.5`,
+      ...tag === DEFECT_KEY ? [`MSET {${tag}}0s undone ${DEFECT_KEY} v`] : [],
+    ]);
+    const reply = this.#machineFor(tag).send(this.#options.db, line.split(" "));
+    if (!line.startsWith("BLPOP")) await reply;
+  }
+
+  async #giveLife(tag: Bytes): Promise<void> {
+    const [write, read] = this.#world.pick([
+      [`SET {${tag}}life v PX ${LIFE_MS}`, `PTTL {${tag}}life`],
+      [`HSETEX {${tag}}lives PX ${LIFE_MS} FIELDS 1 f v`, `HPTTL {${tag}}lives FIELDS 1 f`],
+    ]);
+    if (this.#lives.has(read)) return this.#checkLife(read);
+    this.#lives.set(read, this.#world.scheduler.nowMs);
+    await this.#request(tag, this.#options.db, write.split(" "));
+  }
+
+  async #checkLife(read: string): Promise<void> {
+    const leftMs = Number(await this.#request(tagOf(read), this.#options.db, read.split(" ")));
+    const lateMs = this.#world.scheduler.nowMs + leftMs - this.#lives.get(read)! - LIFE_MS;
+    if (lateMs >= -EARLY_MS && lateMs < LATE_MS) return;
+    this.#world.violate("an expiry moves with its key", `${read}: off by ${lateMs} ms`);
+  }
+
+  async #flush(): Promise<void> {
+    const { db, groups } = this.#options;
+    this.#owners.set("", this.#world.pick(groups));
+    const own = await this.#request("", db, ["EVAL", FLUSH, "0", ...TAGS]);
+    if (!Array.isArray(own)) return;
+    this.#world.count("flushes");
+    for (const key of [...this.#store.keys(0)]) {
+      if (own[TAGS.indexOf(tagOf(key))]) this.#store.del(0, key);
+    }
+  }
+
+  /** Reads all that the client has written. */
+  async readAll(): Promise<void> {
+    for (const key of [...this.#store.keys(0)]) {
+      for (const read of READS[key.at(-1)!]) await this.#compare(tagOf(key), key, read);
+    }
+    for (const read of this.#lives.keys()) await this.#checkLife(read);
+    for (const tag of TAGS) await this.#count(tag, true);
+  }
+
+  /** Sometimes one of any shard, as for a client with an old table of slots. */
+  #machineFor(tag: Bytes): ShardMachine {
+    const world = this.#world;
+    const known = tag !== "" && world.random.next() < 0.1 ? undefined : this.#owners.get(tag);
+    return world.pick(known ?? world.pick(this.#options.groups));
+  }
+
+  async #request(tag: Bytes, db: number, argv: readonly Bytes[]): Promise<Reply> {
+    const world = this.#world;
+    const isWrite = (resolve(argv) as DataCommand).path === "write";
+    const once = isWrite
+      ? ["IDEMPOTENT", `${this.#options.name}-${++this.#requests}`, "600000"]
+      : [];
+    const words = [...once, ...argv];
+    const commands = world.random.next() < 0.2 ? [["MULTI"], words, ["EXEC"]] : [words];
+    for (;; await world.sleep(1 + world.random.below(30))) {
+      const reply = await this.#machineFor(tag).send(db, ...commands);
+      const [, shard] = reply instanceof ErrorReply && /^MOVED \d+ s(\d+)n/.exec(reply.text) || [];
+      if (shard !== undefined) this.#owners.set(tag, world.groups[Number(shard)]);
+      // Some replies are lost on the way, and the request is repeated much later.
+      else if (isWrite && world.random.next() < 0.02) await world.sleep(world.random.below(600));
+      else if (
+        !isTransient(reply) && !(reply instanceof ErrorReply && reply.text.startsWith("EXECABORT"))
+      ) {
+        world.count(isWrite ? "acknowledged" : "reads");
+        return reply instanceof TransactionReply ? reply.replies[0] : reply;
+      }
+      world.count(shard === undefined ? "repeated requests" : "redirections");
+    }
+  }
+}
+
+function tagOf(text: string): Bytes {
+  return text.slice(text.indexOf("{") + 1, text.indexOf("}"));
+}

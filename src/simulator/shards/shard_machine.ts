@@ -1,0 +1,186 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Entropy } from "../../base/entropy.ts";
+import type { Logger } from "../../base/log.ts";
+import { Prng } from "../../base/prng.ts";
+import { ConfigStore } from "../../commands/config/store.ts";
+import type { NodeView } from "../../commands/local_context.ts";
+import { NodeCore } from "../../node/core.ts";
+import { ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
+import { InnerSession } from "../../server/clients/inner_session.ts";
+import { argumentsBytes } from "../../server/entries/batch.ts";
+import { Limits } from "../../server/limits.ts";
+import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import { SHARD_NAME, SHARD_STEP } from "../../server/shards/shard_command.ts";
+import type { ShardId } from "../../storage/metadata/shard_state.ts";
+import { simConfig } from "../nodes/config.ts";
+import { MemoryMachine } from "../nodes/machine.ts";
+import { NO_NAMES } from "../nodes/names.ts";
+import { PEER_PORT, plantDefect, PLANTED } from "../nodes/node.ts";
+import { Process, ProcessDied } from "../process.ts";
+import type { ShardWorld } from "./shard_world.ts";
+
+/** A request to a machine that is down, or that has lost it. */
+const NO_ANSWER = unknownOutcome("no answer");
+
+export interface ShardMachineOptions {
+  readonly shard: number;
+  readonly nodeId: number;
+  readonly nodeCount: number;
+  /** Log time begins as the wall clock, so it differs between shards by as much. */
+  readonly wallOffsetMs: number;
+}
+
+/** One machine of a simulated shard, with the production code of a node on it. */
+export class ShardMachine {
+  readonly name: string;
+  readonly shardId: ShardId;
+  process: Process | undefined;
+  /** Undefined unless it serves. */
+  core: NodeCore | undefined;
+  readonly #world: ShardWorld;
+  readonly #options: ShardMachineOptions;
+  readonly #disk: MemoryMachine;
+  readonly #entropy: Entropy;
+  readonly #unanswered = new Set<(reply: Reply) => void>();
+
+  constructor(world: ShardWorld, options: ShardMachineOptions) {
+    this.#world = world;
+    this.#options = options;
+    this.name = `s${options.shard}n${options.nodeId}`;
+    this.shardId = String(options.shard).padStart(4, "0").padEnd(32, "a");
+    const random = new Prng(world.random.nextUint32());
+    const entropy = this.#entropy = {
+      bytes: (length: number) => Uint8Array.from({ length }, () => random.below(256)),
+    };
+    const die = (isPowerLost: boolean) => this.crash(isPowerLost);
+    this.#disk = new MemoryMachine({ host: this.name, real: world.real, random, entropy, die });
+  }
+
+  start(): void {
+    if (this.process?.isAlive) return;
+    const world = this.#world;
+    const process = this.process = new Process({
+      host: this.name,
+      scheduler: world.scheduler,
+      clockRules: { rate: 1, wallOffsetMs: this.#options.wallOffsetMs },
+      random: () => world.random.next(),
+      entered: () => world.touched.add(this),
+      threw: (from, error) => this.#threw(from, error),
+      mix: (value) => world.trace.mix(value),
+    });
+    process.enter(() => void this.#boot(process).catch((error) => this.#threw(process, error)));
+  }
+
+  crash(isPowerLost: boolean): void {
+    if (!this.process?.isAlive) return;
+    this.#world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}`);
+    this.process.die(isPowerLost);
+    this.#disk.crashed(isPowerLost);
+    this.core = undefined;
+    for (const resolve of this.#unanswered) resolve(NO_ANSWER);
+    this.#unanswered.clear();
+  }
+
+  close(): void {
+    this.process?.die(true);
+    this.#disk.wipe();
+  }
+
+  /** Runs a request in the process. */
+  ask(request: (core: NodeCore) => Promise<Reply>): Promise<Reply> {
+    const { core, process } = this;
+    if (core === undefined) return Promise.resolve(NO_ANSWER);
+    return new Promise((resolve) => {
+      this.#unanswered.add(resolve);
+      process!.enter(() => {
+        request(core).then(resolve, (error) => this.#threw(process!, error))
+          .finally(() => this.#unanswered.delete(resolve));
+      });
+    });
+  }
+
+  /** Sends commands on a new connection. Resolves to the first error, or else the last reply. */
+  send(db: number, ...commands: (readonly Bytes[])[]): Promise<Reply> {
+    return this.ask(async ({ server }) => {
+      const session = new InnerSession((client, _, argv) => server!.execute(client, argv), db, 0);
+      const replies = await session.run(commands.map((argv) => [SHARD_STEP, argv]));
+      return replies.find((reply) => reply instanceof ErrorReply) ?? replies.at(-1)!;
+    });
+  }
+
+  async #boot(process: Process): Promise<void> {
+    const world = this.#world;
+    const { rules } = world;
+    const disk = this.#disk;
+    const storage = openNodeStorage(disk.driver, {
+      ...rules,
+      ...disk.storageOptions(process),
+      workLimits: {},
+    });
+    plantDefect(storage);
+    if (storage.log.identity === undefined) this.#found(storage);
+    const { clock } = process;
+    const core = new NodeCore({
+      ...rules,
+      config: { ...simConfig(this.name, PEER_PORT, rules), commandMemoryBytes: 8 * 1024 * 1024 },
+      logger: this.#logger(),
+      storage,
+      outside: {
+        clock,
+        entropy: this.#entropy,
+        net: world.network.of(process),
+        names: NO_NAMES,
+        schedule: (turn) => void clock.after(0, turn),
+        uptime: () => ({ boot: "1", ms: process.sendMs }),
+      },
+      fatal: (error) => this.#threw(process, error),
+    });
+    await core.cluster.listen();
+    core.cluster.clientPorts.listensAt({ port: PEER_PORT + 1, tlsPort: 0 });
+    const config = new ConfigStore();
+    core.run({ config, limits: new Limits(config), view: () => ({} as NodeView) });
+    this.core = core;
+    const { shardLinks } = core.cluster;
+    const request = shardLinks.request.bind(shardLinks);
+    shardLinks.request = async (to, words, timeoutMs) => {
+      // A step may arrive again much later, through a node that was cut off.
+      if (words[0] === SHARD_NAME && world.random.next() < 0.1) {
+        clock.after(
+          world.random.below(1500),
+          () => void request(to, words, timeoutMs).catch(() => {}),
+        );
+      }
+      const reply = await request(to, words, timeoutMs);
+      world.count("requests between shards");
+      world.count("bytes between shards", argumentsBytes(words) + reply.length);
+      return reply;
+    };
+  }
+
+  #found({ log }: NodeStorage): void {
+    const { shard, nodeId, nodeCount } = this.#options;
+    const voters = Array.from({ length: nodeCount }, (_, at) => at + 1);
+    const addresses = Object.fromEntries(voters.map((id) => [id, `s${shard}n${id}:${PEER_PORT}`]));
+    const configuration = { voters, votersOutgoing: [], learners: [], learnersNext: [], addresses };
+    log.reset({ index: 0, term: 0, configuration });
+    log.setIdentity({ clusterId: this.shardId, nodeId, incarnation: 1, runs: [nodeId] });
+  }
+
+  #threw(process: Process, error: unknown): void {
+    if (!process.isAlive || error instanceof ProcessDied) return;
+    this.#world.violate("no unexpected error", `${this.name}: ${(error as Error).stack ?? error}`);
+  }
+
+  #logger(): Logger {
+    const world = this.#world;
+    const note: Logger["info"] = (message, fields) => {
+      const { thrown, ...others } = fields ?? {};
+      if (typeof thrown === "string" && !thrown.includes(PLANTED)) {
+        world.violate("no command throws", `${this.name}: ${thrown}`);
+      }
+      if (/slot|undone|snapshot installed/.test(message)) world.count(message);
+      world.note(`${this.name} log: ${message} ${JSON.stringify(others)}`);
+    };
+    return { debug() {}, info: note, warn: note, error: note };
+  }
+}

@@ -1,0 +1,336 @@
+import { countSlots, hasSlot, keySlot, type SlotRange, SLOTS } from "../../base/slots.ts";
+import type { NodeCore } from "../../node/core.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { databaseId, DEFAULT_TENANT } from "../../storage/databases.ts";
+import {
+  isInRoster,
+  NO_SHARDS,
+  type ShardState,
+  slotsOf,
+} from "../../storage/metadata/shard_state.ts";
+import { drainLater, loadDrain } from "../drain.ts";
+import { PEER_PORT } from "../nodes/node.ts";
+import type { SimulationOptions, SimulationResult } from "../options.ts";
+import { ShardInvariants } from "./invariants.ts";
+import { ShardClient, TAGS } from "./shard_client.ts";
+import { ShardMachine } from "./shard_machine.ts";
+import { ShardWorld } from "./shard_world.ts";
+
+const SETTLE_MS = 120_000;
+const IDLE_MS = 5000;
+
+/** Runs one seed of a sharded cluster to its end. */
+export async function simulateShards(
+  options: SimulationOptions,
+  shards: number,
+): Promise<SimulationResult> {
+  const drain = await loadDrain();
+  const world = new ShardWorld(options);
+  const simulation = new ShardSimulation(world, shards, options.nodes);
+  let isDone = false;
+  const running = simulation.run(options.ticks).finally(() => isDone = true);
+  const { scheduler, trace, coverage } = world;
+  while (!isDone && world.violation === undefined) {
+    scheduler.take()!();
+    if (drain !== undefined) drain();
+    else await drainLater();
+    for (const machine of world.touched) {
+      simulation.invariants.check(machine);
+      machine.process?.settle();
+    }
+    world.touched.clear();
+  }
+  simulation.close();
+  if (isDone) await running;
+  const { violation } = world;
+  return {
+    seed: options.seed,
+    violation,
+    ticks: Math.round(scheduler.nowMs),
+    hash: trace.hash,
+    trace,
+    counts: {},
+    coverage,
+  };
+}
+
+/** Clients, an operator and faults, and then the checks of a cluster at rest. */
+class ShardSimulation {
+  readonly invariants: ShardInvariants;
+  readonly #world: ShardWorld;
+  /** The groups that are shards, or were. */
+  readonly #joined: ShardMachine[][] = [];
+  readonly #clients: ShardClient[];
+  #isRough = false;
+
+  constructor(world: ShardWorld, shards: number, nodes: number | undefined) {
+    this.#world = world;
+    this.invariants = new ShardInvariants(world);
+    for (let shard = 0; shard < shards; shard++) {
+      const nodeCount = nodes ?? world.pick([1, 3, 3]);
+      const options = { shard, nodeCount, wallOffsetMs: world.random.below(600_000) };
+      world.groups.push(
+        Array.from(
+          { length: nodeCount },
+          (_, at) => new ShardMachine(world, { ...options, nodeId: at + 1 }),
+        ),
+      );
+    }
+    const counters = new Map(
+      TAGS.map((tag) => [tag, { sent: 0, seen: 0, results: new Set<number>() }]),
+    );
+    this.#clients = [0, 1, 2, databaseId(1, 0)].map((db) =>
+      new ShardClient(world, {
+        name: `c${db}`,
+        db,
+        flushes: db === 2,
+        counters,
+        groups: this.#joined,
+      })
+    );
+  }
+
+  close(): void {
+    for (const machine of this.#world.groups.flat()) machine.close();
+    for (const client of this.#clients) client.close();
+  }
+
+  async run(ticks: number): Promise<void> {
+    const world = this.#world;
+    for (const machine of world.groups.flat()) machine.start();
+    this.#joined.push(world.groups[0]);
+    await this.#within("shards are added", () => this.#grow());
+    this.#isRough = true;
+    const faultMs = world.pick([400, 1500, 6000]);
+    world.onStep = (machine) => world.random.next() < 100 / faultMs && this.#fault(machine);
+    const loops = [
+      ...this.#clients.map((client) => this.#repeat(30, () => client.step())),
+      this.#repeat(400, () => this.#operate()),
+      this.#repeat(2 * faultMs, () => this.#fault(world.pick(world.groups.flat()))),
+    ];
+    await world.sleep(ticks);
+    this.#isRough = false;
+    world.network.heal();
+    Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
+    await this.#within("every request is answered", () => Promise.all(loops));
+    await this.#within("moves end, and all shards learn of it", () => this.#settle());
+    await this.#within("a move succeeds without faults", () => this.#moveAll());
+    await this.#within(
+      "all keys are served",
+      () => Promise.all(this.#clients.map((client) => client.readAll())),
+    );
+    for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
+    await this.#measure();
+  }
+
+  async #within(invariant: string, work: () => Promise<unknown>): Promise<void> {
+    const world = this.#world;
+    const timeout = world.scheduler.after(
+      SETTLE_MS,
+      () => world.violate(invariant, `${this.invariants.unsettled}`),
+    );
+    await work();
+    timeout.run = undefined;
+  }
+
+  async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
+    for (; this.#isRough; await this.#world.sleep(1 + this.#world.random.below(pauseMsMax))) {
+      await work();
+    }
+  }
+
+  async #settle(): Promise<void> {
+    do await this.#world.sleep(200); while (
+      this.invariants.unsettled !== undefined || this.#world.groups.flat().some(({ core }) => !core)
+    );
+  }
+
+  #stateOf([{ shardId }]: readonly ShardMachine[]): ShardState {
+    return this.invariants.latest.get(shardId)?.state ?? NO_SHARDS;
+  }
+
+  get #members(): ShardMachine[][] {
+    return this.#joined.filter((group) => isInRoster(this.#stateOf(group), group[0].shardId));
+  }
+
+  /** Runs an operator's request on any node of a group. */
+  async #ask(
+    group: readonly ShardMachine[],
+    what: string,
+    request: (core: NodeCore) => Promise<Reply>,
+  ): Promise<Reply> {
+    const reply = await this.#world.pick(group).ask(request);
+    this.#world.note(`${what}: ${reply instanceof ErrorReply ? reply.text : "done"}`);
+    if (!(reply instanceof ErrorReply)) this.#world.count(what);
+    return reply;
+  }
+
+  #add(group: readonly ShardMachine[]): Promise<Reply> {
+    const address = `${this.#world.pick(group).name}:${PEER_PORT}`;
+    return this.#ask(
+      this.#world.pick(this.#joined),
+      "shard added",
+      ({ shards }) => shards!.add(address),
+    );
+  }
+
+  /** Gives the first group a tenant and data, and then adds all others. */
+  async #grow(): Promise<void> {
+    const world = this.#world;
+    const [first] = world.groups;
+    while (!first.some(({ core }) => core?.tenants!.table.size)) {
+      await world.sleep(100);
+      await this.#ask(
+        first,
+        "tenant changed",
+        ({ tenants }) => tenants!.change(["add", "app", "0"]),
+      );
+    }
+    for (let left = 40; left > 0; left--) {
+      await Promise.all(this.#clients.map((client) => client.step()));
+    }
+    await this.#addAll();
+  }
+
+  async #addAll(): Promise<void> {
+    for (const group of this.#world.groups.slice(Number(this.#joined.length === 1))) {
+      while (!isInRoster(this.#stateOf(group), group[0].shardId)) {
+        if (await this.#add(group) instanceof ErrorReply) await this.#world.sleep(100);
+      }
+      if (!this.#joined.includes(group)) this.#joined.push(group);
+    }
+  }
+
+  /** Moves some or all slots of a shard, or changes the shards or the tenants. */
+  async #operate(): Promise<void> {
+    const world = this.#world;
+    const [source, target] = [world.pick(this.#joined), world.pick(this.#joined)];
+    const draw = world.random.next();
+    if (!this.#members.includes(target)) await this.#add(target);
+    else if (draw < 0.08) {
+      await this.#ask(source, "cancelled", ({ shards }) => shards!.cancelMigrations());
+    } else if (draw < 0.16) await this.#changeTenant();
+    else {
+      const slot = keySlot(world.pick(TAGS));
+      const owner = this.#joined.find((group) => hasSlot(this.#slotsOf(group), slot));
+      const moving = owner &&
+        this.#move(owner, target, draw < 0.4 ? this.#slotsOf(owner) : [[slot, slot]]);
+      // A removal must not overtake a move to its shard.
+      if (draw > 0.8) {
+        await this.#ask(source, "shard removed", ({ shards }) => shards!.remove(target[0].shardId));
+      }
+      await moving;
+    }
+  }
+
+  #changeTenant(): Promise<Reply> {
+    const words = ["set", "app", "maxclients", `${this.#world.random.below(100)}`];
+    return this.#ask(
+      this.#world.pick(this.#joined),
+      "tenant changed",
+      ({ tenants }) => tenants!.change(words),
+    );
+  }
+
+  #slotsOf(group: readonly ShardMachine[]): SlotRange[] {
+    return slotsOf(this.#stateOf(group).runs, group[0].shardId);
+  }
+
+  async #move(
+    source: ShardMachine[],
+    target: ShardMachine[],
+    slots: readonly SlotRange[],
+  ): Promise<void> {
+    if (
+      source === target || slots.length === 0 ||
+      !isInRoster(this.#stateOf(source), target[0].shardId)
+    ) return;
+    await this.#ask(
+      source,
+      "move queued",
+      ({ shards }) => shards!.migrate([{ target: target[0].shardId, slots }]),
+    );
+  }
+
+  async #moveAll(): Promise<void> {
+    const world = this.#world;
+    await world.sleep(IDLE_MS);
+    await this.#addAll();
+    // The next version of the roster ends a removal that was interrupted.
+    await this.#changeTenant();
+    await this.#settle();
+    const target = world.pick(this.#members);
+    for (const source of this.#members) await this.#move(source, target, this.#slotsOf(source));
+    await this.#settle();
+    if (countSlots(this.#slotsOf(target)) === SLOTS) return;
+    const messages = this.#members.map((group) => this.#stateOf(group).moves.at(-1)?.message);
+    world.violate("a move succeeds without faults", messages.join("; "));
+  }
+
+  #fault(machine: ShardMachine): void {
+    if (!this.#isRough) return;
+    const world = this.#world;
+    const { scheduler, network, random } = world;
+    const kind = world.pick([
+      "kill",
+      "power loss",
+      "power loss of a shard",
+      "pause",
+      "isolation",
+      "shard cut off",
+    ]);
+    const forMs = random.below(world.pick([300, 300, 2500]));
+    const group = world.groups.find((each) => each.includes(machine))!;
+    const hit = kind.includes("shard") ? group : [machine];
+    world.count(kind);
+    world.note(`${kind}: ${machine.name} for ${forMs} ms`);
+    for (const each of hit) {
+      if (kind === "pause") each.process?.block(scheduler.nowMs + forMs);
+      else if (/kill|power/.test(kind)) {
+        each.crash(kind !== "kill");
+        scheduler.after(forMs, () => each.start());
+      } else {
+        for (const { name } of world.groups.flat().filter((other) => !hit.includes(other))) {
+          network.cut(each.name, name);
+          network.cut(name, each.name);
+        }
+        scheduler.after(forMs, () => network.heal());
+      }
+    }
+  }
+
+  /** Counts the traffic between idle shards, and checks that a message reaches each node once. */
+  async #measure(): Promise<void> {
+    const world = this.#world;
+    const machines = world.groups.flat();
+    const traffic = () =>
+      ["requests", "bytes"].map((kind) => world.coverage.get(`${kind} between shards`)!);
+    const received = machines.map(() => 0);
+    for (const [at, { core }] of machines.entries()) {
+      const subscription = core!.connections!.channels.of(DEFAULT_TENANT).open({
+        receive: () => received[at]++,
+      });
+      subscription.add("channel", "news");
+      void subscription.announced()?.then(() => subscription.confirmed());
+    }
+    await world.sleep(2000);
+    const before = traffic();
+    await world.sleep(IDLE_MS);
+    const [requests, bytes] = traffic().map((sum, at) =>
+      Math.round((sum - before[at]) * 1000 / IDLE_MS)
+    );
+    world.count("idle: requests a second between all shards", requests);
+    world.count("idle: bytes a second between all shards", bytes);
+    const sender = world.leaderOf(world.pick(world.groups));
+    await sender.ask(({ shards, connections }) => {
+      shards!.publish(DEFAULT_TENANT, "news", "m");
+      return Promise.resolve(
+        connections!.channels.of(DEFAULT_TENANT).publish("channel", "news", "m"),
+      );
+    });
+    await world.sleep(500);
+    if (received.some((count) => count !== 1)) {
+      world.violate("a message reaches all shards", received.join());
+    }
+  }
+}
