@@ -33,10 +33,8 @@ async function main() {
     console.error(`balsa: ${problem}`);
     process.exit(1);
   }
-  if (versions.deno !== undefined) {
-    (await import("../src/runtime/deno_limit.ts")).restartWithinLimit();
-  }
-  const { runCommandLine } = await import("./subcommands.ts");
+  const { isServing, runCommandLine } = await import("./subcommands.ts");
+  (await import("../src/runtime/start_settings.ts")).applyStartSettings(isServing(argv.slice(2)));
   // Exit even if something would keep the process alive.
   process.exit(await runCommandLine(argv.slice(2)));
 }

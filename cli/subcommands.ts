@@ -150,6 +150,16 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
   }
 }
 
+/** Whether a command line runs a node in this process. */
+export function isServing(args: readonly string[]): boolean {
+  const [first] = [...calledName(), ...args];
+  return impliesServe(first) || /^(serve|image-command|(redis|valkey)-server)$/.test(first);
+}
+
+function impliesServe(first: string | undefined): boolean {
+  return first === undefined || first.startsWith("-") || isConfigPath(first);
+}
+
 /** The name by which the executable or script was called, if it is that of another program. */
 function calledName(): readonly string[] {
   // A node that starts itself again names the command.
@@ -172,9 +182,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (first !== undefined && VERSION_WORDS.includes(first)) return SUBCOMMANDS.version.run([]);
-  if (first === undefined || first.startsWith("-") || isConfigPath(first)) {
-    return SUBCOMMANDS.serve.run(args);
-  }
+  if (impliesServe(first)) return SUBCOMMANDS.serve.run(args);
   if (Object.hasOwn(OTHER_NAMES, first)) return OTHER_NAMES[first].run(rest);
   if (Object.hasOwn(SUBCOMMANDS, first)) {
     if (first !== "serve" && first !== "dev") await warnOfMisspeltVariables();

@@ -89,7 +89,7 @@ export const BACKGROUND_CHECK_MS = 100;
 export const RAFT_DEFAULTS = {
   electionTimeoutMs: 400,
   shortLeaseTimeoutMs: 220,
-  heartbeatMs: 80,
+  heartbeatMs: 100,
   inflightMax: 4,
   appendBytesMax: 1024 * 1024,
   uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,

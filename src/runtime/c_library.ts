@@ -12,6 +12,8 @@ interface Ffi {
     readonly symbols: Readonly<Record<string, (...args: (number | bigint)[]) => number>>;
     close(): void;
   };
+  readonly ptr?: (view: ArrayBufferView) => number;
+  readonly UnsafePointer?: { of(view: ArrayBufferView): unknown; value(pointer: unknown): bigint };
   readonly permissions?: { querySync(what: { name: "ffi" }): { readonly state: string } };
 }
 
@@ -44,6 +46,12 @@ export function callC(
     }
   }
   return [];
+}
+
+/** The address of memory, for `callC`. 0 where that calls nothing. */
+export function addressOf(view: ArrayBufferView): number {
+  const { ptr, UnsafePointer } = findFfi() ?? {};
+  return ptr?.(view) ?? Number(UnsafePointer?.value(UnsafePointer.of(view)) ?? 0);
 }
 
 function findFfi(): Ffi | undefined {

@@ -1,0 +1,88 @@
+import { Buffer } from "node:buffer";
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
+import { totalmem } from "node:os";
+import process from "node:process";
+import { addressOf, callC } from "./c_library.ts";
+import { RUNTIME_NAME } from "./runtime.ts";
+
+type Variables = Readonly<Record<string, string>>;
+
+const BUN_SERVER: Variables = {
+  // By default a thread of the allocator wakes up after nearly every heartbeat.
+  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
+  // With a few clients, the last tier of the compiler would take more time than its code saves.
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
+};
+/** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
+const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };
+/** Passes on the name of the process, which differs from the executable's after a symbolic link. */
+const PROCESS_NAME = "_BALSA_PROCESS_NAME";
+const F_SETFD = 2;
+
+/** What C has the addresses of, which do not keep it from being collected. */
+const held: ArrayBufferView[] = [];
+
+/**
+ * Sets the environment variables that the runtime reads only at its start, by replacing this process
+ * with a new one. It keeps its id, name and inherited files. Returns if each variable has a value,
+ * and where the process cannot be replaced.
+ */
+export function applyStartSettings(isServer: boolean): void {
+  if (process.platform !== "linux") return;
+  try {
+    const { env } = process;
+    if (env[PROCESS_NAME]?.startsWith(`${process.pid} `)) {
+      return writeFileSync("/proc/self/comm", env[PROCESS_NAME].replace(/^\d+ /, ""));
+    }
+    const wanted = variablesFor(isServer);
+    if (Object.keys(wanted).every((name) => env[name] !== undefined)) return;
+    const name = readFileSync("/proc/self/comm", "utf8").trimEnd();
+    replaceProcess({ ...wanted, ...env, [PROCESS_NAME]: `${process.pid} ${name}` });
+  } catch {
+    // There is no /proc, or Deno lacks a permission.
+  }
+}
+
+function variablesFor(isServer: boolean): Variables {
+  if (RUNTIME_NAME === "bun") return isServer ? BUN_SERVER : {};
+  const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
+  return RUNTIME_NAME === "deno" && isLimited ? DENO_LIMITED : {};
+}
+
+function replaceProcess(env: Readonly<Record<string, string | undefined>>): void {
+  const variables = Object.entries(env).map(([name, value]) => `${name}=${value}\0`).join("");
+  const call = [
+    hold(Buffer.from(`${process.execPath}\0`)),
+    stringList(readFileSync("/proc/self/cmdline")),
+    stringList(Buffer.from(variables)),
+  ];
+  // Bun would close what it has inherited, such as the pipe of `--config <(…)`.
+  const files = RUNTIME_NAME === "bun"
+    ? readdirSync("/proc/self/fd").map(Number).filter(isFile)
+    : [];
+  if (files.length > 0) callC("fcntl", ["i32", "i32", "i32"], files.map((fd) => [fd, F_SETFD, 0]));
+  callC("execve", ["u64", "u64", "u64"], [call]);
+}
+
+function isFile(fd: number): boolean {
+  try {
+    return fd > 2 &&
+      !/^(anon_inode:|\/dev\/urandom|\/proc\/)/.test(readlinkSync(`/proc/self/fd/${fd}`));
+  } catch {
+    // It was the listed directory.
+    return false;
+  }
+}
+
+/** The address of a C array of strings. Each of `strings` ends with a NUL. */
+function stringList(strings: Uint8Array): number {
+  const start = hold(strings);
+  const starts = [...strings.keys()].filter((at) => at === 0 || strings[at - 1] === 0);
+  return hold(new BigUint64Array([...starts.map((at) => BigInt(start + at)), 0n]));
+}
+
+function hold(view: ArrayBufferView): number {
+  // A small array may move until its buffer is used.
+  held.push(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
+  return addressOf(held.at(-1)!);
+}
