@@ -139,6 +139,7 @@ export class RaftGroup {
     const writes = this.writes = new Writes({
       ...common,
       advance: () => this.driver.advance(),
+      isLogSlow: () => this.driver.isLogSlow,
       hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
       isHeldBack: () =>
         disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),

@@ -59,6 +59,8 @@ type Gathered = Pick<Persist, "entries" | "hardState" | "commit">;
 export class RaftDriver {
   readonly raft: RaftCore;
   readonly lag = new Lag();
+  /** Whether the last append was left to another thread, as on a slow disk. */
+  isLogSlow = false;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #log: LogStore;
   readonly #events: RaftEvents;
@@ -244,6 +246,7 @@ export class RaftDriver {
     const votedFor = voteChanged ? hardState.votedFor : this.#durableVote;
     try {
       const isDurable = this.#log.append(entries, { term, votedFor, commit }, this.#ended);
+      this.isLogSlow = !isDurable;
       if (voteChanged) {
         assert(isDurable, "a vote is durable at once");
         this.#durableTerm = term;

@@ -37,6 +37,8 @@ import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 
 export interface WritesOptions {
+  /** Whether an fsync of the log takes long. */
+  readonly isLogSlow: () => boolean;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly clock: Clock;
@@ -69,6 +71,8 @@ export const SEGMENTS_PER_ENTRY_MAX = 200;
 const ENTRIES_IN_FLIGHT_MAX = 4;
 /** Measured on three nodes with 50 clients: 1 ms makes SET 1.2 times as fast, 2 ms slower again. */
 const GATHER_MS = 1;
+/** More commands take about as long to apply as a slow fsync, so the two should overlap. */
+const FEW_COMMANDS = 128;
 
 /** Commands of another node for this leader. */
 interface ForeignSegment {
@@ -104,6 +108,9 @@ export class Writes {
   #expectedCommands = 0;
   #settled = 0;
   #gatherTimer: Timer | undefined;
+  /** The last entry that this node has proposed in its term, and whether commands wait for it. */
+  #proposedIndex = 0;
+  #awaitsEntry = false;
   #noticeTimer: Timer | undefined;
   /** The last entry with commands of other nodes. */
   #foreignIndex = 0;
@@ -229,6 +236,8 @@ export class Writes {
     }
     this.#tickProposed = false;
     this.#noticeLater();
+    if (this.#awaitsEntry) this.#options.schedule();
+    this.#awaitsEntry = false;
     if (this.#settled === 0) return;
     this.#progressMs = this.#options.clock.monotonicMs();
     this.#answeredMs = this.#progressMs;
@@ -301,6 +310,7 @@ export class Writes {
 
   /** The leader or the term has changed: all commands that are not applied yet go to the leader. */
   leaderChanged(): void {
+    this.#proposedIndex = 0;
     this.outbox.resend();
     this.#foreign = [];
     this.#foreignBytes = 0;
@@ -384,12 +394,19 @@ export class Writes {
   }
 
   /**
-   * Whether to wait a little for the clients that were just answered. With other voters, each entry
-   * costs an fsync and a round trip, so fewer and larger entries carry more.
+   * Whether to wait a little for the clients that were just answered. Where each entry costs a
+   * round trip or a slow fsync, fewer and larger entries carry more.
    */
   #isGathering(): boolean {
-    const { raft, clock } = this.#options;
-    if (!raft.hasOtherVoters || this.#foreign.length > 0) return false;
+    const { raft, clock, isLogSlow } = this.#options;
+    if (this.#foreign.length > 0) return false;
+    if (!raft.hasOtherVoters) {
+      if (!isLogSlow() || this.outbox.unsentLength > FEW_COMMANDS || !this.large.isEmpty) {
+        return false;
+      }
+      // Otherwise clients form two groups, and each waits for the other's fsync as well.
+      if (this.#options.ops.applied.index < this.#proposedIndex) return this.#awaitsEntry = true;
+    }
     if (this.outbox.unsentLength >= this.#expectedCommands) return false;
     if (clock.monotonicMs() - this.#answeredMs >= GATHER_MS) return false;
     this.#gatherTimer ??= clock.after(GATHER_MS, () => {
@@ -441,6 +458,7 @@ export class Writes {
     const batch: Batch = { timeMs, wallAheadMs, seed, segments };
     const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch);
     if (!proposed.ok) return false;
+    this.#proposedIndex = proposed.index;
     if (!isFirst && ops.applied.version < SINCE.elapsedLogTime) this.#raisingIndex = proposed.index;
     // The clients of another node wait until it knows that their entry is committed.
     if (segments.some(({ node }) => node !== identity.nodeId)) this.#foreignIndex = proposed.index;

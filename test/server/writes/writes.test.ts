@@ -16,6 +16,7 @@ let proposed: Uint8Array[];
 let writes: Writes;
 let onPropose: (local: unknown) => void;
 let turns: number;
+let isLogSlow: boolean;
 let isHeldBack: boolean;
 let voters: number[];
 let raft: Partial<RaftCore>;
@@ -30,7 +31,7 @@ beforeEach(() => {
   proposed = [];
   onPropose = () => {};
   turns = 0;
-  isHeldBack = false;
+  isHeldBack = isLogSlow = false;
   voters = [1];
   ops = new ModelRedisOperations();
   ops.setApplied({ ...ops.applied, term: leadership.term });
@@ -57,6 +58,7 @@ beforeEach(() => {
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
     leadership: () => leadership,
     advance: () => {},
+    isLogSlow: () => isLogSlow,
     isHeldBack: () => isHeldBack,
     hasSpaceFor: () => true,
     schedule: () => turns++,
@@ -348,4 +350,18 @@ test("a write after the entry that ends version 1 waits for it, and has a date o
   writes.send();
   expect(proposedKeys()).toEqual(["3", "a"]);
   expect(decodeBatch(proposed[1]).wallAheadMs).toBeDefined();
+});
+
+test("on a slow disk, few commands wait for the entry before them, and many do not", () => {
+  leadership = { isLeader: true, term: 5, leader: 1 };
+  isLogSlow = true;
+  for (const name of "abc") write(name);
+  expect(proposed.length).toBe(1);
+  ops.setApplied({ ...ops.applied, index: 1 });
+  writes.entryApplied();
+  expect(turns).toBe(1);
+  writes.send();
+  expect(proposed.length).toBe(2);
+  for (let i = 0; i < 200; i++) write(`k${i}`);
+  expect(proposed.length).toBe(3);
 });
