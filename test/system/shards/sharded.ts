@@ -1,0 +1,120 @@
+import { keySlot, SLOTS } from "../../../src/base/slots.ts";
+import { type ClusterNode, type ClusterOptions, orThrow, TestCluster } from "../cluster/cluster.ts";
+import { until } from "../harness.ts";
+import { type Decoded, RespError } from "../resp_client.ts";
+
+/** Several clusters on this machine, which may be the shards of one. */
+export class TestShards {
+  readonly shards: readonly TestCluster[];
+
+  constructor(shards: readonly TestCluster[]) {
+    this.shards = shards;
+  }
+
+  /** Starts separate clusters, by default of one node each. */
+  static async separate(count: number, options: ClusterOptions = {}): Promise<TestShards> {
+    const shards: TestCluster[] = [];
+    while (shards.length < count) shards.push(await TestCluster.start({ nodes: 1, ...options }));
+    return new TestShards(shards);
+  }
+
+  /** Starts shards with equal ranges of slots. */
+  static async start(count: number, options: ClusterOptions = {}): Promise<TestShards> {
+    const all = await TestShards.separate(count, options);
+    await all.join();
+    await all.spread();
+    return all;
+  }
+
+  /** Makes all clusters shards of the first. */
+  async join(): Promise<void> {
+    for (const { nodes } of this.shards.slice(1)) {
+      orThrow(await this.node(0).command("RAFT.SHARD", "ADD", nodes[0].address));
+    }
+  }
+
+  /** Gives each shard an equal range of the slots of the first. */
+  async spread(): Promise<void> {
+    const start = (shard: number) => Math.floor(shard * SLOTS / this.shards.length);
+    for (let to = 1; to < this.shards.length; to++) {
+      await this.move(0, to, start(to), start(to + 1) - 1);
+    }
+    await this.settled();
+  }
+
+  get nodes(): ClusterNode[] {
+    return this.shards.flatMap(({ nodes }) => nodes);
+  }
+
+  /** A running node of a shard. */
+  node(shard: number): ClusterNode {
+    return this.shards[shard].nodes.find(({ isRunning }) => isRunning)!;
+  }
+
+  async beginMove(from: number, to: number, first: number, last = first): Promise<void> {
+    const id = String(await this.node(to).command("CLUSTER", "MYID"));
+    orThrow(
+      await this.node(from).command(
+        "CLUSTER",
+        "MIGRATESLOTS",
+        "SLOTSRANGE",
+        `${first}`,
+        `${last}`,
+        "NODE",
+        id,
+      ),
+    );
+  }
+
+  /** The newest entry of a shard's CLUSTER GETSLOTMIGRATIONS. */
+  async lastMove(shard: number): Promise<Record<string, Decoded>> {
+    const [fields = []] = await this.node(shard).command(
+      "CLUSTER",
+      "GETSLOTMIGRATIONS",
+    ) as Decoded[][];
+    return Object.fromEntries(fields.flatMap((name, at) => at % 2 ? [] : [[name, fields[at + 1]]]));
+  }
+
+  async moveEnded(shard: number): Promise<Record<string, Decoded>> {
+    await until(
+      async () => /success|failed|cancelled/.test(`${(await this.lastMove(shard)).state}`),
+      "the end of a move",
+      600_000,
+    );
+    return this.lastMove(shard);
+  }
+
+  /** Moves slots. Throws unless that succeeds. */
+  async move(from: number, to: number, first: number, last = first): Promise<void> {
+    await this.beginMove(from, to, first, last);
+    const move = await this.moveEnded(from);
+    if (move.state !== "success") throw new Error(JSON.stringify(move));
+  }
+
+  /** Waits until all running nodes give the same CLUSTER SLOTS. */
+  settled(): Promise<void> {
+    return until(async () => {
+      const running = this.nodes.filter(({ isRunning }) => isRunning);
+      const tables = await Promise.all(running.map((node) => node.command("CLUSTER", "SLOTS")));
+      return new Set(tables.map(String)).size === 1;
+    }, "equal slot tables");
+  }
+
+  /** Sends a command to the first shard, and follows a redirection. */
+  async command(...argv: string[]): Promise<Decoded> {
+    const reply = await this.node(0).command(...argv);
+    const port = reply instanceof RespError && /^MOVED .*:(\d+)$/.exec(reply.text)?.[1];
+    return port ? this.nodes.find((node) => node.port === Number(port))!.command(...argv) : reply;
+  }
+
+  /** A key that `spread` gives to this shard. */
+  keyOn(shard: number, prefix = "k"): string {
+    for (let i = 0;; i++) {
+      if (Math.floor(keySlot(prefix + i) * this.shards.length / SLOTS) === shard) return prefix + i;
+    }
+  }
+
+  async kill(): Promise<void> {
+    await Promise.all(this.shards.map((shard) => shard.kill()));
+  }
+}
