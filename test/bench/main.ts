@@ -29,6 +29,7 @@ import { benchLargeKeys } from "./large_keys.ts";
 import { benchMixes } from "./mixes.ts";
 import { benchOverview } from "./overview/overview.ts";
 import { type Memory, renderTable, type Row, rowName, type Sample, summarize } from "./report.ts";
+import { SHARD_BENCHMARKS } from "./shards.ts";
 import { benchSmallMachine } from "./small_machine.ts";
 import type { Side } from "./report.ts";
 import { benchStart } from "./start.ts";
@@ -54,7 +55,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover, --uncached, --scaling, --bulk, --search.
+--failover, --uncached, --scaling, --bulk, --search, --shards [writes|move|large-key].
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
@@ -239,6 +240,7 @@ async function main(): Promise<void> {
       uncached: { type: "boolean", default: false },
       scaling: { type: "boolean", default: false },
       search: { type: "boolean", default: false },
+      shards: { type: "boolean", default: false },
       bulk: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
       costs: { type: "boolean", default: false },
@@ -309,6 +311,13 @@ async function main(): Promise<void> {
     return;
   }
   if (values.uncached) return console.log(`\n${await benchUncached()}`);
+  if (values.shards) {
+    for (const [name, run] of Object.entries(SHARD_BENCHMARKS)) {
+      if (positionals.length > 0 && !positionals.includes(name)) continue;
+      console.log(`${await run(values.quick ? 0.2 : 1)}\n`);
+    }
+    return;
+  }
   if (values.scaling) {
     console.log(`\n${await benchScaling(values.quick ? 100_000 : 1_000_000)}`);
     return;

@@ -36,3 +36,15 @@ test("fixed seeds hold", async () => {
   expect(failure).toBeUndefined();
   expect(totals.counts.acknowledged).toBeGreaterThan(10 * SEEDS);
 }, SLOW_MS);
+
+test("slots move between shards under faults, in the same way for the same seed", async () => {
+  const runs = [];
+  for (const seed of [1, 2, 3, 1]) {
+    runs.push(await simulate({ seed, ticks: 4000, shards: 3, real }));
+  }
+  for (const { violation, coverage } of runs) {
+    expect(violation).toBeUndefined();
+    expect(coverage.get("slots released")).toBeGreaterThan(0);
+  }
+  expect(runs[3].hash).toBe(runs[0].hash);
+}, SLOW_MS);

@@ -4,7 +4,7 @@ import process from "node:process";
 import { parseArgs } from "node:util";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
 import { search } from "./search.ts";
-import { MUTANTS_FOLDER, readSeeds, storeSeed, TICKS } from "./stored_seeds.ts";
+import { MUTANTS_FOLDER, readSeeds, shardsFor, storeSeed, TICKS } from "./stored_seeds.ts";
 import { inconclusive, type Run, type Verdict, Verdicts } from "./verdicts.ts";
 
 // Applies each patch of mutants/ to a scratch copy of the program and shows the seed that finds it,
@@ -14,8 +14,14 @@ import { inconclusive, type Run, type Verdict, Verdicts } from "./verdicts.ts";
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
 
-async function simulate(path: string, firstSeed: number, seeds: number): Promise<Run> {
+async function simulate(
+  path: string,
+  shards: number | undefined,
+  firstSeed: number,
+  seeds: number,
+): Promise<Run> {
   const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", TICKS].map(String);
+  if (shards !== undefined) args.push("--shards", String(shards));
   const child = spawn(process.execPath, ["cli/main.ts", "sim", "--jobs", "1", ...args], {
     cwd: path,
     stdio: ["ignore", "pipe", "pipe"],
@@ -32,12 +38,14 @@ async function simulate(path: string, firstSeed: number, seeds: number): Promise
 async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Verdict> {
   const problem = copy.plant(patch);
   if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
-  const verdict = await search(simulate.bind(null, copy.path), stored.get(name), lastSeed);
+  const shards = shardsFor(name);
+  const verdict = await search(simulate.bind(null, copy.path, shards), stored.get(name), lastSeed);
   if (verdict.kind !== "found") return verdict;
   // A seed that fails without a bug would seem to find each of them.
   const seed = verdict.seed!;
-  if (!controls.has(seed)) controls.set(seed, simulate(ROOT, seed, 1));
-  const { status } = await controls.get(seed)!;
+  const run = `${seed} ${shards}`;
+  if (!controls.has(run)) controls.set(run, simulate(ROOT, shards, seed, 1));
+  const { status } = await controls.get(run)!;
   if (status !== 0) return inconclusive(`seed ${seed} also fails without the patch`);
   if (seed === stored.get(name)) return verdict;
   if (values.update) storeSeed(name, seed);
@@ -52,8 +60,8 @@ if (!/^\d+$/.test(values.seeds)) throw new Error(`--seeds takes a count: ${value
 const lastSeed = Number(values.seeds);
 const stored = readSeeds();
 const left = patchesIn(MUTANTS_FOLDER, positionals);
-/** The runs without a patch, by seed. */
-const controls = new Map<number, Promise<Run>>();
+/** The runs without a patch, by seed and shards. */
+const controls = new Map<string, Promise<Run>>();
 const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */

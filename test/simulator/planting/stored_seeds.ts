@@ -19,3 +19,8 @@ export function storeSeed(name: string, seed: number): void {
   const names = patchesIn(MUTANTS_FOLDER, []).map(([each]) => each).sort();
   writeFileSync(PATH, `${JSON.stringify(Object.fromEntries(seeds), names, 2)}\n`);
 }
+
+/** The number of shards with which a bug is searched; undefined for a bug of one Raft group. */
+export function shardsFor(name: string): number | undefined {
+  return name.startsWith("shard_") ? 3 : undefined;
+}

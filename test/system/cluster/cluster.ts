@@ -34,6 +34,8 @@ export interface ClusterOptions {
   readonly data?: readonly string[];
   /** See ClusterNode. */
   readonly program?: readonly string[];
+  /** Returns the command prefix for each node. */
+  readonly wrapper?: () => readonly string[];
 }
 
 /** The fields of INFO by name, such as `raft_*`. */
@@ -210,6 +212,7 @@ export class TestCluster {
         runtime: options.runtimes?.[i] ?? DEFAULT_RUNTIME,
         args: [...founding, ...(options.args ?? [])],
         env: options.env,
+        wrapper: options.wrapper?.(),
         ...options.clocks?.[i].options,
       })
     );
