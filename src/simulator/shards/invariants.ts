@@ -1,4 +1,4 @@
-import { keySlot, overlap } from "../../base/slots.ts";
+import { countSlots, keySlot, overlap, rangesOf, slotMask } from "../../base/slots.ts";
 import { isInternal } from "../../storage/databases.ts";
 import {
   hasEnded,
@@ -42,6 +42,18 @@ export class ShardInvariants {
       world.violate("a client is blocked only where its keys are", `${machine.name}: ${keys}`);
     }
     if (state === before?.state) return;
+    const stored = [
+      ...slotsOf(state.runs, state.self),
+      ...state.hidden.flatMap(({ slots }) => slots),
+    ];
+    if (countSlots(stored) !== countSlots(rangesOf(slotMask(stored)))) {
+      world.violate("a shard has one copy of a slot", `${machine.name} at ${index}`);
+    }
+    for (const { name, attempt, attempts } of state.moves) {
+      const known = before?.state.moves.find((move) => move.name === name);
+      if (known?.attempt !== attempt || known.attempts === attempts) continue;
+      world.violate("each attempt has a number of its own", `${machine.name}: attempt ${attempt}`);
+    }
     const hasNewOwners = state.runs !== before?.state.runs;
     if (hasNewOwners || state.roster !== before?.state.roster) this.#checkOwners(state);
     if (hasNewOwners || world.random.next() < INSPECTED_SHARE) this.checkKeys(machine);

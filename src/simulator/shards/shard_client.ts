@@ -81,8 +81,9 @@ export class ShardClient {
     const world = this.#world;
     const tag = world.pick(TAGS);
     const draw = world.random.next();
+    const moving = this.#options.flushes && draw < 0.5 ? this.#movingShards() : [];
+    if (moving.length > 0) return this.#flush(world.pick(moving));
     if (draw < 0.2) return this.#count(tag, draw < 0.1);
-    if (draw < 0.22 && this.#options.flushes) return this.#flush();
     if (draw < 0.3) return this.#unchecked(tag);
     if (draw < 0.33 && !this.#options.flushes) return this.#giveLife(tag);
     const type = world.pick([..."sshhlzxxj"]);
@@ -174,22 +175,36 @@ export class ShardClient {
     this.#world.violate("an expiry moves with its key", `${read}: off by ${lateMs} ms`);
   }
 
-  async #flush(): Promise<void> {
+  /** The sources and targets of the moves that have copied some keys of this client. */
+  #movingShards(): ShardId[] {
+    return this.#options.groups.flat().flatMap(({ core, shardId }) =>
+      (core?.shards!.table.state.hidden ?? [])
+        .filter(({ phase, counts }) => phase !== "discarded" && this.#options.db in counts)
+        .flatMap(({ source }) => [source, shardId])
+    );
+  }
+
+  async #flush(shard: ShardId): Promise<void> {
     const { db, groups } = this.#options;
-    this.#owners.set("", this.#world.pick(groups));
+    const keys = [...this.#store.keys(0)];
+    this.#owners.set("", groups.find(([{ shardId }]) => shardId === shard)!);
     const own = await this.#request("", db, ["EVAL", FLUSH, "0", ...TAGS]);
     if (!Array.isArray(own)) return;
     this.#world.count("flushes");
-    for (const key of [...this.#store.keys(0)]) {
-      if (own[TAGS.indexOf(tagOf(key))]) this.#store.del(0, key);
+    for (const key of keys) if (own[TAGS.indexOf(tagOf(key))]) this.#store.del(0, key);
+    await this.#world.sleep(this.#world.random.below(1000));
+    await this.#read(keys);
+  }
+
+  async #read(keys: readonly Bytes[]): Promise<void> {
+    for (const key of keys) {
+      for (const read of READS[key.at(-1)!]) await this.#compare(tagOf(key), key, read);
     }
   }
 
   /** Reads all that the client has written. */
   async readAll(): Promise<void> {
-    for (const key of [...this.#store.keys(0)]) {
-      for (const read of READS[key.at(-1)!]) await this.#compare(tagOf(key), key, read);
-    }
+    await this.#read([...this.#store.keys(0)]);
     for (const read of this.#lives.keys()) await this.#checkLife(read);
     for (const tag of TAGS) await this.#count(tag, true);
   }

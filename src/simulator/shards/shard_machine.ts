@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { sleep } from "../../base/clock.ts";
 import type { Entropy } from "../../base/entropy.ts";
 import type { Logger } from "../../base/log.ts";
 import { Prng } from "../../base/prng.ts";
@@ -149,6 +150,10 @@ export class ShardMachine {
           world.random.below(1500),
           () => void request(to, words, timeoutMs).catch(() => {}),
         );
+      }
+      // It may be overtaken by a report.
+      if (words[0] === SHARD_NAME && world.random.next() < 0.2) {
+        await sleep(clock, world.random.below(60));
       }
       const reply = await request(to, words, timeoutMs);
       world.count("requests between shards");
