@@ -23,6 +23,9 @@ export class ConnectionError extends Error {
   override name = "ConnectionError";
 }
 
+/** Something that answers requests: one connection, or those to all shards. */
+export type Pipeline = Pick<RespClient, "callAll" | "close">;
+
 /** A RESP connection. Requests may be pipelined: replies arrive in the same order. */
 export class RespClient {
   /** Receives RESP3 pushes, and replies without a request (RESP2 messages, MONITOR). */

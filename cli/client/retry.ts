@@ -1,7 +1,7 @@
 import { setTimeout } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import type { RespClient } from "./resp_client.ts";
+import type { Pipeline } from "./resp_client.ts";
 
 export const RETRY_MS = 250;
 export const RETRIES_MAX = 240;
@@ -13,7 +13,7 @@ function isBusy(reply: Reply): boolean {
 
 /** Sends requests that may be repeated, until none is refused as BUSY. Returns the last reply. */
 export async function retryIfBusy(
-  client: RespClient,
+  client: Pipeline,
   requests: readonly (readonly Bytes[])[],
 ): Promise<Reply> {
   for (let retry = 0;; retry++) {
@@ -27,7 +27,7 @@ export async function retryIfBusy(
 
 /** The fields of a section of INFO; none if the server refuses it. */
 export async function readInfo(
-  client: RespClient,
+  client: Pipeline,
   section: string,
 ): Promise<Readonly<Partial<Record<string, Bytes>>>> {
   const lines = String(await retryIfBusy(client, [["INFO", section]])).matchAll(/^(\w+):(.*)$/gm);

@@ -3,6 +3,7 @@ import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
+import { redirectOf } from "../shards/topology.ts";
 
 /** The node refuses, or its copy is damaged. */
 export class CopyError extends Error {
@@ -14,7 +15,9 @@ export class CopyError extends Error {
  * responds, in which case the latest writes may be missing.
  */
 export async function awaitWrites(client: RespClient): Promise<string | undefined> {
-  const read = await client.call("EXISTS", "");
+  let read = await client.call("EXISTS", "");
+  // Each shard answers a read without a key.
+  if (redirectOf(read) !== undefined) read = await client.call("DBSIZE");
   return read instanceof ErrorReply ? utf8Decode(read.text) : undefined;
 }
 

@@ -9,10 +9,11 @@ import { withFooter } from "../../src/commands/rdb/footer.ts";
 import { commandToAdd } from "../../src/commands/rdb/parts.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
 import { keyName, LIBRARY, type Tally } from "./tally.ts";
 import { missingDatabase, OUT_OF_RANGE } from "../client/missing_database.ts";
 import { readInfo, RETRIES_MAX, RETRY_MS } from "../client/retry.ts";
+import { inSlotOf, KeyRouter } from "../shards/key_router.ts";
 
 /** A library of functions, or a key with its value. */
 export type Restorable = RdbKey | Extract<RdbItem, { kind: "function" }>;
@@ -54,7 +55,7 @@ export class Restorer implements Destination {
   readonly #limitBytes: number;
   /** The temporary key of the collection whose parts are being sent. */
   #incomplete: Bytes | undefined;
-  readonly #client: RespClient;
+  readonly #client: Pipeline;
   readonly #tally: Tally;
   readonly #replaces: boolean;
   #batch: Task[] = [];
@@ -65,12 +66,12 @@ export class Restorer implements Destination {
   #dbRefusal: string | undefined;
 
   /** Reads the limits of the server, and of the tenant that the client has entered. */
-  static async open(client: RespClient, tally: Tally, replaces: boolean): Promise<Restorer> {
+  static async open(client: Pipeline, tally: Tally, replaces: boolean): Promise<Restorer> {
     return new Restorer(client, tally, replaces, await readInfo(client, "memory"));
   }
 
   private constructor(
-    client: RespClient,
+    client: Pipeline,
     tally: Tally,
     replaces: boolean,
     info: Readonly<Record<string, string | undefined>>,
@@ -122,7 +123,8 @@ export class Restorer implements Destination {
       if (!this.#replaces && await this.#call(["EXISTS", key]) === 1) {
         return this.#tally.omit("exists", name, "exists already");
       }
-      this.#incomplete = key + PARTS_SUFFIX;
+      const temporary = key + PARTS_SUFFIX;
+      this.#incomplete = this.#client instanceof KeyRouter ? inSlotOf(key, temporary) : temporary;
     }
     if (this.#incomplete === undefined) return;
     const reply = await this.#addPart(this.#incomplete, item);
@@ -169,7 +171,7 @@ export class Restorer implements Destination {
   /** All earlier requests, including retries, go to the previous database. */
   async #select(db: number): Promise<void> {
     await this.finish();
-    const reply = await this.#client.call("SELECT", String(db));
+    const [reply] = await this.#client.callAll([["SELECT", String(db)]]);
     this.#db = db;
     this.#dbRefusal = reply instanceof ErrorReply ? reply.text : undefined;
     if (this.#dbRefusal !== OUT_OF_RANGE) return;

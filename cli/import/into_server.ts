@@ -1,4 +1,4 @@
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type Pipeline, type RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import type { Progress } from "../data/progress.ts";
 import { Checker, Restorer } from "../data/restorer.ts";
@@ -6,6 +6,7 @@ import type { Source } from "./source.ts";
 import type { Tally } from "../data/tally.ts";
 import { type Selection, transfer } from "./transfer.ts";
 import { enterTenant } from "../client/tenant.ts";
+import { routed } from "../shards/key_router.ts";
 
 export interface ServerImport {
   readonly source: Source;
@@ -27,15 +28,18 @@ export async function importIntoServer(task: ServerImport): Promise<string | und
   const { source, selection, tally, progress, address, replaces } = task;
   const client: RespClient | undefined = address && await connectTo(address);
   if (client !== undefined) await enterTenant(client, address!.password, task.tenant);
+  let pipeline: Pipeline | undefined;
   try {
-    const destination = client === undefined
+    pipeline = client && await routed(client, address!, task.tenant);
+    const destination = pipeline === undefined
       ? new Checker(tally)
-      : await Restorer.open(client, tally, replaces);
+      : await Restorer.open(pipeline, tally, replaces);
     return await transfer(source, selection, destination, progress);
   } catch (error) {
     if (!(error instanceof ConnectionError)) throw error;
     return error.message;
   } finally {
+    pipeline?.close();
     client?.close();
   }
 }

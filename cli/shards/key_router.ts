@@ -1,0 +1,114 @@
+import { setTimeout } from "node:timers/promises";
+import type { Bytes } from "../../src/base/bytes.ts";
+import { hasSlot, keySlot } from "../../src/base/slots.ts";
+import { Reader } from "../../src/commands/rdb/reader.ts";
+import { ErrorReply, OK, type Reply } from "../../src/resp/reply.ts";
+import { fieldsOf } from "../admin/cluster_client.ts";
+import type { Pipeline, RespClient } from "../client/resp_client.ts";
+import type { ServerAddress } from "../client/server_address.ts";
+import { dialAs, ShardClients } from "./shard_clients.ts";
+import { listShards, redirectOf } from "./topology.ts";
+
+const REDIRECTS_MAX = 50;
+const REDIRECT_BACKOFF_MS = 10;
+
+type Request = readonly Bytes[];
+
+/**
+ * The pipeline for a Restorer: `client` itself, or in a sharded cluster a router with its own
+ * connections, which enter `tenant`. The caller closes both. Throws ConnectionError.
+ */
+export async function routed(
+  client: RespClient,
+  address: ServerAddress,
+  tenant?: string,
+): Promise<Pipeline> {
+  const clients = await ShardClients.of(client, dialAs(address, tenant));
+  return clients === undefined ? client : new KeyRouter(clients);
+}
+
+/**
+ * Sends each request to the shard of its first argument, and FUNCTION RESTORE to all shards. The
+ * requests of one call may run in any order.
+ */
+export class KeyRouter implements Pipeline {
+  readonly #clients: ShardClients;
+  readonly #selected = new WeakMap<RespClient, Bytes>();
+  #db: Bytes = "0";
+
+  constructor(clients: ShardClients) {
+    this.#clients = clients;
+  }
+
+  async callAll(requests: readonly Request[]): Promise<Reply[]> {
+    const replies: Reply[] = [];
+    let left: number[] = [];
+    for (const [at, request] of requests.entries()) {
+      if (request[0] === "FUNCTION") replies[at] = await this.#restoreLibrary(request);
+      else if (request[0] === "SELECT") replies[at] = await this.#select(request);
+      else left.push(at);
+    }
+    for (let hops = 0; left.length > 0 && hops < REDIRECTS_MAX; hops++) {
+      if (hops > 0) await setTimeout(hops * REDIRECT_BACKOFF_MS);
+      const groups = Map.groupBy(left, (at) => this.#ownerOf(requests[at][1]));
+      await Promise.all(Array.from(groups, async ([name, positions]) => {
+        const answers = await this.#send(name, positions.map((at) => requests[at]));
+        positions.forEach((at, i) => replies[at] = answers[i]);
+      }));
+      left = left.filter((at) => redirectOf(replies[at]) !== undefined);
+    }
+    return replies;
+  }
+
+  close(): void {
+    this.#clients.close();
+  }
+
+  #ownerOf(key: Bytes): string {
+    const { shards } = this.#clients;
+    const slot = keySlot(key);
+    return (shards.find(({ slots }) => hasSlot(slots, slot)) ?? shards[0]).name;
+  }
+
+  async #select(request: Request): Promise<Reply> {
+    const client = await this.#clients.to(this.#clients.shards[0].name);
+    const [reply] = await client.callAll([request]);
+    if (!(reply instanceof ErrorReply)) this.#selected.set(client, this.#db = request[1]);
+    return reply;
+  }
+
+  async #send(name: string, requests: readonly Request[]): Promise<Reply[]> {
+    const client = await this.#clients.to(name);
+    if ((this.#selected.get(client) ?? "0") !== this.#db) {
+      const reply = await client.call("SELECT", this.#db);
+      if (reply instanceof ErrorReply) return requests.map(() => reply);
+      this.#selected.set(client, this.#db);
+    }
+    const replies = await client.callAll(requests);
+    if (replies.some(redirectOf)) this.#clients.shards = await listShards(client);
+    return replies;
+  }
+
+  /** A shard may have the same library already, as each dump of a Redis Cluster contains it. */
+  async #restoreLibrary(request: Request): Promise<Reply> {
+    const replies = await Promise.all(this.#clients.shards.map(async ({ name }) => {
+      const [reply] = await this.#send(name, [request]);
+      if (!(reply instanceof ErrorReply && reply.text.endsWith("already exists"))) return reply;
+      const [libraries] = await this.#send(name, [["FUNCTION", "LIST", "WITHCODE"]]);
+      if (!Array.isArray(libraries)) return libraries;
+      const code = new Reader(request[2], 1).string();
+      return libraries.some((each) => fieldsOf(each).get("library_code") === code) ? OK : reply;
+    }));
+    return replies.find((reply) => reply instanceof ErrorReply) ?? OK;
+  }
+}
+
+/** `name` with a hash tag that puts it into the slot of `key`, unless it is there already. */
+export function inSlotOf(key: Bytes, name: Bytes): Bytes {
+  const slot = keySlot(key);
+  if (keySlot(name) === slot) return name;
+  let tag = 0;
+  while (keySlot(`${tag}`) !== slot) tag++;
+  // Only the first brace counts. A tag at the end keeps the name within a user's key patterns.
+  return name.includes("{") ? `{${tag}}${name}` : `${name}{${tag}}`;
+}

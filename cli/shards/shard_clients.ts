@@ -1,0 +1,76 @@
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { connectTo, type ServerAddress } from "../client/server_address.ts";
+import { enterTenant } from "../client/tenant.ts";
+import { within } from "../client/within.ts";
+import type { PeerAddress } from "../peer_address.ts";
+import { isSharded, type ListedShard, listShards } from "./topology.ts";
+
+/** A suspended node accepts connections, but never answers. */
+const LOGIN_MS = 5000;
+
+/** Connects to a node and logs in. Throws ConnectionError. */
+export type Dial = (node: PeerAddress) => Promise<RespClient>;
+
+/** Connects with the credentials and TLS options of `address`, and enters `tenant`. */
+export function dialAs(address: ServerAddress, tenant?: string): Dial {
+  return async ({ host, port }) => {
+    const client = await connectTo({ ...address, host: host || address.host, port });
+    if (tenant !== undefined) await enterTenant(client, address.password, tenant);
+    return client;
+  };
+}
+
+/** Connects to the first of the nodes that answers. Throws the last ConnectionError. */
+export async function dialAny(dial: Dial, nodes: readonly PeerAddress[]): Promise<RespClient> {
+  let failure = new ConnectionError("no address is known");
+  for (const node of nodes) {
+    const opening = dial(node);
+    try {
+      return await within(LOGIN_MS, opening);
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) throw error;
+      opening.then((late) => late.close(), () => {});
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+/** One connection to each shard, opened on first use and again after its loss. */
+export class ShardClients {
+  shards: readonly ListedShard[];
+  readonly #dial: Dial;
+  readonly #open = new Map<string, Promise<RespClient>>();
+  #isClosed = false;
+
+  constructor(shards: readonly ListedShard[], dial: Dial) {
+    this.shards = shards;
+    this.#dial = dial;
+  }
+
+  /** Those of the cluster of `client`; undefined if it is not sharded. Throws ConnectionError. */
+  static async of(client: RespClient, dial: Dial): Promise<ShardClients | undefined> {
+    return await isSharded(client) ? new ShardClients(await listShards(client), dial) : undefined;
+  }
+
+  /** The connection to a shard, if possible to its leader. Throws ConnectionError. */
+  to(name: string): Promise<RespClient> {
+    if (this.#isClosed) return Promise.reject(new ConnectionError("Connection closed"));
+    const known = this.#open.get(name);
+    if (known !== undefined) return known;
+    const nodes = this.shards.find((shard) => shard.name === name)?.nodes ?? [];
+    const opening = dialAny(this.#dial, nodes).catch((cause) => {
+      if (!(cause instanceof ConnectionError)) throw cause;
+      throw new ConnectionError(`Cannot reach shard ${name}. ${cause.message}`, { cause });
+    });
+    const forget = (): void => void this.#open.delete(name);
+    opening.then((client) => client.closed.then(forget), forget);
+    this.#open.set(name, opening);
+    return opening;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const opening of this.#open.values()) opening.then((client) => client.close(), () => {});
+  }
+}

@@ -1,0 +1,58 @@
+import type { SlotRange } from "../../src/base/slots.ts";
+import { shortShardId } from "../../src/commands/shards_view.ts";
+import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
+import { fieldsOf } from "../admin/cluster_client.ts";
+import { rawReply } from "../client/format_reply.ts";
+import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
+import { retryIfBusy } from "../client/retry.ts";
+import type { PeerAddress } from "../peer_address.ts";
+
+/** A node with its address for clients. The host is "" if it is that of the node that was asked. */
+export interface ListedNode extends PeerAddress {
+  readonly id: string;
+  readonly isOnline: boolean;
+}
+
+/** A shard as CLUSTER SHARDS lists it. */
+export interface ListedShard {
+  /** Its short id, with which the ids of its nodes begin. */
+  readonly name: string;
+  readonly slots: readonly SlotRange[];
+  /** The leader is the first. */
+  readonly nodes: readonly ListedNode[];
+}
+
+/** Whether the server is a node of a Balsa cluster with several shards. Needs no permission. */
+export async function isSharded(client: Pipeline): Promise<boolean> {
+  if (fieldsOf(await retryIfBusy(client, [["HELLO"]])).get("mode") !== "cluster") return false;
+  const info = await retryIfBusy(client, [["INFO", "server"]]);
+  return info instanceof ErrorReply || rawReply(info).includes("balsa_version:");
+}
+
+/**
+ * The shards that a node knows. Its own is the first, and only the slots of that one are certain.
+ * Throws ConnectionError, also after a refusal.
+ */
+export async function listShards(client: Pipeline): Promise<ListedShard[]> {
+  const reply = await retryIfBusy(client, [["CLUSTER", "SHARDS"]]);
+  if (reply instanceof ErrorReply) {
+    throw new ConnectionError(`The server refuses to list its shards: ${reply.text}`);
+  }
+  return (reply as Reply[]).map(fieldsOf).map((shard) => {
+    const ends = shard.get("slots") as number[];
+    const nodes = (shard.get("nodes") as Reply[]).map(fieldsOf).map((node) => ({
+      id: String(node.get("id")),
+      host: String(node.get("endpoint")),
+      port: Number(node.get("port")),
+      isOnline: node.get("health") === "online",
+    }));
+    const slots = ends.flatMap((first, at): SlotRange[] => at % 2 ? [] : [[first, ends[at + 1]]]);
+    return { name: shortShardId(nodes[0].id), slots, nodes };
+  });
+}
+
+/** Where a MOVED or ASK error sends the client; undefined for other replies. */
+export function redirectOf(reply: Reply): PeerAddress & { readonly isAsk: boolean } | undefined {
+  const match = reply instanceof ErrorReply && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(reply.text);
+  return match ? { host: match[2], port: Number(match[3]), isAsk: match[1] === "ASK" } : undefined;
+}
