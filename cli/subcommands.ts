@@ -45,6 +45,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "add, list, change and remove tenants: one for each application",
     run: async (args) => (await import("./tenants/tenant.ts")).tenant(args),
   },
+  shard: {
+    summary: "add, rebalance, list and remove shards: scale out as a Redis Cluster",
+    run: async (args) => (await import("./shards/shard.ts")).shard(args),
+  },
   import: {
     summary: "import Redis data into a cluster or a new data directory",
     run: async (args) => (await import("./import/import.ts")).importData(args),

@@ -11,6 +11,9 @@ import { flagHelp, parseCommandLine } from "./flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
+import type { PeerAddress } from "./peer_address.ts";
+import { ShardAdmin } from "./shards/shard_admin.ts";
+import { type Verified, verifyShards } from "./shards/verify_shards.ts";
 
 const POLL_MS = 100;
 /** How long the node may show no verification, or be away for its repair. */
@@ -39,20 +42,28 @@ export async function verify(args: readonly string[]): Promise<number> {
     return await withSqlite(settings["sqlite-driver"], ["verify", ...args], run, "cannot verify");
   }
   try {
-    const verification = await verifyCluster(settings);
-    const { index, result, members } = verification;
-    const lines = members.map(({ id, result, detail }) =>
-      `node ${id}: ${result}${detail && `: ${detail}`}`
-    );
-    lines.push(`index ${index}: ${SUMMARIES[result]}`);
-    console.log(json ? JSON.stringify({ ok: result === "ok", ...verification }) : lines.join("\n"));
-    return result === "ok" ? 0 : 1;
+    const verifyAt = ({ host, port }: PeerAddress) =>
+      verifyCluster({ ...settings, host: host || settings.host, port }).then(describe);
+    const { fields, lines } = await ShardAdmin.ifSharded(settings, (admin) =>
+      verifyShards(admin, verifyAt)) ?? await verifyAt(settings);
+    const ok = fields.result === "ok";
+    console.log(json ? JSON.stringify({ ok, ...fields }) : lines.join("\n"));
+    return ok ? 0 : 1;
   } catch (error) {
     if (!isOfNode(error)) throw error;
     if (json) console.log(JSON.stringify({ ok: false, error: error.message }));
     else console.error(error.message);
     return 1;
   }
+}
+
+function describe(verification: Verification): Verified {
+  const { index, result, members } = verification;
+  const lines = members.map(({ id, result, detail }) =>
+    `node ${id}: ${result}${detail && `: ${detail}`}`
+  );
+  lines.push(`index ${index}: ${SUMMARIES[result]}`);
+  return { fields: { ...verification }, lines };
 }
 
 function isOfNode(error: unknown): error is Error {
@@ -121,7 +132,7 @@ function verifyHelp(): string {
     "",
     "Verifies the checksums of all members, and compares their data at one log index, while they",
     "serve. A damaged member then repairs itself. The exit code is 1 for damage, a difference, or a",
-    "member that could not be verified.",
+    "member that could not be verified. With several shards, it verifies all of them.",
     "",
     flagHelp(VERIFY_FLAGS),
     "",

@@ -27,10 +27,10 @@ export type NodeAddress =
 
 /** A RESP connection to one node of a cluster. */
 export class ClusterClient {
-  readonly #client: RespClient;
+  readonly connection: RespClient;
 
   private constructor(client: RespClient) {
-    this.#client = client;
+    this.connection = client;
   }
 
   /** Throws ConnectionError or AnswerError. */
@@ -51,7 +51,7 @@ export class ClusterClient {
 
   /** Returns the reply. Throws ConnectionError or AnswerError. */
   async call(...argv: readonly Bytes[]): Promise<Reply> {
-    const reply = await this.#client.call(...argv);
+    const reply = await this.connection.call(...argv);
     if (!(reply instanceof ErrorReply)) return reply;
     const text = utf8Decode(reply.text);
     throw new AnswerError(text.startsWith("NOAUTH ") ? `${text} ${PASSWORD_REMEDY}` : text);
@@ -62,7 +62,7 @@ export class ClusterClient {
   }
 
   close(): void {
-    this.#client.close();
+    this.connection.close();
   }
 }
 

@@ -8,6 +8,10 @@ import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import { reportOf, reportText } from "./status_report.ts";
 import { UsageError } from "../usage_error.ts";
+import type { ShardStatus } from "../../src/commands/shards_view.ts";
+import { within } from "../client/within.ts";
+import { shardedReport, shardedText } from "../shards/report.ts";
+import { ShardAdmin } from "../shards/shard_admin.ts";
 
 /** The default distance between a node's RESP port and its peer port. */
 const PEER_PORT_OFFSET = 10_000;
@@ -34,14 +38,16 @@ export async function status(args: readonly string[]): Promise<number> {
   });
   try {
     const asked = await ask(settings);
-    const statuses = [asked, ...await askOthers(settings, asked, others)];
-    const report = reportOf(statuses);
-    console.log(
-      settings.json
-        ? JSON.stringify(report, null, 2)
-        : reportText(report, hostPort(settings.host, settings.port)),
-    );
-    return report.leader === 0 || (settings.check && report.problems.length > 0) ? 1 : 0;
+    const all = await ShardAdmin.ifSharded(settings, (admin) => admin.status());
+    const shards = all?.shards ?? [];
+    const own = reportOf([asked, ...await askOthers(settings, asked, others, shards)]);
+    const sharded = all && shardedReport(own, all);
+    const report = sharded ?? own;
+    const askedAt = hostPort(settings.host, settings.port);
+    if (settings.json) console.log(JSON.stringify(report, null, 2));
+    else console.log(sharded ? shardedText(sharded, askedAt) : reportText(own, askedAt));
+    const lacksLeader = own.leader === 0 || shards.some(({ status }) => !status?.leader);
+    return lacksLeader || (settings.check && report.problems.length > 0) ? 1 : 0;
   } catch (error) {
     if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
     console.error(error.message);
@@ -57,6 +63,7 @@ export function statusHelp(): string {
     "Shows the members, the leader and the replication lag, as one node sees them. For each",
     "additional RESP address, it shows the applied index and a digest of the data, which is equal",
     "at equal indexes. Without a password, all members are queried automatically.",
+    "With several shards, it shows all of them, their slots and the running moves.",
     "The last lines are the cluster's problems, each with its code and a remedy.",
     "",
     flagHelp(STATUS_FLAGS),
@@ -79,6 +86,7 @@ async function askOthers(
   settings: NodeAddress,
   asked: ClusterStatus,
   named: readonly NodeAddress[],
+  shards: readonly ShardStatus[],
 ): Promise<ClusterStatus[]> {
   // The password is only sent to nodes that the user has named.
   const guessed = settings.password ? [] : guess(settings, asked);
@@ -95,7 +103,9 @@ async function askOthers(
   for (const answer of answers) {
     if (answer === undefined || answer.nodeId === asked.nodeId) continue;
     if (answer.clusterId === asked.clusterId) found.set(answer.nodeId, answer);
-    else console.error(`node ${answer.nodeId} belongs to another cluster: ${answer.clusterId}`);
+    else if (!shards.some(({ id }) => id === answer.clusterId)) {
+      console.error(`node ${answer.nodeId} belongs to another cluster: ${answer.clusterId}`);
+    }
   }
   return [...found.values()];
 }
@@ -108,12 +118,4 @@ function guess(settings: NodeAddress, { members, nodeId }: ClusterStatus): NodeA
     const port = (settings.tls ? clientTlsPort : clientPort) || peer.port - PEER_PORT_OFFSET;
     return port > 0 ? [{ ...settings, host: peer.host, port, password: undefined }] : [];
   });
-}
-
-function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error("no answer in time")), timeoutMs);
-  });
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }

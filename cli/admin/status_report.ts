@@ -85,8 +85,28 @@ const HEADINGS = ["node", "address", "role", "link", "log", "match", "lag", "app
 
 /** Formats the report as text. */
 export function reportText(report: StatusReport, askedAt: string): string {
+  return [
+    ...summaryLines(report, askedAt),
+    ...memberLines(report),
+    ...problemLines(report.problems),
+  ].join("\n");
+}
+
+/** A line about the leader, and one about the asked node. */
+export function summaryLines(report: StatusReport, askedAt: string, noun = "cluster"): string[] {
   const { clusterId, nodeId, role, term, leader, commit, applied, lastIndex } = report;
   const leads = leader === 0 ? "no leader" : `node ${leader} leads`;
+  return [
+    `${noun} ${clusterId}: ${leads}, term ${term}`,
+    `asked node ${nodeId} (${role}) at ${askedAt}: ` +
+    `commit ${commit}, applied ${applied}, last ${lastIndex}, snapshot ${report.snapshotIndex}, ` +
+    `version ${report.version}`,
+  ];
+}
+
+/** The members, the backup and the last verification. */
+export function memberLines(report: StatusReport): string[] {
+  const { nodeId, role } = report;
   const rows = report.members.map((member) => [
     `${member.id}`,
     member.address,
@@ -98,14 +118,7 @@ export function reportText(report: StatusReport, askedAt: string): string {
     `${member.applied ?? "-"}`,
     member.digest ?? "-",
   ]);
-  const lines = [
-    `cluster ${clusterId}: ${leads}, term ${term}`,
-    `asked node ${nodeId} (${role}) at ${askedAt}: ` +
-    `commit ${commit}, applied ${applied}, last ${lastIndex}, snapshot ${report.snapshotIndex}, ` +
-    `version ${report.version}`,
-    "",
-    formatTable([HEADINGS, ...rows]),
-  ];
+  const lines = ["", formatTable([HEADINGS, ...rows])];
   if (report.backup !== undefined) lines.push("", backupLine(report.backup));
   if (report.verification !== undefined) {
     const { result, index, timeMs } = report.verification;
@@ -117,10 +130,14 @@ export function reportText(report: StatusReport, askedAt: string): string {
   if (role !== "leader" && !report.members.some(({ match }) => match !== undefined)) {
     lines.push("", "Only the leader reports log, match and lag: connect to it with -h and -p.");
   }
-  lines.push("");
-  if (report.problems.length === 0) lines.push("no problems");
-  for (const { code, severity, message, remedy } of report.problems) {
+  return lines;
+}
+
+export function problemLines(problems: readonly Problem[]): string[] {
+  const lines = [""];
+  if (problems.length === 0) lines.push("no problems");
+  for (const { code, severity, message, remedy } of problems) {
     lines.push(`${severity}: ${message}`, `  [${code}] ${remedy}`);
   }
-  return lines.join("\n");
+  return lines;
 }

@@ -57,6 +57,7 @@ export function checkHelp(): string {
     "clients at once, and looks for one order of them that explains all replies. Kill, stop and",
     "partition nodes during the run. The store may be any RESP server. A node that",
     "refuses writes is only read. Keys begin with balsa-check: and are removed at the end.",
+    "In a sharded cluster it follows MOVED, so one address reaches all shards.",
     "",
     "Exit code 0: linearizable. Exit code 1: not linearizable, with the smallest part of the",
     "history that shows it; or undecided, because nothing was written or read, some keys could",

@@ -8,9 +8,12 @@ import {
   UNKNOWN,
   Workload,
 } from "../../src/checker/workload.ts";
-import { callWithin, Connections, type Endpoint } from "./endpoint.ts";
+import { callWithin, Connections, Endpoint } from "./endpoint.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { ErrorReply } from "../../src/resp/reply.ts";
+import type { PeerAddress } from "../peer_address.ts";
+import { redirectOf } from "../shards/topology.ts";
 
 export interface CheckClientsOptions {
   /** The addresses of the store, which may change during the check. */
@@ -37,6 +40,7 @@ const BALLAST_BYTES = 128 * 1024;
 const BALLAST_ONE_IN = 200;
 /** One in this many acknowledged writes is read back at once, from any address. */
 const READ_BACK_ONE_IN = 3;
+const REDIRECTS_MAX = 4;
 const RETRY_MS = 20;
 /** The final reads stop when no key could be read for this long. */
 const FINAL_READ_MS = 10_000;
@@ -51,6 +55,8 @@ export class CheckClients {
   readonly #workload: Workload;
   readonly #random: Prng;
   readonly #ballast = "x".repeat(BALLAST_BYTES);
+  /** The addresses that only redirections have named. */
+  readonly #discovered: Endpoint[] = [];
   #connections: Connections[] = [];
   #lanes: Promise<void>[] = [];
   #isStopping = false;
@@ -59,7 +65,7 @@ export class CheckClients {
     this.#options = options;
     this.#random = new Prng(options.seed);
     const { prefix, lists } = options;
-    this.#workload = new Workload({ random: this.#random, prefix, lists });
+    this.#workload = new Workload({ random: this.#random, prefix, lists, hashTags: true });
   }
 
   /** Starts the clients, which run until `stop`. */
@@ -104,7 +110,7 @@ export class CheckClients {
   async close(isClean = true): Promise<void> {
     const keys = this.recorder.requests.flatMap(({ operation }) => storedKeys(operation.key));
     keys.push(this.#ballastKey);
-    for (const endpoint of isClean ? this.#options.endpoints() : []) {
+    for (const endpoint of isClean ? this.#endpoints : []) {
       const client = await this.#connections[0].to(endpoint).catch(() => undefined);
       if (client === undefined) continue;
       let reply: unknown;
@@ -113,8 +119,26 @@ export class CheckClients {
         if (typeof reply !== "number") break;
       }
       if (typeof reply === "number") break;
+      if (!(reply instanceof ErrorReply && /^(CROSSSLOT|MOVED) /.test(reply.text))) continue;
+      // A shard deletes its own keys, and refuses the others.
+      for (let i = 0; i < keys.length; i += 100) {
+        await Promise.all(
+          keys.slice(i, i + 100).map((key) => callWithin(client, ["DEL", key], 2000)),
+        );
+      }
     }
     for (const connections of this.#connections) connections.close();
+  }
+
+  get #endpoints(): readonly Endpoint[] {
+    return this.#options.endpoints().concat(this.#discovered);
+  }
+
+  #endpointAt({ host, port }: PeerAddress, { options }: Endpoint): Endpoint {
+    const named = new Endpoint({ ...options, host: host || options.host, port });
+    const known = this.#endpoints.find(({ name }) => name === named.name);
+    if (known === undefined) this.#discovered.push(named);
+    return known ?? named;
   }
 
   get #ballastKey(): string {
@@ -139,11 +163,28 @@ export class CheckClients {
     }
   }
 
-  /** Sends a request to a random usable address. Returns whether it was done. */
+  /**
+   * Sends a request to a random usable address, and follows MOVED. So it also reaches the earlier
+   * owners of a slot, which must not answer it. Returns whether it was done.
+   */
   async #perform(connections: Connections, request: Request): Promise<boolean> {
-    const usable = this.#options.endpoints().filter((each) => each.isUsable(request.isRead));
+    const usable = this.#endpoints.filter((each) => each.isUsable(request.isRead));
     if (usable.length === 0) return false;
-    const endpoint = usable[this.#random.below(usable.length)];
+    let endpoint = usable[this.#random.below(usable.length)];
+    for (let hops = 0; hops <= REDIRECTS_MAX && endpoint.isUsable(request.isRead); hops++) {
+      const result = await this.#performAt(connections, endpoint, request);
+      if (typeof result === "boolean") return result;
+      endpoint = result;
+    }
+    return false;
+  }
+
+  /** Returns whether it was done, or where it is redirected to. */
+  async #performAt(
+    connections: Connections,
+    endpoint: Endpoint,
+    request: Request,
+  ): Promise<boolean | Endpoint> {
     endpoint.inUse++;
     try {
       const client = await connections.to(endpoint);
@@ -158,7 +199,11 @@ export class CheckClients {
     }
   }
 
-  async #send(client: RespClient, endpoint: Endpoint, request: Request): Promise<boolean> {
+  async #send(
+    client: RespClient,
+    endpoint: Endpoint,
+    request: Request,
+  ): Promise<boolean | Endpoint> {
     const { timeoutMs } = this.#options;
     if (!client.open) return false;
     if (!request.isRead && this.#random.below(BALLAST_ONE_IN) === 0) {
@@ -166,6 +211,12 @@ export class CheckClients {
     }
     const call = this.recorder.call(request, endpoint.name);
     const reply = await callWithin(client, request.argv, timeoutMs);
+    const redirect = redirectOf(reply ?? null);
+    if (redirect?.isAsk === false) {
+      call.forget();
+      endpoint.markAnswered();
+      return this.#endpointAt(redirect, endpoint);
+    }
     const outcome = reply === undefined ? UNKNOWN : outcomeOf(request, reply);
     call.end(outcome);
     if (reply === undefined) endpoint.markSilent();

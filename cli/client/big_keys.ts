@@ -1,7 +1,8 @@
 import type { Bytes } from "../../src/base/bytes.ts";
-import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
+import { ErrorReply, Status } from "../../src/resp/reply.ts";
 import { quoteBytes } from "./format_reply.ts";
 import type { CliSession } from "./session.ts";
+import { scanPages } from "./bulk.ts";
 
 /** For each type, the command that returns a key's size, and the unit. */
 const SIZES: ReadonlyMap<string, readonly [command: string, unit: string]> = new Map([
@@ -28,7 +29,6 @@ export interface BigKeysOptions {
 
 /** `--bigkeys` and `--memkeys`: scans all keys, and writes the largest one of each type. */
 export async function bigKeys(session: CliSession, options: BigKeysOptions): Promise<boolean> {
-  const client = await session.connect();
   const sizeOf = (type: string) => options.isByMemory ? undefined : SIZES.get(type);
   const unitOf = (type: string) => sizeOf(type)?.[1] ?? "bytes";
   const summaries = new Map<string, TypeSummary>(
@@ -36,19 +36,7 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
   );
   let keyCount = 0;
   let nameBytes = 0;
-  let cursor = "0";
-  do {
-    const page = await client.call(
-      "SCAN",
-      cursor,
-      "MATCH",
-      options.pattern,
-      "COUNT",
-      `${options.count}`,
-    );
-    if (!Array.isArray(page)) return fail(session, page);
-    const keys = page[1] as readonly Bytes[];
-    cursor = page[0] as Bytes;
+  const isComplete = await scanPages(session, options, async (keys, client) => {
     const typeReplies = await client.callAll(keys.map((key) => ["TYPE", key]));
     const types = typeReplies.map((reply) => reply instanceof Status ? reply.text : "none");
     const sizes = await client.callAll(keys.map((key, i) => {
@@ -58,7 +46,7 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
     const denial = [...typeReplies, ...sizes].find((reply) =>
       reply instanceof ErrorReply && !reply.text.startsWith("WRONGTYPE")
     );
-    if (denial !== undefined) return fail(session, denial);
+    if (denial !== undefined) return denial;
     for (const [i, key] of keys.entries()) {
       const size = sizes[i];
       // The key was deleted or replaced meanwhile.
@@ -71,7 +59,8 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
       keyCount++;
       nameBytes += key.length;
     }
-  } while (cursor !== "0");
+  });
+  if (!isComplete) return false;
 
   const mean = (total: number, count: number) => (count === 0 ? 0 : total / count).toFixed(2);
   session.write([
@@ -92,9 +81,4 @@ export async function bigKeys(session: CliSession, options: BigKeysOptions): Pro
     "",
   ].join("\n"));
   return true;
-}
-
-function fail(session: CliSession, reply: Reply): false {
-  session.show(reply);
-  return false;
 }

@@ -5,25 +5,35 @@ import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { UsageError } from "../usage_error.ts";
 import type { CliSession } from "./session.ts";
 import { asUtf8 } from "../../src/base/decode_text.ts";
+import type { RespClient } from "./resp_client.ts";
 
 /** Writes all keys that match a pattern, one per line, in the order of SCAN. */
-export async function scanKeys(
+export function scanKeys(session: CliSession, pattern: Bytes, count: number): Promise<boolean> {
+  return scanPages(session, { pattern, count }, (keys) => {
+    for (const key of keys) session.show(key);
+  });
+}
+
+/** Passes each page of SCAN to `take`. Ends at an error of either, writes it, and returns false. */
+export function scanPages(
   session: CliSession,
-  pattern: Bytes,
-  count: number,
+  { pattern, count }: { readonly pattern: Bytes; readonly count: number },
+  take: (keys: readonly Bytes[], client: RespClient) => Promise<Reply | undefined> | undefined,
 ): Promise<boolean> {
-  const client = await session.connect();
-  let cursor: Reply = "0";
-  do {
-    const reply: Reply = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);
-    if (!Array.isArray(reply) || typeof reply[0] !== "string") {
-      session.show(reply);
-      return false;
-    }
-    cursor = reply[0];
-    for (const key of reply[1] as readonly Reply[]) session.show(key);
-  } while (cursor !== "0");
-  return true;
+  return session.readAll(async (client) => {
+    let cursor: Bytes = "0";
+    do {
+      const page = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);
+      const isPage = Array.isArray(page) && typeof page[0] === "string";
+      const error = isPage ? await take(page[1], client) : page;
+      if (error !== undefined) {
+        session.show(error);
+        return false;
+      }
+      [cursor] = page as Bytes[];
+    } while (cursor !== "0");
+    return true;
+  });
 }
 
 /** Returns the `EVAL` command for a script file. A comma separates keys from arguments. */
@@ -47,6 +57,7 @@ export async function pipeRequests(
   session: CliSession,
   input: AsyncIterable<Uint8Array>,
 ): Promise<boolean> {
+  await session.noteOneShard("--pipe");
   const client = await session.connect();
   const last = randomUUID();
   const finished = Promise.withResolvers<void>();

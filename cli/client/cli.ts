@@ -21,10 +21,11 @@ import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts
 import { streamAsUtf8 } from "../../src/base/decode_text.ts";
 import { splitInline } from "../../src/resp/inline.ts";
 
-/** redis-cli exits with 0 after an error reply, unless it is given -e. */
+/** redis-cli exits with 0 after an error reply, unless it is given -e, and redirects only with -c. */
 const REDIS_CLI_FLAGS = {
   ...CLI_FLAGS,
   "exit-code": { ...CLI_FLAGS["exit-code"], default: false },
+  "follow-redirects": { ...CLI_FLAGS["follow-redirects"], default: false },
 };
 
 /**
@@ -62,6 +63,7 @@ function asRedisCli(options: SessionOptions): SessionOptions {
   const isLocal = tls !== undefined && isLoopback(host);
   return {
     ...options,
+    coversShards: false,
     ...(isLocal && { tls: { ...tls, checkServerIdentity: () => undefined } }),
     warn: (bytes) => void writeSync(2, Buffer.from(bytes, "latin1")),
   };
@@ -88,6 +90,7 @@ async function runAsked(
   if (settings.bigkeys || memkeys) {
     return await bigKeys(session, { pattern: pattern(), count, isByMemory: memkeys });
   }
+  if (settings.stat) await session.noteOneShard("--stat");
   if (settings.stat) return await stat(session, interval);
   if (settings.latency) return await latency(session, outputFormat(settings), interval);
   if (settings.pipe) return await pipeRequests(session, streamAsUtf8(process.stdin));
@@ -113,6 +116,7 @@ export function cliHelp(): string {
     "",
     "Sends one command and exits (code 1 after an error reply), runs the lines of standard input",
     "if it is not a terminal, or opens a prompt.",
+    "With several shards, changes of users, --scan, --bigkeys and --memkeys cover all of them.",
     "",
     flagHelp(CLI_FLAGS),
     "",
@@ -128,6 +132,7 @@ function sessionOptions(settings: CliSettings): SessionOptions {
     ...(address.tls && settings.sni && { tls: { ...address.tls, servername: settings.sni } }),
     socket: settings.socket,
     followsRedirects: settings["follow-redirects"],
+    coversShards: true,
     db: address.db ?? settings.db,
     resp3: !settings.resp2 && (settings.resp3 || settings.json),
     format: outputFormat(settings),

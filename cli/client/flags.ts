@@ -32,7 +32,7 @@ export const CLI_FLAGS = {
   "follow-redirects": {
     kind: kinds.toggle(),
     short: "c",
-    default: false,
+    default: true,
     help: "follow MOVED and ASK of a Redis Cluster",
     notInEnvironment: true,
   },

@@ -1,6 +1,6 @@
 import type { ConnectionOptions } from "node:tls";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { utf8Encode } from "../../src/base/bytes.ts";
+import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
@@ -8,8 +8,11 @@ import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
 import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
+import { broadcast, coversOneShard, userChangeOf } from "../shards/broadcast.ts";
+import { readEachShard } from "../shards/each_shard.ts";
+import { ShardClients } from "../shards/shard_clients.ts";
+import { isSharded, redirectOf } from "../shards/topology.ts";
 
-const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
 const REDIRECTS_MAX = 16;
 
 /** The output format of replies: formatted for a terminal, or as raw bytes, CSV or JSON. */
@@ -22,6 +25,8 @@ export interface SessionOptions {
   readonly socket?: string;
   /** Whether to follow the redirections of a Redis Cluster. */
   readonly followsRedirects?: boolean;
+  /** Whether changes of users and scans cover all shards. */
+  readonly coversShards?: boolean;
   /** Absent without TLS. */
   readonly tls?: ConnectionOptions;
   readonly password: string;
@@ -47,6 +52,10 @@ export class CliSession {
   #db: number;
   #resp3: boolean;
   #inTransaction = false;
+  /** Whether the connection has watched keys or queued commands, which a redirection would lose. */
+  #isPinned = false;
+  /** The connection for which `noteOneShard` has run. */
+  #noted: RespClient | undefined;
   /** The name in the latest TENANT USE, even if that failed. */
   #tenant: Bytes | undefined;
 
@@ -70,13 +79,13 @@ export class CliSession {
    */
   async connect(isLogin = false): Promise<RespClient> {
     if (this.#client?.open) return this.#client;
-    this.#inTransaction = false;
+    this.#inTransaction = this.#isPinned = false;
     this.#client = await this.#open(isLogin);
     return this.#client;
   }
 
-  async #open(isLogin = false): Promise<RespClient> {
-    const { host, port, tls, password, user, socket, write, warn = write } = this.#options;
+  async #open(isLogin = false, options = this.#options): Promise<RespClient> {
+    const { host, port, tls, password, user, socket, write, warn = write } = options;
     const client =
       await (socket === undefined
         ? RespClient.connect(host, port, tls)
@@ -111,11 +120,40 @@ export class CliSession {
   }
 
   /** Disconnects, and uses another server from then on. */
-  async reconnectTo(host: string, port: number): Promise<void> {
+  async reconnectTo(host: string, port: number, db = 0): Promise<void> {
     this.close();
     this.#options = { ...this.#options, host, port, socket: undefined };
-    this.#db = 0;
+    this.#db = db;
     await this.connect();
+  }
+
+  #shards(client: RespClient): Promise<ShardClients | undefined> | undefined {
+    const options = { ...this.#options, socket: undefined };
+    if (!options.coversShards) return undefined;
+    return ShardClients.of(
+      client,
+      ({ host, port }) => this.#open(false, { ...options, host: host || options.host, port }),
+    );
+  }
+
+  /** Calls `read` for the server, or for each shard. Returns whether all calls returned true. */
+  async readAll(read: (client: RespClient) => Promise<boolean>): Promise<boolean> {
+    const client = await this.connect();
+    const shards = await this.#shards(client);
+    if (shards === undefined) return await read(client);
+    let isGood = true;
+    await readEachShard(shards, async (shard) => void (isGood &&= await read(shard)));
+    return isGood;
+  }
+
+  /** In a sharded cluster, says once for each connection that `what` leaves out other shards. */
+  async noteOneShard(what: string): Promise<void> {
+    const client = await this.connect();
+    if (!this.#options.coversShards || this.#inTransaction || client === this.#noted) return;
+    this.#noted = client;
+    if (await isSharded(client)) {
+      console.error(`note: ${what} covers only this node's shard; balsa shard list shows all`);
+    }
   }
 
   write(bytes: Bytes): void {
@@ -140,20 +178,33 @@ export class CliSession {
 
   /** Sends one command and writes its reply. Returns whether it was not an error. */
   async run(args: readonly Bytes[]): Promise<boolean> {
+    if (coversOneShard(args)) await this.noteOneShard(args[0].toUpperCase());
     let client = await this.connect(isLogin(args));
+    const change = this.#inTransaction ? undefined : userChangeOf(args);
+    const shards = change && await this.#shards(client);
     const isShutdown = args[0].toLowerCase() === "shutdown" && !this.#inTransaction;
     const first = isShutdown ? await shutDown(client, args) : (await client.callAll([args]))[0];
     if (first === undefined) return true;
     let reply: Reply = first;
     for (let hops = 0; this.#options.followsRedirects && hops < REDIRECTS_MAX; hops++) {
-      const match: RegExpExecArray | null = reply instanceof ErrorReply
-        ? REDIRECT.exec(reply.text)
-        : null;
-      if (match === null) break;
-      const [, kind, host, port] = match;
-      await this.reconnectTo(host || this.#options.host, Number(port));
+      const redirect = redirectOf(reply);
+      if (redirect === undefined || this.#isPinned) break;
+      const wasInTransaction = this.#inTransaction;
+      await this.reconnectTo(redirect.host || this.#options.host, redirect.port, this.#db);
       client = await this.connect();
-      reply = (await client.callAll(kind === "ASK" ? [["ASKING"], args] : [args])).at(-1)!;
+      if (redirect.isAsk) await client.call("ASKING");
+      if (wasInTransaction) {
+        this.#follow(["MULTI"], reply = await client.call("MULTI"));
+        if (reply instanceof ErrorReply) throw new ConnectionError(`MULTI failed: ${reply.text}`);
+      }
+      [reply] = await client.callAll([args]);
+    }
+    if (change && shards && !(reply instanceof ErrorReply)) {
+      reply = await broadcast(shards, change) ?? reply;
+      // The next redirection logs in again.
+      if (change[0] === "CONFIG" && /^(default)?$/.test(this.#options.user)) {
+        this.#logInAs("", change[3]);
+      }
     }
     this.#follow(args, reply);
     this.#options.write(this.#format(reply, showsText(args)));
@@ -198,6 +249,11 @@ export class CliSession {
   /** Stores the connection state that the command changed. */
   #follow(args: readonly Bytes[], reply: Reply): void {
     const name = args[0].toUpperCase();
+    if (name === "RESET" || (this.#inTransaction ? /^(EXEC|DISCARD)$/ : /^UNWATCH$/).test(name)) {
+      this.#isPinned = false;
+    } else if (this.#inTransaction || (name === "WATCH" && reply instanceof Status)) {
+      this.#isPinned = true;
+    }
     if (name === "TENANT" && isLogin(args) && !this.#inTransaction) this.#tenant = args[2];
     if (reply instanceof ErrorReply) {
       if (name === "EXEC") this.#inTransaction = false;
@@ -206,6 +262,10 @@ export class CliSession {
     }
     if (name === "AUTH" || name === "RESET") this.#tenant = undefined;
     if (name === "HELLO" && args.length > 1) this.#resp3 = args[1] === "3";
+    if (name === "HELLO" && /^auth$/i.test(args[2])) {
+      this.#tenant = undefined;
+      this.#logInAs(args[3], args[4]);
+    }
     if (name === "EXEC" || name === "DISCARD") this.#inTransaction = false;
     if (name === "RESET") {
       this.#inTransaction = false;
@@ -215,10 +275,11 @@ export class CliSession {
     if (!(reply instanceof Status) || reply.text !== "OK") return;
     if (name === "SELECT") this.#db = Number(args[1]);
     if (name === "MULTI") this.#inTransaction = true;
-    if (name === "AUTH") {
-      const [user, password] = args.length === 3 ? [args[1], args[2]] : ["", args[1]];
-      this.#options = { ...this.#options, user, password };
-    }
+    if (name === "AUTH") this.#logInAs(args.length === 3 ? args[1] : "", args.at(-1)!);
+  }
+
+  #logInAs(user: Bytes, password: Bytes): void {
+    this.#options = { ...this.#options, user: utf8Decode(user), password: utf8Decode(password) };
   }
 }
 

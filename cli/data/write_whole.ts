@@ -9,6 +9,9 @@ const INTERRUPTED = 130;
  */
 const SYNC_BYTES = 256 * 1024;
 
+/** Receives the bytes of a file in their order. */
+export type Output = Pick<GrowingFile, "write">;
+
 /** An append-only output file. */
 export class GrowingFile {
   readonly #file: FileHandle;

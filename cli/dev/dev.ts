@@ -2,13 +2,13 @@ import process from "node:process";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { DEV_FLAGS } from "./flags.ts";
 import { DevNode } from "./node.ts";
-import { type DevPlan, planDev } from "./plan.ts";
+import { type DevNodePlan, type DevPlan, HOST, planDev } from "./plan.ts";
 import { LeaderWatch } from "./watch.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
+import { joinShards } from "./shards.ts";
 
-const HOST = "127.0.0.1";
 /** How long the nodes may take to shut down. */
 const STOP_MS = 15_000;
 const RESTART_MS = 1000;
@@ -25,7 +25,8 @@ export async function dev(args: readonly string[]): Promise<number> {
   }
   if (positionals.length > 0) throw new UsageError(`dev takes flags only: ${positionals[0]}`);
   const plan = planDev(settings);
-  console.log(`${plan.nodes.length} nodes in ${settings.data}:`);
+  const shards = plan.shards.length > 1 ? ` of ${plan.shards.length} shards` : "";
+  console.log(`${plan.nodes.length} nodes${shards} in ${settings.data}:`);
   for (const line of nodeLines(plan)) console.log(line);
   return await new DevCluster(plan, settings.password ?? "", settings.restart).run();
 }
@@ -37,6 +38,7 @@ export function devHelp(): string {
     "",
     "Runs a local cluster, with one process per node on consecutive ports, and reports leader",
     "changes. Ctrl-C stops all nodes. Starting again with the same directory keeps the data.",
+    "With --shards, it is a Redis Cluster whose slots are spread evenly.",
     "",
     flagHelp(DEV_FLAGS),
     "",
@@ -46,9 +48,12 @@ export function devHelp(): string {
 }
 
 function nodeLines(plan: DevPlan): string[] {
+  const width = plan.shards.at(-1)![0].name.length;
   return plan.nodes.map(({ name, respPort, httpPort, peerPort }) => {
     const http = httpPort === 0 ? "" : `  HTTP http://${hostPort(HOST, httpPort)}`;
-    return `  ${name}  RESP ${hostPort(HOST, respPort)}${http}  peers ${hostPort(HOST, peerPort)}`;
+    return `  ${name.padEnd(width)}  RESP ${hostPort(HOST, respPort)}${http}  peers ${
+      hostPort(HOST, peerPort)
+    }`;
   });
 }
 
@@ -56,12 +61,14 @@ function nodeLines(plan: DevPlan): string[] {
 class DevCluster {
   readonly #plan: DevPlan;
   readonly #nodes: readonly DevNode[];
-  readonly #watch: LeaderWatch;
+  readonly #password: string;
+  readonly #watches: readonly LeaderWatch[];
   readonly #restarts: boolean;
   readonly #unready: Set<DevNode>;
   /** Whether the cluster has been created. Before that, the exit of a node ends the start. */
   #isFounded: boolean;
-  #hasLeader = false;
+  /** The shards that have not had a leader yet. */
+  readonly #leaderless: Set<readonly DevNodePlan[]>;
   #isReadyReported = false;
   #stopping = false;
   readonly #failed = Promise.withResolvers<string>();
@@ -79,13 +86,21 @@ class DevCluster {
     };
     this.#nodes = plan.nodes.map((each) => new DevNode(each, environment, events));
     this.#unready = new Set(this.#nodes);
-    const watched = plan.nodes.map(({ respPort }) => ({ host: HOST, port: respPort }));
-    this.#watch = new LeaderWatch(watched, password, (leader) => {
-      if (leader === undefined) return console.log("no leader");
-      const { name, respPort } = plan.nodes[leader.node];
+    this.#password = password;
+    this.#leaderless = new Set(plan.shards);
+    this.#watches = plan.shards.map((nodes, at) =>
+      this.#watch(nodes, plan.shards.length > 1 ? ` in shard ${at + 1}` : "")
+    );
+  }
+
+  #watch(nodes: readonly DevNodePlan[], where: string): LeaderWatch {
+    const watched = nodes.map(({ respPort }) => ({ host: HOST, port: respPort }));
+    return new LeaderWatch(watched, this.#password, (leader) => {
+      if (leader === undefined) return console.log(`no leader${where}`);
+      const { name, respPort } = nodes[leader.node];
       const address = hostPort(HOST, respPort);
       console.log(`${name} leads (${address}, node ${leader.id}, term ${leader.term})`);
-      this.#hasLeader = true;
+      this.#leaderless.delete(nodes);
       this.#reportReady();
     });
   }
@@ -101,7 +116,7 @@ class DevCluster {
       for (const node of this.#nodes) node.hangUp();
     });
     for (const node of this.#nodes) node.start();
-    void this.#watch.run();
+    for (const watch of this.#watches) void watch.run();
     const reason = await Promise.race([stopped.then(() => undefined), this.#failed.promise]);
     if (reason !== undefined) console.error(`balsa: ${reason}`);
     await this.#stop();
@@ -110,7 +125,7 @@ class DevCluster {
 
   async #stop(): Promise<void> {
     this.#stopping = true;
-    this.#watch.stop();
+    for (const watch of this.#watches) watch.stop();
     const running = this.#nodes.filter((node) => node.isRunning).length;
     console.log(`stopping ${running} ${running === 1 ? "node" : "nodes"}`);
     const timer = setTimeout(() => {
@@ -132,9 +147,14 @@ class DevCluster {
   }
 
   #reportReady(): void {
-    if (this.#isReadyReported || !this.#hasLeader || this.#unready.size > 0) return;
+    if (this.#isReadyReported || this.#leaderless.size > 0 || this.#unready.size > 0) return;
     this.#isReadyReported = true;
-    console.log(`ready: redis-cli -p ${this.#plan.nodes[0].respPort} SET hello world`);
+    const example = `-p ${this.#plan.nodes[0].respPort} SET hello world`;
+    if (this.#plan.shards.length === 1) return console.log(`ready: redis-cli ${example}`);
+    joinShards(this.#plan, this.#password).then(
+      () => console.log(`ready: redis-cli -c ${example}`),
+      (error) => this.#failed.resolve(`cannot join the shards: ${error.message}`),
+    );
   }
 
   #ended(node: DevNode, how: string): void {

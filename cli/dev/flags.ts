@@ -2,13 +2,20 @@ import type { Flag, FlagTable } from "../flag.ts";
 import * as kinds from "../value_kinds.ts";
 
 export const DEV_NODES_MAX = 9;
+const DEV_SHARDS_MAX = 16;
 
 /** The flags of `balsa dev`. Other settings of its nodes come from environment variables. */
 export const DEV_FLAGS = {
   nodes: {
     kind: kinds.integer("N", 1, DEV_NODES_MAX),
-    help: "number of nodes",
+    help: "number of nodes of each shard",
     defaultText: "3, or as many as the directory holds",
+    notInEnvironment: true,
+  },
+  shards: {
+    kind: kinds.integer("N", 1, DEV_SHARDS_MAX),
+    help: "number of shards",
+    defaultText: "1, or as many as the directory holds",
     notInEnvironment: true,
   },
   data: {

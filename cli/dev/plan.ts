@@ -14,7 +14,7 @@ import type { DEV_FLAGS } from "./flags.ts";
 import type { Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 
-const HOST = "127.0.0.1";
+export const HOST = "127.0.0.1";
 const NODES_DEFAULT = 3;
 const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;
@@ -24,16 +24,19 @@ const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(PORT_MAX)
 const RecordSchema = v.strictObject({
   /** The shared secret by which the nodes authenticate each other. */
   clusterSecret: v.pipe(v.string(), v.nonEmpty()),
-  /** The number of nodes that created the cluster: the first ones in the list. */
+  /** The number of nodes that created each shard: its first ones in the list. */
   founders: v.pipe(v.number(), v.integer(), v.minValue(1)),
   /** Stored because the nodes know each other by these ports. */
   peerPorts: v.pipe(v.array(port), v.minLength(1)),
+  /** With several shards: that of each node, counted from 0. */
+  shardOf: v.optional(v.array(v.pipe(v.number(), v.integer(), v.minValue(0)))),
+  joinedShards: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
 });
 type DevRecord = v.InferOutput<typeof RecordSchema>;
 
 /** A node of `balsa dev`. */
 export interface DevNodePlan {
-  /** "a", "b" and so on. These are not the node IDs in the cluster. */
+  /** "a", "b" and so on; "a2" in the second shard. These are not the node IDs in the cluster. */
   readonly name: string;
   readonly respPort: number;
   /** 0: HTTP is off. */
@@ -50,6 +53,12 @@ export interface DevPlan {
   /** Whether the directory already has a cluster from an earlier start. */
   readonly isResumed: boolean;
   readonly nodes: readonly DevNodePlan[];
+  /** The same nodes by shard. */
+  readonly shards: readonly (readonly DevNodePlan[])[];
+  /** How many of the shards earlier starts have added and given slots. */
+  readonly joinedShards: number;
+  /** Stores that this is done for all. */
+  recordJoined(): void;
 }
 
 /**
@@ -60,17 +69,35 @@ export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   const { data } = settings;
   makeDirectory(data);
   const found = readRecord(join(data, RECORD_FILE));
-  const count = settings.nodes ?? found?.peerPorts.length ?? NODES_DEFAULT;
-  if (found !== undefined && count < found.peerPorts.length) {
-    const held = found.peerPorts.length;
-    throw new UsageError(`--nodes ${count}: ${data} holds a cluster of ${held} nodes`);
+  const held = found === undefined ? [] : shardsOf(found);
+  const count = settings.nodes ?? held[0]?.length ?? NODES_DEFAULT;
+  const shardCount = settings.shards ?? Math.max(1, held.length);
+  if (count < held[0]?.length) {
+    throw new UsageError(`--nodes ${count}: ${data} holds a cluster of ${held[0].length} nodes`);
   }
-  const record = extend(found, count, settings.port);
+  if (shardCount < held.length) {
+    throw new UsageError(`--shards ${shardCount}: ${data} holds ${held.length} shards`);
+  }
+  const record = extend(found, { count, shardCount }, settings.port);
   refuseSharedPorts(settings, record.peerPorts);
   writePrivately(join(data, RECORD_FILE), record);
+  const { joinedShards = 1 } = record;
   const nodes = record.peerPorts.map((_, i) => planNode(settings, record, i));
   for (const node of nodes) writePrivately(node.configPath, configOf(node, record.clusterSecret));
-  return { clusterSecret: record.clusterSecret, isResumed: found !== undefined, nodes };
+  return {
+    clusterSecret: record.clusterSecret,
+    isResumed: found !== undefined && shardCount === joinedShards,
+    nodes,
+    shards: shardsOf(record).map((positions) => positions.map((i) => nodes[i])),
+    joinedShards,
+    recordJoined: () =>
+      writePrivately(join(data, RECORD_FILE), { ...record, joinedShards: shardCount }),
+  };
+}
+
+/** The positions of the nodes of each shard. */
+function shardsOf({ peerPorts, shardOf }: DevRecord): number[][] {
+  return [...Map.groupBy(peerPorts.keys(), (i) => shardOf?.[i] ?? 0).values()];
 }
 
 function planNode(
@@ -78,7 +105,10 @@ function planNode(
   record: DevRecord,
   i: number,
 ): DevNodePlan {
-  const name = String.fromCharCode("a".charCodeAt(0) + i);
+  const shard = record.shardOf?.[i] ?? 0;
+  const members = shardsOf(record)[shard];
+  const rank = members.indexOf(i);
+  const name = String.fromCharCode("a".charCodeAt(0) + rank) + (shard === 0 ? "" : shard + 1);
   const respPort = settings.port + i;
   const httpPort = settings["http-port"] === 0 ? 0 : settings["http-port"] + i;
   const peerPort = record.peerPorts[i];
@@ -90,11 +120,11 @@ function planNode(
   set("http-port", httpPort);
   set("peer-port", peerPort);
   set("log-level", settings["log-level"]);
-  const founders = record.peerPorts.slice(0, record.founders);
-  if (record.founders > 1 || i >= record.founders) {
+  const founders = members.slice(0, record.founders).map((at) => record.peerPorts[at]);
+  if (record.founders > 1 || rank >= record.founders) {
     set("join", founders.map((each) => `${HOST}:${each}`).join(","));
   }
-  if (record.founders > 1 && i < record.founders) set("bootstrap-expect", record.founders);
+  if (record.founders > 1 && rank < record.founders) set("bootstrap-expect", record.founders);
   const configPath = join(settings.data, `${name}.json`);
   return { name, respPort, httpPort, peerPort, args, configPath };
 }
@@ -109,19 +139,28 @@ function configOf({ args }: DevNodePlan, clusterSecret: string): Record<string, 
   return { ...config, "cluster-secret": clusterSecret };
 }
 
-function extend(found: DevRecord | undefined, count: number, firstPort: number): DevRecord {
-  const record = found ?? {
+function extend(
+  found: DevRecord | undefined,
+  { count, shardCount }: { readonly count: number; readonly shardCount: number },
+  firstPort: number,
+): DevRecord {
+  const record: DevRecord = found ?? {
     clusterSecret: randomBytes(24).toString("base64url"),
     founders: count,
     peerPorts: [],
   };
-  const fits = firstPort + PEER_PORT_OFFSET + count - 1 <= PORT_MAX;
+  const held = shardsOf(record);
+  const shardOf = record.peerPorts.map((_, i) => record.shardOf?.[i] ?? 0);
+  for (let shard = 0; shard < shardCount; shard++) {
+    for (let rank = held[shard]?.length ?? 0; rank < count; rank++) shardOf.push(shard);
+  }
+  const fits = firstPort + PEER_PORT_OFFSET + shardOf.length - 1 <= PORT_MAX;
   const first = firstPort + (fits ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);
   const peerPorts = [...record.peerPorts];
-  for (let next = first + peerPorts.length; peerPorts.length < count; next++) {
+  for (let next = first + peerPorts.length; peerPorts.length < shardOf.length; next++) {
     if (!peerPorts.includes(next)) peerPorts.push(next);
   }
-  return { ...record, peerPorts };
+  return { ...record, peerPorts, ...(shardCount > 1 && { shardOf }) };
 }
 
 function refuseSharedPorts(
@@ -130,6 +169,7 @@ function refuseSharedPorts(
 ): void {
   const seen = new Map<number, string>();
   const claim = (port: number, use: string) => {
+    if (port > PORT_MAX) throw new UsageError(`${use} would be ${port}: choose lower ports`);
     const other = seen.get(port);
     if (other !== undefined) {
       throw new UsageError(`port ${port} would be ${other} and ${use}: choose other ports`);

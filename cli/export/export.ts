@@ -25,9 +25,12 @@ import { limitsOf, loadedBy } from "./loaded_by.ts";
 import type { Progress } from "../data/progress.ts";
 import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
 import { keyCount, tenantCount } from "../data/tally.ts";
-import type { GrowingFile } from "../data/write_whole.ts";
+import type { Output } from "../data/write_whole.ts";
 import { readInfo } from "../client/retry.ts";
 import { enterTenant } from "../client/tenant.ts";
+import { readEachShard } from "../shards/each_shard.ts";
+import { JoinedRdb } from "../shards/joined_rdb.ts";
+import { dialAs, ShardClients } from "../shards/shard_clients.ts";
 
 const PREPARING = "the node writes the file";
 const POLL_MS = 250;
@@ -40,13 +43,13 @@ export function exportData(args: readonly string[]): Promise<number> {
     help: exportHelp,
     flags: EXPORT_FLAGS,
     allDatabases: "export takes all databases",
-    write: writeData,
+    write: writeCluster,
     report,
   }, args);
 }
 
 function report(
-  { counts, target, why, isOfEarlierRelease, tenantsLeftOut }: Summary,
+  { counts, target, why, isOfEarlierRelease, tenantsLeftOut, notes = [] }: Summary,
   path: string,
   seconds: string,
 ): void {
@@ -55,7 +58,7 @@ function report(
   }
   console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
   console.log(loadedBy(counts, target));
-  for (const line of limitsOf(counts, target)) console.error(line);
+  for (const line of [...limitsOf(counts, target), ...notes]) console.error(line);
   if (tenantsLeftOut) {
     console.error(
       `The file leaves out ${
@@ -77,6 +80,7 @@ function exportHelp(): string {
     "a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.",
     "A file has one tenant. With only that tenant's password, the keys are read one by one, so the",
     "copy is consistent only if no client writes meanwhile.",
+    "All shards go into the one file, one after the other. It fails if slots move meanwhile.",
     "",
     flagHelp(EXPORT_FLAGS),
   ].join("\n");
@@ -89,12 +93,51 @@ interface Summary {
   readonly why?: string;
   readonly isOfEarlierRelease?: boolean;
   readonly tenantsLeftOut?: number;
+  readonly notes?: readonly string[];
+}
+
+/** Writes the data of the cluster, or those of each of its shards. */
+async function writeCluster(
+  client: RespClient,
+  file: Output,
+  progress: Progress,
+  settings: SaveSettings,
+): Promise<Summary> {
+  const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
+  if (clients === undefined) return await writeData(client, file, progress, settings);
+  const joined = new JoinedRdb(file);
+  const parts: Summary[] = [];
+  await readEachShard(clients, async (shard, check) => {
+    // Keys that are read one by one would miss slots that leave and return.
+    const write = (bytes: Uint8Array) => joined.write(bytes).then(check);
+    parts.push(await writeData(shard, { write }, progress, settings));
+    joined.endPart();
+  });
+  await joined.end();
+  const notes = [
+    "The file has all shards. They were copied one after the other, not at one moment",
+  ];
+  if (joined.lacksLibraries) {
+    notes.push(
+      "The shards have different functions, and the file has only those of one: see balsa shard sync",
+    );
+  }
+  const counts = parts.map(({ counts }) => counts).reduce(addCounts, noCounts());
+  return { ...parts[0], counts, why: parts.find(({ why }) => why)?.why, notes };
+}
+
+function addCounts(sum: WrittenCounts, { modules, ...numbers }: WrittenCounts): WrittenCounts {
+  for (const name of Object.keys(numbers) as (keyof typeof numbers)[]) sum[name] += numbers[name];
+  for (const [name, count] of Object.entries(modules)) {
+    sum.modules[name] = (sum.modules[name] ?? 0) + count;
+  }
+  return sum;
 }
 
 /** Has the server create the file, or falls back to dumping keys one by one. */
 async function writeData(
   client: RespClient,
-  file: GrowingFile,
+  file: Output,
   progress: Progress,
   settings: SaveSettings,
 ): Promise<Summary> {
@@ -184,7 +227,7 @@ async function withProgress<T>(
 
 async function writeValues(
   client: RespClient,
-  file: GrowingFile,
+  file: Output,
   progress: Progress,
 ): Promise<WrittenCounts> {
   const writer = new RdbFileWriter();

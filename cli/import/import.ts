@@ -9,7 +9,7 @@ import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { Progress } from "../data/progress.ts";
-import { ofFiles, openSource, type Source } from "./source.ts";
+import { joinSources, ofFiles, openSource, type Source } from "./source.ts";
 import { refuseStaleLog, StaleLogError } from "./stale_log.ts";
 import { keyCount, Tally } from "../data/tally.ts";
 import { Selection, transfer } from "./transfer.ts";
@@ -28,8 +28,11 @@ export async function importData(args: readonly string[]): Promise<number> {
     console.log(importHelp());
     return 0;
   }
-  if (positionals.length !== 1) {
+  if (positionals.length === 0) {
     throw new UsageError("import takes one file or directory: balsa import FILE|DIR");
+  }
+  if (new Set(positionals).size < positionals.length) {
+    throw new UsageError("import: a file is named twice");
   }
   if (settings.tenant !== undefined && settings.data !== undefined) {
     throw new UsageError("--tenant: only into a running cluster, not with --data");
@@ -41,15 +44,18 @@ export async function importData(args: readonly string[]): Promise<number> {
   if (address?.db !== undefined) {
     throw new UsageError("--uri: keys go to the databases that the file names; --db N picks one");
   }
-  const source = await openSource(positionals[0]);
+  const sources = await Promise.all(positionals.map(openSource));
+  const hasAof = sources.some(({ isAof }) => isAof);
   const run = new Import(settings, address);
-  if (source.note !== undefined) console.log(`reading ${source.note}`);
-  if (!source.isAof && (settings.data === undefined || settings["dry-run"])) {
-    return await run.read(source, "auto");
+  for (const { note } of sources) if (note !== undefined) console.log(`reading ${note}`);
+  if (!hasAof && (settings.data === undefined || settings["dry-run"])) {
+    return await run.read(joinSources(sources), "auto");
   }
-  const what = `cannot import ${positionals[0]}`;
+  const what = `cannot import ${positionals.join(", ")}`;
   return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), async (driver) => {
-    return source.isAof ? await run.convert(source, driver) : await run.read(source, driver);
+    return hasAof
+      ? await run.convert(sources, driver)
+      : await run.read(joinSources(sources), driver);
   }, what);
 }
 
@@ -62,11 +68,12 @@ async function addressOf(settings: ImportSettings): Promise<ServerAddress | unde
 /** The text of `balsa import --help`. */
 function importHelp(): string {
   return [
-    "Usage: balsa import FILE|DIR [FLAGS]",
+    "Usage: balsa import FILE|DIR… [FLAGS]",
     "",
     "Imports keys and functions from Redis or Valkey into a running node or cluster, or with --data",
     "into a new data directory: from an RDB file, an append-only file, or the directory with the",
     "data of a redis-server. - reads standard input. Exits with code 1 if anything was skipped.",
+    "For a Redis Cluster, name the file or directory of each master. Keys go to their shards.",
     "",
     flagHelp(IMPORT_FLAGS),
   ].join("\n");
@@ -93,7 +100,7 @@ export class Import {
     this.#address = address;
   }
 
-  /** Imports an RDB file. */
+  /** Imports RDB files. */
   async read(source: Source, driver: Driver): Promise<number> {
     const { data, "dry-run": isDry } = this.#settings;
     if (data !== undefined && !isDry) return await this.#readIntoDirectory(source, data, driver);
@@ -130,31 +137,21 @@ export class Import {
     return code;
   }
 
-  /** Imports an append-only log by replaying it into a temporary RDB file. */
-  async convert(source: Source, driver: Driver): Promise<number> {
-    const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
+  /** Imports sources of which some are append-only logs. */
+  async convert(sources: readonly Source[], driver: Driver): Promise<number> {
     const directory = mkdtempSync(join(this.#scratch ?? tmpdir(), "balsa-import-"));
     const remove = () => rmSync(directory, { recursive: true, force: true });
     process.once("exit", remove);
     try {
-      const selection = this.#selection();
-      const path = await convertAof({
-        files: source.files,
-        directory,
-        driver,
-        progress: (readBytes, commands) => {
-          const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
-          this.#progress.update(share, `${commands} commands read`);
-        },
-        omitted: (item) => selection.takes(item),
-        refused: (what, reason) => this.#tally.omit("refused", what, reason),
-        cut: (line) => {
-          this.#isCut = true;
-          this.#print(line);
-        },
-      });
-      if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
-      return await this.read(ofFiles([path], false), driver);
+      const dumps: Source[] = [];
+      for (const source of sources) {
+        dumps.push(
+          source.isAof
+            ? await this.#replay(source, mkdtempSync(join(directory, "log-")), driver)
+            : source,
+        );
+      }
+      return await this.read(joinSources(dumps), driver);
     } catch (error) {
       if (!(error instanceof RdbFileError)) throw error;
       if (!(error instanceof StaleLogError)) {
@@ -166,6 +163,29 @@ export class Import {
       process.off("exit", remove);
       remove();
     }
+  }
+
+  /** Replays an append-only log into an RDB file in `directory`. */
+  async #replay(source: Source, directory: string, driver: Driver): Promise<Source> {
+    const { convertAof } = await import("../../src/node/imports/convert_aof.ts");
+    const selection = this.#selection();
+    const path = await convertAof({
+      files: source.files,
+      directory,
+      driver,
+      progress: (readBytes, commands) => {
+        const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
+        this.#progress.update(share, `${commands} commands read`);
+      },
+      omitted: (item) => selection.takes(item),
+      refused: (what, reason) => this.#tally.omit("refused", what, reason),
+      cut: (line) => {
+        this.#isCut = true;
+        this.#print(line);
+      },
+    });
+    if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
+    return ofFiles([path], false);
   }
 
   /** Returns the exit code. */

@@ -15,7 +15,7 @@ import { peek, refuseOthers, unpacked } from "./packed.ts";
 const CHUNK_BYTES = 2 ** 20;
 const START_BYTES = 1024;
 
-/** What `balsa import` reads: an RDB file, or the files of an append-only log in their order. */
+/** What `balsa import` reads: RDB files, or the files of an append-only log in their order. */
 export interface Source {
   readonly files: readonly SourceFile[];
   readonly isAof: boolean;
@@ -57,6 +57,13 @@ export function ofFiles(paths: readonly string[], isLog: boolean, note?: string)
     return { name: path, chunks: repeatable(chunks, () => contentOf(path).chunks) };
   });
   return { files, isAof: isLog, bytes, note };
+}
+
+/** The RDB files of several sources as one source. */
+export function joinSources(sources: readonly Source[]): Source {
+  const bytes = sources.reduce((sum, { bytes = NaN }) => sum + bytes, 0);
+  const files = sources.flatMap(({ files }) => files);
+  return { files, isAof: false, bytes: Number.isNaN(bytes) ? undefined : bytes };
 }
 
 /** Yields `first`, and what `open` returns when it is read again. */

@@ -14,7 +14,7 @@ import type { Settings } from "../flags.ts";
 import type { IMPORT_FLAGS } from "../data/flags.ts";
 import type { Progress } from "../data/progress.ts";
 import type { Destination, Restorable } from "../data/restorer.ts";
-import type { Source } from "./source.ts";
+import type { Source, SourceFile } from "./source.ts";
 import { keyCount, keyName, type Tally } from "../data/tally.ts";
 
 /** Selects the requested items, and counts those that cannot be imported. */
@@ -91,21 +91,25 @@ export class Selection {
   }
 }
 
-/** Reads an RDB file to its end. Returns any error; items before the error are restored. */
+/** Reads RDB files to their end. Returns any error; items before the error are restored. */
 export async function transfer(
   source: Source,
   selection: Selection,
   destination: Destination,
   progress: Progress,
 ): Promise<string | undefined> {
-  const reader = new RdbFileReader({
-    wholeBytesMax: destination.wholeBytesMax,
-  });
+  /** The first file with each library. All dumps of a Redis Cluster have the same ones. */
+  const libraries = new Map<Bytes, SourceFile>();
+  let [file] = source.files;
   let readBytes = 0;
   let keys = 0;
   const restore = async (items: Iterable<RdbItem>) => {
     for (const item of items) {
       if (!selection.takes(item)) continue;
+      if (item.kind === "function") {
+        if ((libraries.get(item.content) ?? file) !== file) continue;
+        libraries.set(item.content, file);
+      }
       const done = destination.put(item);
       if (done !== undefined) await done;
       if (item.kind !== "key" || (item.part ?? "last") === "last") keys++;
@@ -113,17 +117,20 @@ export async function transfer(
   };
   let failure: string | undefined;
   try {
-    for await (const chunk of source.files[0].chunks) {
-      await restore(reader.pushBuffer(asBuffer(chunk)));
-      readBytes += chunk.length;
-      const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
-      progress.update(share, `${keyCount(keys)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
+    for (file of source.files) {
+      const reader = new RdbFileReader({ wholeBytesMax: destination.wholeBytesMax });
+      for await (const chunk of file.chunks) {
+        await restore(reader.pushBuffer(asBuffer(chunk)));
+        readBytes += chunk.length;
+        const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
+        progress.update(share, `${keyCount(keys)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
+      }
+      await restore(reader.end());
     }
-    await restore(reader.end());
   } catch (error) {
     const isOfSource = error instanceof RdbFileError || (error instanceof Error && "code" in error);
     if (!isOfSource) throw error;
-    failure = error.message;
+    failure = source.files.length > 1 ? `${file.name}: ${error.message}` : error.message;
   }
   await destination.finish();
   return failure;

@@ -40,7 +40,7 @@ export async function importAtFirstStart(
     const source = ofRedisFiles(files.log, files.dump);
     await whileLoading(
       work,
-      () => source.isAof ? run.convert(source, sqliteDriver) : run.read(source, sqliteDriver),
+      () => source.isAof ? run.convert([source], sqliteDriver) : run.read(source, sqliteDriver),
     );
     if (run.failure !== undefined) {
       const file = files.log ?? files.dump;

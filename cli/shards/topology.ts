@@ -1,4 +1,4 @@
-import type { SlotRange } from "../../src/base/slots.ts";
+import { countSlots, slotMask, type SlotRange, SLOTS } from "../../src/base/slots.ts";
 import { shortShardId } from "../../src/commands/shards_view.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { fieldsOf } from "../admin/cluster_client.ts";
@@ -55,4 +55,8 @@ export async function listShards(client: Pipeline): Promise<ListedShard[]> {
 export function redirectOf(reply: Reply): PeerAddress & { readonly isAsk: boolean } | undefined {
   const match = reply instanceof ErrorReply && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(reply.text);
   return match ? { host: match[2], port: Number(match[3]), isAsk: match[1] === "ASK" } : undefined;
+}
+
+export function hasEachSlotOnce(ranges: readonly SlotRange[]): boolean {
+  return countSlots(ranges) === SLOTS && !slotMask(ranges).includes(0);
 }

@@ -8,9 +8,10 @@ import type { FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
-import { callTenant, listTenants } from "./admin_client.ts";
+import { callTenant } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
 import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
+import { listTenantsOfShards } from "../shards/tenant_usage.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -158,13 +159,17 @@ async function add({ client, address, name, options }: Request): Promise<Outcome
   return { fields, lines: credentialLines(fields) };
 }
 
-async function list({ client, name }: Request): Promise<Outcome> {
-  const tenants = await listTenants(client, name || undefined);
+async function list({ client, address, name }: Request): Promise<Outcome> {
+  const tenants = await listTenantsOfShards(client, address, name || undefined);
   const rows = tenants.map((each) => COLUMNS.map((column) => String(each[column])));
   const text = rows.length === 0
     ? "there are no tenants: balsa tenant add NAME creates one"
     : formatTable([COLUMNS, ...rows]);
-  return { fields: { tenants }, lines: [text] };
+  const shards = tenants[0]?.shards;
+  const note = shards
+    ? [`usage is the sum of ${shards} shards; the limits apply to each shard`]
+    : [];
+  return { fields: { tenants }, lines: [text, ...note] };
 }
 
 async function set({ client, name, options }: Request): Promise<Outcome> {
@@ -187,9 +192,9 @@ async function revoke({ client, name, options }: Request): Promise<Outcome> {
   return { fields: { name, revoked }, lines: [line] };
 }
 
-async function remove({ client, name, options }: Request): Promise<Outcome> {
+async function remove({ client, address, name, options }: Request): Promise<Outcome> {
   if (!options.yes) {
-    const [{ keys }] = await listTenants(client, name);
+    const [{ keys }] = await listTenantsOfShards(client, address, name);
     console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}.`);
     if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
   }

@@ -23,6 +23,8 @@ interface KeyHistory {
 export interface Call {
   /** Records the outcome. Call it once. */
   end(outcome: Outcome): void;
+  /** Instead of `end`: the command was redirected, which is no refusal. */
+  forget(): void;
 }
 
 /** Records what clients see, by key, and checks a key when no more commands on it come. */
@@ -73,7 +75,7 @@ export class Recorder {
       history.operations.push(done);
       if (request.isRead && isAlone && history.calls === number) history.seen = done;
     };
-    return { end };
+    return { end, forget: () => void history.open.delete(begun) };
   }
 
   /** Whether no command on the key is in progress, and `settle` would shorten its history. */

@@ -45,6 +45,8 @@ export interface WorkloadOptions {
   readonly commandsPerKey?: number;
   /** Whether the store has lists. */
   readonly lists?: boolean;
+  /** Whether the keys of one command share a hash tag, as a sharded store requires. */
+  readonly hashTags?: boolean;
 }
 
 interface Slot {
@@ -59,6 +61,7 @@ export class Workload {
   readonly #random: Prng;
   readonly #prefix: string;
   readonly #commandsPerKey: number;
+  readonly #hashTags: boolean;
   readonly #slots: Slot[] = [];
   #keys = 0;
   #values = 0;
@@ -67,6 +70,7 @@ export class Workload {
     this.#random = options.random;
     this.#prefix = options.prefix;
     this.#commandsPerKey = options.commandsPerKey ?? 120;
+    this.#hashTags = options.hashTags ?? false;
     const models: ModelName[] = ["register", "register", "register", "counter", "append"];
     if (options.lists) models.push("list");
     for (const model of models) this.#add(model, false);
@@ -105,7 +109,8 @@ export class Workload {
   }
 
   #renew(slot: Slot): void {
-    slot.key = `${this.#prefix}${slot.isGroup ? "group" : slot.model}:${++this.#keys}`;
+    const tag = slot.isGroup && this.#hashTags ? `{${this.#keys}}:` : "";
+    slot.key = `${this.#prefix}${tag}${slot.isGroup ? "group" : slot.model}:${++this.#keys}`;
     slot.commands = 0;
   }
 }

@@ -1,0 +1,79 @@
+import { countSlots } from "../../src/base/slots.ts";
+import { shortShardId } from "../../src/commands/shards_view.ts";
+import { AnswerError } from "../admin/cluster_client.ts";
+import { findShard } from "./find_shard.ts";
+import { Rebalancer } from "./rebalancer.ts";
+import { shardLines, slotsText } from "./report.ts";
+import { patiently, type ShardAdmin } from "./shard_admin.ts";
+
+const DRY_RUN = "dry run: nothing was changed";
+
+export interface ShardOptions {
+  readonly yes?: boolean;
+  /** Separated by spaces. */
+  readonly replace?: string;
+  readonly "dry-run"?: boolean;
+}
+
+/** What an action of `balsa shard` gets. It returns the fields for --json. */
+export interface ShardRequest {
+  readonly admin: ShardAdmin;
+  readonly operands: readonly string[];
+  readonly options: ShardOptions;
+  readonly print: (line: string) => void;
+}
+
+export async function rebalance({ admin, options, print }: ShardRequest): Promise<object> {
+  const isDry = options["dry-run"];
+  const moves = await new Rebalancer(admin, print).run({ isDry });
+  const status = await patiently(() => admin.status());
+  const count = countSlots(moves.flatMap(({ slots }) => slots));
+  if (status.shards.length === 1) print("nothing to move: balsa shard add adds a second shard");
+  else if (count === 0) print("nothing to move: the shards are as even as their slots allow");
+  else if (isDry) print(DRY_RUN);
+  else {print(
+      [`${count} ${count === 1 ? "slot" : "slots"} moved`, ...shardLines(status)].join("\n"),
+    );}
+  return { dryRun: isDry, moves };
+}
+
+export async function remove(
+  { admin, operands: [operand], options, print }: ShardRequest,
+): Promise<object> {
+  const isDry = options["dry-run"];
+  const { self, shards } = await admin.status();
+  const { id, members } = await findShard(shards, operand, admin.address);
+  if (shards.length === 1) throw new AnswerError("ERR The only shard cannot be removed");
+  if (!shards.some((shard) => shard.id === self)) admin.leaveNode();
+  const moves = await new Rebalancer(admin, print).run({ leaving: id, isDry });
+  if (isDry) print(`would remove shard ${shortShardId(id)}\n${DRY_RUN}`);
+  else {
+    await patiently(async () => {
+      const isListed = (await admin.status()).shards.some((shard) => shard.id === id);
+      if (isListed) await admin.call(["RAFT.SHARD", "REMOVE", id]);
+    });
+    await admin.agreed(id);
+    const nodes = members.map(({ address }) => address).join(", ");
+    print(`shard ${shortShardId(id)} is removed: its nodes can be stopped (${nodes})`);
+    print(
+      shards.length === 2
+        ? "one shard is left: cross-slot commands work again"
+        : `${shards.length - 1} shards are left: cross-slot commands fail until only one is`,
+    );
+  }
+  return { id, dryRun: isDry, moves };
+}
+
+/** It is never repeated on another node, which might have other definitions. */
+export async function sync({ admin, print }: ShardRequest): Promise<object> {
+  const { self } = await admin.status();
+  await admin.call(["RAFT.SHARD", "SYNC"]);
+  print(`all shards have the users and functions of shard ${shortShardId(self)}`);
+  return { id: self };
+}
+
+export async function list({ admin, print }: ShardRequest): Promise<object> {
+  const status = await admin.status();
+  print(shardLines(status).join("\n"));
+  return status;
+}

@@ -1,0 +1,96 @@
+import process from "node:process";
+import { utf8Encode } from "../../src/base/bytes.ts";
+import { type ShardId, shortShardId } from "../../src/commands/shards_view.ts";
+import { AnswerError } from "../admin/cluster_client.ts";
+import { confirmed } from "../confirm.ts";
+import { parseAddress } from "../peer_address.ts";
+import type { ShardRequest } from "./actions.ts";
+import { findShard, hasAddress, probe } from "./find_shard.ts";
+import { patiently, type ShardAdmin } from "./shard_admin.ts";
+
+/** A copy scans all its keys before it replaces a shard. */
+const REPLACE_MS = 600_000;
+const WHOLE_ID = /^[0-9a-f]{32}$/;
+
+const FIRST_ADD_NOTICE = [
+  "With a second shard, this becomes a Redis Cluster. From now on:",
+  "- cross-slot commands, transactions and scripts fail with CROSSSLOT: their keys need one {hash tag}",
+  "- RESP clients need cluster mode",
+  "- search, Sentinel discovery, the change feed and replication from or to Redis end",
+].join("\n");
+
+/** `balsa shard add`. */
+export async function add(request: ShardRequest): Promise<object> {
+  const { admin, operands, options, print } = request;
+  const addresses = await Promise.all(operands.map((each) => peerAddressOf(admin, each)));
+  if (options.replace !== undefined) return await replace(request, addresses);
+  const [address] = addresses;
+  const { shards } = await admin.status();
+  if (shards.length === 1 && !hasAddress(shards[0], parseAddress(address)!)) {
+    await confirm(request, FIRST_ADD_NOTICE);
+  }
+  const id = await addShard(admin, address);
+  await admin.agreed();
+  const known = shards.find((shard) => shard.id === id);
+  const name = `shard ${shortShardId(id)} at ${address}`;
+  if (known === undefined) {
+    print(`${name} was added without slots: balsa shard rebalance gives it some`);
+  } else print(`${name} is ${known.status ? "already part of the cluster" : "connected again"}`);
+  return { id, added: known === undefined };
+}
+
+/**
+ * Adds the cluster with this peer address, unless it is a shard already. Returns its id. Throws
+ * ConnectionError or AnswerError.
+ */
+export async function addShard(admin: ShardAdmin, address: string): Promise<ShardId> {
+  try {
+    return String(await patiently(() => admin.call(["RAFT.SHARD", "ADD", utf8Encode(address)])));
+  } catch (error) {
+    if (!(error instanceof AnswerError && /belongs to (this )?shard/.test(error.message))) {
+      throw error;
+    }
+    // The connected node may be one of the shard that was added.
+    const added = (await admin.status()).shards.slice(1).find((shard) =>
+      hasAddress(shard, parseAddress(address)!)
+    );
+    if (added === undefined) throw error;
+    return added.id;
+  }
+}
+
+async function replace(request: ShardRequest, addresses: readonly string[]): Promise<object> {
+  const { admin, options, print } = request;
+  const { shards } = await admin.status();
+  // An unfinished replacement is repeated with an id that is no longer listed.
+  const lost = await Promise.all(
+    options.replace!.split(" ").map(async (name) =>
+      WHOLE_ID.test(name) ? name : (await findShard(shards, name, admin.address)).id
+    ),
+  );
+  await confirm(
+    request,
+    [
+      ...lost.map((id, at) => `The cluster at ${addresses[at]} takes the slots of shard ${id}.`),
+      "Keys that it lacks are lost, and the old nodes must never start again.",
+      "To repeat this command after an interruption, give --replace that whole id.",
+    ].join("\n"),
+  );
+  const pairs = lost.flatMap((id, at) => [utf8Encode(addresses[at]), "REPLACE", id]);
+  const id = await admin.call(["RAFT.SHARD", "ADD", ...pairs], REPLACE_MS * lost.length);
+  await admin.agreed();
+  for (const each of lost) print(`shard ${shortShardId(each)} is replaced`);
+  return { id, replaced: lost };
+}
+
+/** An address that does not speak RESP is taken as a peer address, which only nodes must reach. */
+async function peerAddressOf(admin: ShardAdmin, operand: string): Promise<string> {
+  const node = await probe({ ...admin.address, ...parseAddress(operand) });
+  return node?.members.find(({ id }) => id === node.nodeId)?.address ?? operand;
+}
+
+async function confirm({ options, print }: ShardRequest, notice: string): Promise<void> {
+  if (options.yes || !process.stdin.isTTY) return print(notice);
+  console.error(notice);
+  if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
+}

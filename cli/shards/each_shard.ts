@@ -1,0 +1,63 @@
+import { setTimeout } from "node:timers/promises";
+import { pushAll } from "../../src/base/arrays.ts";
+import type { SlotRange } from "../../src/base/slots.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { RETRIES_MAX, RETRY_MS, retryIfBusy } from "../client/retry.ts";
+import { hasFailed, LIST_MIGRATIONS, migrationsOf } from "./migrations.ts";
+import type { ShardClients } from "./shard_clients.ts";
+import { hasEachSlotOnce, listShards } from "./topology.ts";
+
+const SLOTS_MOVED =
+  "Slots have moved between shards meanwhile, so keys may be missing or repeated: " +
+  "run the command again when balsa shard list shows no move";
+
+/** What a shard says about its own slots. */
+interface Ownership {
+  readonly slots: readonly SlotRange[];
+  /** It also changes if slots leave and return, but only for a user who may list migrations. */
+  readonly version: string;
+  readonly isMoving: boolean;
+}
+
+/** Reads the keys of one shard. `check` throws if its slots have changed since the start. */
+export type ShardReader = (client: RespClient, check: () => Promise<void>) => Promise<void>;
+
+/**
+ * Reads the shards one after the other, and closes `clients`. Waits up to a minute for the running
+ * moves of each. Throws ConnectionError unless every slot was read exactly once, from its owner.
+ */
+export async function readEachShard(clients: ShardClients, read: ShardReader): Promise<void> {
+  const covered: SlotRange[] = [];
+  try {
+    // Shards without slots come last, as they are not needed unless they have just got some.
+    for (const { name } of clients.shards.toSorted((a, b) => b.slots.length - a.slots.length)) {
+      if (hasEachSlotOnce(covered)) break;
+      const client = await clients.to(name);
+      let before = await ownership(client);
+      for (let retry = 0; before.isMoving && retry < RETRIES_MAX; retry++) {
+        await setTimeout(RETRY_MS);
+        before = await ownership(client);
+      }
+      const check = async (): Promise<void> => {
+        if ((await ownership(client)).version !== before.version) {
+          throw new ConnectionError(SLOTS_MOVED);
+        }
+      };
+      // A move is also the better explanation of a failed read.
+      if (before.slots.length > 0) await read(client, check).finally(check);
+      pushAll(covered, before.slots);
+    }
+  } finally {
+    clients.close();
+  }
+  if (!hasEachSlotOnce(covered)) throw new ConnectionError(SLOTS_MOVED);
+}
+
+async function ownership(client: RespClient): Promise<Ownership> {
+  const moves = migrationsOf(await retryIfBusy(client, [LIST_MIGRATIONS])).filter((move) =>
+    !hasFailed(move)
+  );
+  const [{ slots }] = await listShards(client);
+  const done = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
+  return { slots, version: `${slots} ${done}`, isMoving: done.length < moves.length };
+}

@@ -1,0 +1,215 @@
+import { countSlots, rangesOf, type SlotRange, SLOTS } from "../../src/base/slots.ts";
+import type { ShardId } from "../../src/commands/shards_view.ts";
+
+/** A move starts again after a leader change, but each one scans all keys of its source. */
+export const MOVE_BYTES_MAX = 256_000_000;
+/** Less data say nothing about where later keys will be, so all slots count as empty. */
+const DATA_BYTES_MIN = 64_000;
+/** Differences between shards, relative to a fair share: that which starts moves, and their goal. */
+const UNEVEN = 0.05;
+const EVEN = 0.01;
+/** Fewer empty slots between used ones are not worth a range of their own. */
+const EMPTY_RUN_MIN = 32;
+
+export interface OwnedSlots {
+  readonly id: ShardId;
+  readonly slots: readonly SlotRange[];
+}
+
+export interface PlannedMove {
+  readonly source: ShardId;
+  readonly target: ShardId;
+  readonly slots: readonly SlotRange[];
+  readonly bytes: number;
+}
+
+/** A shard while the plan is made. */
+interface Share {
+  readonly id: ShardId;
+  /** Descending: a shard gives away its last slots first. */
+  slots: number[];
+  load: number;
+}
+
+/**
+ * The moves that make first the data and then the numbers of slots even. `bytes` has the size of each
+ * slot. After these moves, the plan is empty.
+ */
+export function planRebalance(shards: readonly OwnedSlots[], bytes: Float64Array): PlannedMove[] {
+  const hasData = sum(bytes) >= DATA_BYTES_MIN;
+  const weights = hasData ? bytes : new Float64Array(SLOTS);
+  const shares = sharesOf(shards, weights);
+  const fair = fairLoad(weights, shares.length);
+  for (let gap = UNEVEN; shiftData(shares, weights, { fair, gap });) gap = EVEN;
+  while (spreadEmptySlots(shares, weights, hasData ? EMPTY_RUN_MIN : 1));
+  return movesTo(shares, shards, bytes);
+}
+
+/** The moves that give all slots of `leaving` to the other shards, the smallest ones first. */
+export function planRemoval(
+  shards: readonly OwnedSlots[],
+  bytes: Float64Array,
+  leaving: ShardId,
+): PlannedMove[] {
+  const hasData = sum(bytes) >= DATA_BYTES_MIN;
+  const weights = bytes.map((size) => hasData ? size + 1 : 1);
+  const all = sharesOf(shards, weights);
+  const shares = all.filter(({ id }) => id !== leaving);
+  const { slots } = all.find(({ id }) => id === leaving)!;
+  const fair = fairLoad(
+    Float64Array.from([...shares.map(({ load }) => load), ...slots.map((slot) => weights[slot])]),
+    shares.length,
+  );
+  let target: Share | undefined;
+  for (const slot of slots) {
+    if (!target || target.load + weights[slot] / 2 > fair) target = byLoad(shares).at(-1)!;
+    target.slots.push(slot);
+    target.load += weights[slot];
+  }
+  return movesTo(shares, shards, bytes);
+}
+
+/** The mean load, without the indivisible parts that fill a shard by themselves. */
+function fairLoad(parts: Float64Array, shards: number): number {
+  let total = sum(parts);
+  for (const part of parts.toSorted().reverse()) {
+    if (part <= total / shards) break;
+    total -= part;
+    shards--;
+  }
+  return total / shards;
+}
+
+/** Gives the smallest shard some data of a larger one. Returns false if that would not help. */
+function shiftData(
+  shares: readonly Share[],
+  weights: Float64Array,
+  { fair, gap }: { readonly fair: number; readonly gap: number },
+): boolean {
+  const sources = byLoad(shares);
+  const target = sources.pop()!;
+  for (const source of sources) {
+    const difference = source.load - target.load;
+    if (difference <= gap * fair) break;
+    const slack = fair * EVEN / 8;
+    const toFair = Math.min(source.load - fair, fair - target.load);
+    let wanted = toFair > slack ? toFair : difference / 2;
+    let taken: number[] = [];
+    for (const slot of source.slots) {
+      if (wanted <= slack) break;
+      if (weights[slot] > wanted) continue;
+      taken.push(slot);
+      wanted -= weights[slot];
+    }
+    taken.length = taken.findLastIndex((slot) => weights[slot] > 0) + 1;
+    if (taken.length === 0) {
+      // All slots are larger than wanted, but the smallest may still reduce the difference.
+      taken = source.slots.filter((slot) => weights[slot] > 0)
+        .filter((slot) => weights[slot] < difference - gap * fair)
+        .sort((a, b) => weights[a] - weights[b]).slice(0, 1);
+    }
+    if (taken.length === 0) continue;
+    hand(taken, [source, target], weights);
+    return true;
+  }
+  return false;
+}
+
+/** Gives runs of empty slots to the shards with too few slots. Returns whether there were any. */
+function spreadEmptySlots(
+  shares: readonly Share[],
+  weights: Float64Array,
+  runMin: number,
+): boolean {
+  const ranked = shares.toSorted((a, b) => b.slots.length - a.slots.length);
+  const surplus = (rank: number): number =>
+    ranked[rank].slots.length - Math.ceil((SLOTS - rank) / ranked.length);
+  let isChanged = false;
+  for (const [from, source] of ranked.entries()) {
+    for (let to = ranked.length - 1; to > from;) {
+      const wanted = Math.min(surplus(from), -surplus(to));
+      const run = wanted < runMin ? [] : longestEmptyRun(source, weights).slice(0, wanted);
+      if (run.length < runMin) to--;
+      else {
+        hand(run, [source, ranked[to]], weights);
+        isChanged = true;
+      }
+    }
+  }
+  return isChanged;
+}
+
+function longestEmptyRun({ slots }: Share, weights: Float64Array): number[] {
+  const runs = rangesFrom(slots.filter((slot) => weights[slot] === 0));
+  return slotsIn(runs.sort((a, b) => countSlots([a]) - countSlots([b])).slice(-1)).reverse();
+}
+
+function hand(slots: number[], [source, target]: [Share, Share], weights: Float64Array): void {
+  const given = new Set(slots);
+  const load = sum(slots.map((slot) => weights[slot]));
+  source.slots = source.slots.filter((slot) => !given.has(slot));
+  target.slots = target.slots.concat(slots).sort((a, b) => b - a);
+  source.load -= load;
+  target.load += load;
+}
+
+/** The moves from the owners `before` to those `after`. No slot moves twice. */
+function movesTo(
+  after: readonly Share[],
+  before: readonly OwnedSlots[],
+  bytes: Float64Array,
+): PlannedMove[] {
+  const owners = new Map(after.flatMap(({ id, slots }) => slots.map((slot) => [slot, id])));
+  return before.flatMap(({ id: source, slots }) =>
+    [...Map.groupBy(slotsIn(slots).reverse(), (slot) => owners.get(slot)!)]
+      .filter(([target]) => target !== source)
+      .flatMap(([target, moved]) =>
+        split(moved, bytes).map((part) => ({ source, target, ...part }))
+      )
+  );
+}
+
+function split(
+  slots: readonly number[],
+  bytes: Float64Array,
+): Pick<PlannedMove, "slots" | "bytes">[] {
+  let part = { slots: [] as number[], bytes: 0 };
+  const parts = [part];
+  for (const slot of slots) {
+    const isFull = part.bytes > 0 && bytes[slot] > 0 && part.bytes + bytes[slot] > MOVE_BYTES_MAX;
+    if (isFull) parts.push(part = { slots: [], bytes: 0 });
+    part.slots.push(slot);
+    part.bytes += bytes[slot];
+  }
+  return parts.map((each) => ({ ...each, slots: rangesFrom(each.slots) }));
+}
+
+function sharesOf(shards: readonly OwnedSlots[], weights: Float64Array): Share[] {
+  return shards.map(({ id, slots: ranges }) => {
+    const slots = slotsIn(ranges).reverse();
+    return { id, slots, load: sum(slots.map((slot) => weights[slot])) };
+  });
+}
+
+/** The largest first. */
+function byLoad(shares: readonly Share[]): Share[] {
+  return shares.toSorted((a, b) => b.load - a.load);
+}
+
+function slotsIn(ranges: readonly SlotRange[]): number[] {
+  return ranges.flatMap(([first, last]) =>
+    Array.from({ length: last - first + 1 }, (_, i) => first + i)
+  );
+}
+
+function rangesFrom(slots: readonly number[]): SlotRange[] {
+  const mask = new Uint8Array(SLOTS);
+  for (const slot of slots) mask[slot] = 1;
+  return rangesOf(mask);
+}
+
+function sum(numbers: Iterable<number>): number {
+  let total = 0;
+  for (const number of numbers) total += number;
+  return total;
+}

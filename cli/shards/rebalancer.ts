@@ -1,0 +1,185 @@
+import { setTimeout } from "node:timers/promises";
+import type { Bytes } from "../../src/base/bytes.ts";
+import { SLOTS } from "../../src/base/slots.ts";
+import { idOf } from "../../src/commands/discovery/endpoints.ts";
+import { type ShardId, type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import { AnswerError } from "../admin/cluster_client.ts";
+import { sizeText } from "../backups/format.ts";
+import { Progress } from "../data/progress.ts";
+import { keyCount } from "../data/tally.ts";
+import { hasFailed, LIST_MIGRATIONS, type Migration, migrationsOf } from "./migrations.ts";
+import { type PlannedMove, planRebalance, planRemoval } from "./planner.ts";
+import { moveText } from "./report.ts";
+import { patiently, POLL_MS, type ShardAdmin, TransientError } from "./shard_admin.ts";
+import { hasEachSlotOnce } from "./topology.ts";
+
+/**
+ * Plans moves and runs them one at a time. All state is in the cluster: after an interruption the
+ * running move ends by itself, and the next plan starts from its result.
+ */
+export class Rebalancer {
+  readonly #admin: ShardAdmin;
+  readonly #print: (line: string) => void;
+  readonly #progress = new Progress({ isLogged: true });
+
+  constructor(admin: ShardAdmin, print: (line: string) => void) {
+    this.#admin = admin;
+    this.#print = (line) => {
+      this.#progress.clear();
+      print(line);
+    };
+  }
+
+  /** Makes the shards even, or empties `leaving`. Throws ConnectionError or AnswerError. */
+  async run(
+    { leaving, isDry = false }: { readonly leaving?: ShardId; readonly isDry?: boolean } = {},
+  ): Promise<PlannedMove[]> {
+    try {
+      const moves = await this.#plan(leaving);
+      const total = moves.reduce((sum, { bytes }) => sum + bytes, 1);
+      let done = 0;
+      this.#progress.beginPhase();
+      for (const [at, move] of moves.entries()) {
+        const position = `${at + 1}/${moves.length}`;
+        this.#print(
+          `${position} ${isDry ? "would move" : "moving"} ${moveText(move)} (${
+            sizeText(move.bytes)
+          })`,
+        );
+        if (isDry) continue;
+        await this.#move(move, (sentBytes) => {
+          const bytes = done + Math.min(sentBytes, move.bytes);
+          this.#progress.update(bytes / total, `move ${position}, ${sizeText(bytes)}`);
+        });
+        done += move.bytes;
+      }
+      if (!isDry) await this.#finish();
+      return moves;
+    } finally {
+      this.#progress.clear();
+    }
+  }
+
+  async #plan(leaving?: ShardId): Promise<PlannedMove[]> {
+    const layout = (shards: readonly ShardStatus[]): string =>
+      shards.map(({ id, slots }) => `${id} ${slots}`).join();
+    for (;;) {
+      const shards = await this.#idle();
+      const hasNothingToGive = leaving !== undefined &&
+        !shards.some(({ id, slots }) => id === leaving && slots.length > 0);
+      if (shards.length === 1 || hasNothingToGive) return [];
+      const bytes = await this.#measure(shards);
+      // Someone else has moved slots, which may have been counted twice or not at all.
+      if (layout(await this.#idle()) !== layout(shards)) continue;
+      return leaving === undefined
+        ? planRebalance(shards, bytes)
+        : planRemoval(shards, bytes, leaving);
+    }
+  }
+
+  /** The shards, once all answer and no move runs. */
+  async #idle(): Promise<readonly ShardStatus[]> {
+    for (const announced = new Set<string>();; await setTimeout(POLL_MS)) {
+      const shards = await patiently(() => this.#shards());
+      const [move] = shards.flatMap(({ moves = [] }) => moves);
+      if (move === undefined) return shards;
+      if (!announced.has(move.name)) this.#print(`waiting for the move of ${moveText(move)}`);
+      announced.add(move.name);
+      this.#progress.update(undefined, `${sizeText(move.sentBytes)} sent`);
+    }
+  }
+
+  /** Throws TransientError unless all shards have a leader, and all slots an owner or a move. */
+  async #shards(): Promise<readonly ShardStatus[]> {
+    const { shards } = await this.#admin.status();
+    const down = shards.find(({ status }) => !status?.leader);
+    if (down !== undefined) {
+      this.#admin.leaveNode();
+      throw new TransientError(
+        `Shard ${shortShardId(down.id)} is down: ${down.error ?? "it has no leader"}. ` +
+          "Start its nodes, and run the command again",
+      );
+    }
+    const isMoving = shards.some(({ moves = [] }) => moves.length > 0);
+    if (isMoving || hasEachSlotOnce(shards.flatMap(({ slots }) => slots))) return shards;
+    throw new TransientError("Not every slot has exactly one owner: see balsa status");
+  }
+
+  /** The bytes of each slot, in all databases and tenants. */
+  async #measure(shards: readonly ShardStatus[]): Promise<Float64Array> {
+    const total = shards.reduce((sum, { keys = 0 }) => sum + keys, 1);
+    const bytes = new Float64Array(SLOTS);
+    let keys = 0;
+    await Promise.all(shards.map(async ({ id }) => {
+      let cursor: Bytes = "0";
+      do {
+        const page = await patiently(() =>
+          this.#admin.callShard(id, ["RAFT.SHARD", "SIZES", cursor])
+        );
+        const [next, sizes] = page as [Bytes, number[]];
+        for (let at = 0; at < sizes.length; at += 3) {
+          keys += sizes[at + 1];
+          bytes[sizes[at]] += sizes[at + 2];
+        }
+        this.#progress.update(keys / total, `${keyCount(keys)} measured`);
+        cursor = next;
+      } while (cursor !== "0");
+    }));
+    return bytes;
+  }
+
+  async #move(move: PlannedMove, sent: (bytes: number) => void): Promise<void> {
+    const before = await patiently(() => this.#shards().then(() => this.#migrations(move)));
+    const ended = before.filter((each) => each.phase === "success" || hasFailed(each));
+    const find = async (): Promise<Migration | undefined> =>
+      (await this.#migrations(move)).find(({ name }) => !ended.some((old) => old.name === name));
+    for (;; await setTimeout(POLL_MS)) {
+      const found = await patiently(async () => {
+        const shards = await this.#shards();
+        sent(shards.find(({ id }) => id === move.source)?.moves?.[0]?.sentBytes ?? 0);
+        return await find() ?? await this.#begin(move, shards).then(find, async (error) =>
+          // An earlier request without an answer may have been carried out meanwhile.
+          await find() ?? Promise.reject(error));
+      });
+      if (found?.phase === "success") return;
+      if (found === undefined || !hasFailed(found)) continue;
+      const outcome = found.phase === "failed" ? `has failed: ${found.message}` : "was cancelled";
+      throw new AnswerError(
+        `The move of ${moveText(move)} ${outcome}. These slots stay where they were; ` +
+          "running the command again continues",
+      );
+    }
+  }
+
+  async #begin(
+    { source, target, slots }: PlannedMove,
+    shards: readonly ShardStatus[],
+  ): Promise<void> {
+    const status = shards.find(({ id }) => id === target)?.status;
+    if (status === undefined) throw new AnswerError(`Shard ${shortShardId(target)} was removed`);
+    const words = ["SLOTSRANGE", ...slots.flat().map(String), "NODE", idOf(status, status.leader)];
+    await this.#admin.callShard(source, ["CLUSTER", "MIGRATESLOTS", ...words]).catch((error) => {
+      // The source learns of a new node with the target's next report.
+      throw /^ERR Unknown node/.test(error.message) ? new TransientError(error.message) : error;
+    });
+  }
+
+  /** The migrations of the source that equal `move`. */
+  async #migrations({ source, target, slots }: PlannedMove): Promise<Migration[]> {
+    // After a read, the node has applied all that its shard has committed.
+    await this.#admin.callShard(source, ["DBSIZE"]);
+    const wanted = slots.map((range) => range.join("-")).join(" ");
+    return migrationsOf(await this.#admin.callShard(source, LIST_MIGRATIONS))
+      .filter(({ ranges, targetNode }) =>
+        ranges === wanted && shortShardId(targetNode) === shortShardId(target)
+      );
+  }
+
+  async #finish(): Promise<void> {
+    while ((await this.#idle()).some(({ isPurging }) => isPurging)) {
+      this.#progress.update(undefined, "deleting the moved keys at their source");
+      await setTimeout(POLL_MS);
+    }
+    await this.#admin.agreed();
+  }
+}

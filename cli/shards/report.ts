@@ -1,0 +1,117 @@
+import { countSlots, formatRanges, type SlotRange } from "../../src/base/slots.ts";
+import { endpointsOf } from "../../src/commands/discovery/endpoints.ts";
+import type { Problem } from "../../src/commands/server/cluster_view.ts";
+import {
+  type Move,
+  type ShardId,
+  type ShardsStatus,
+  type ShardStatus,
+  shortShardId,
+} from "../../src/commands/shards_view.ts";
+import { hostPort } from "../../src/runtime/listen_error.ts";
+import {
+  memberLines,
+  problemLines,
+  reportOf,
+  type StatusReport,
+  summaryLines,
+} from "../admin/status_report.ts";
+import { sizeText } from "../backups/format.ts";
+import { keyCount } from "../data/tally.ts";
+import { formatTable } from "../format_table.ts";
+
+const RANGES_SHOWN = 6;
+
+/** The report of the asked node's shard, with all shards and the problems of all. */
+export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problems"> {
+  readonly problems: readonly (Problem & { readonly shard?: ShardId })[];
+}
+
+export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedReport {
+  const { self, shards } = all;
+  const ofShards = shards.flatMap(({ id, status }) =>
+    ((id === self ? own : status)?.problems ?? [])
+      // `all` has a newer comparison.
+      .filter(({ code }) => code !== "shards_differ")
+      .map((problem) =>
+        problem.code === "shard_down"
+          ? problem
+          : { ...problem, shard: id, message: `shard ${shortShardId(id)}: ${problem.message}` }
+      )
+  );
+  const distinct = new Map([...all.problems, ...ofShards].map((each) => [each.message, each]));
+  return { ...own, self, shards, problems: [...distinct.values()], warnings: [...distinct.keys()] };
+}
+
+/** The text of `balsa status`. */
+export function shardedText(report: ShardedReport, askedAt: string): string {
+  const others = report.shards.filter(({ id }) => id !== report.self).flatMap(
+    ({ id, status, error }) => {
+      if (status === undefined) return ["", `shard ${id}: ${error}`];
+      const other = reportOf([status]);
+      return ["", summaryLines(other, "", "shard")[0], ...memberLines(other)];
+    },
+  );
+  return [
+    ...shardLines(report),
+    "",
+    ...summaryLines(report, askedAt, "shard"),
+    ...memberLines(report),
+    ...others,
+    ...problemLines(report.problems),
+  ].join("\n");
+}
+
+/** A table of the shards, and their running moves. */
+export function shardLines({ self, shards }: ShardsStatus): string[] {
+  const rows = shards.map((shard) => [
+    shortShardId(shard.id),
+    leaderText(shard),
+    `${shard.members.length}`,
+    `${shard.keys ?? "-"}`,
+    shard.bytes === undefined ? "-" : sizeText(shard.bytes),
+    `${countSlots(shard.slots)}`,
+    rangesText(shard.slots),
+  ]);
+  const isRemoved = !shards.some(({ id }) => id === self);
+  return [
+    formatTable([["shard", "leader", "nodes", "keys", "data", "slots", "ranges"], ...rows]),
+    ...moveLines(shards),
+    ...isRemoved
+      ? [`the asked node's shard ${shortShardId(self)} was removed: it can be stopped`]
+      : [],
+  ];
+}
+
+export function moveLines(shards: readonly ShardStatus[]): string[] {
+  return shards.flatMap(({ moves = [] }) => moves).map((move) =>
+    `moving ${moveText(move)}: ${move.phase}, ${keyCount(move.sentKeys)} sent` +
+    (move.message && ` (last attempt: ${move.message})`)
+  );
+}
+
+/** `100 slots (0-99) from 1a2b3c4d to 5e6f7a8b`. */
+export function moveText(
+  { slots, source, target }: Pick<Move, "slots" | "source" | "target">,
+): string {
+  return `${slotsText(slots)} from ${shortShardId(source)} to ${shortShardId(target)}`;
+}
+
+/** `100 slots (0-99)`. */
+export function slotsText(slots: readonly SlotRange[]): string {
+  const count = countSlots(slots);
+  return count === 0
+    ? "no slots"
+    : `${count} ${count === 1 ? "slot" : "slots"} (${rangesText(slots)})`;
+}
+
+function rangesText(slots: readonly SlotRange[]): string {
+  const more = slots.length > RANGES_SHOWN ? ` and ${slots.length - RANGES_SHOWN} more` : "";
+  return (formatRanges(slots.slice(0, RANGES_SHOWN)) || "none") + more;
+}
+
+function leaderText({ status }: ShardStatus): string {
+  if (status === undefined) return "unreachable";
+  const [first] = endpointsOf(status, "cluster", {});
+  return first?.member.isLeader ? hostPort(first.host, first.port) : "none";
+}

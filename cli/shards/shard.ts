@@ -1,0 +1,149 @@
+import process from "node:process";
+import { AnswerError, PASSWORD_REMEDY } from "../admin/cluster_client.ts";
+import { ADMIN_FLAGS } from "../admin/flags.ts";
+import { ConnectionError } from "../client/resp_client.ts";
+import { serverAddress } from "../client/server_address.ts";
+import { SERVER_FLAGS } from "../data/flags.ts";
+import type { FlagTable } from "../flag.ts";
+import { flagHelp, parseCommandLine } from "../flags.ts";
+import { parseAddress } from "../peer_address.ts";
+import { option } from "../tenants/flags.ts";
+import { UsageError } from "../usage_error.ts";
+import * as kinds from "../value_kinds.ts";
+import { list, rebalance, remove, type ShardOptions, type ShardRequest, sync } from "./actions.ts";
+import { ShardAdmin } from "./shard_admin.ts";
+import { add } from "./add.ts";
+
+interface Action {
+  readonly operand?: "HOST:PORT" | "SHARD";
+  /** The first line is the summary. */
+  readonly help: readonly string[];
+  readonly flags?: FlagTable;
+  readonly run: (request: ShardRequest) => Promise<object>;
+}
+
+const SHARD_FLAGS = {
+  ...SERVER_FLAGS,
+  json: ADMIN_FLAGS.json,
+  yes: option("skip any confirmation"),
+} as const satisfies FlagTable;
+const DRY_RUN_FLAGS: FlagTable = { "dry-run": option("print the moves, and change nothing") };
+const REPEATABLE = "It can be interrupted and repeated: a move that has begun ends by itself.";
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  add: {
+    operand: "HOST:PORT",
+    help: [
+      "Adds an empty cluster with the same cluster secret, as a shard without slots.",
+      "HOST:PORT is the client or peer address of one of its nodes. With a second shard, cross-slot",
+      "commands fail, so the first add asks on a terminal.",
+    ],
+    flags: {
+      replace: {
+        kind: kinds.name("SHARD"),
+        help: "take the place of this lost shard; with several addresses, once for each",
+        isRepeatable: true,
+        notInEnvironment: true,
+      },
+    },
+    run: add,
+  },
+  rebalance: {
+    help: ["Moves slots until the shards have equal amounts of data.", REPEATABLE],
+    flags: DRY_RUN_FLAGS,
+    run: rebalance,
+  },
+  remove: {
+    operand: "SHARD",
+    help: [
+      "Moves all slots of a shard to the others, and removes it.",
+      "SHARD is its id (at least 4 characters), or the CLUSTER MYID or HOST:PORT of one of its nodes.",
+      REPEATABLE,
+    ],
+    flags: DRY_RUN_FLAGS,
+    run: remove,
+  },
+  list: { help: ["Shows the shards with their slots, data and running moves."], run: list },
+  sync: { help: ["Gives all shards the users and functions of the connected one."], run: sync },
+};
+
+/** `balsa shard ACTION`. Returns the exit code: 1 after an error. */
+export async function shard(args: readonly string[]): Promise<number> {
+  // Flags may come before the action too.
+  const all = { ...SHARD_FLAGS, ...DRY_RUN_FLAGS, ...ACTIONS.add.flags };
+  const { positionals: [word = "", ...operands], help } = parseCommandLine(all, {
+    args,
+    mixed: true,
+  });
+  const action = Object.hasOwn(ACTIONS, word) ? ACTIONS[word] : undefined;
+  const flags = { ...action?.flags, ...SHARD_FLAGS };
+  if (help) {
+    console.log(
+      action
+        ? [`Usage: ${usage(word)}`, "", ...action.help, "", flagHelp(flags)].join("\n")
+        : shardHelp(),
+    );
+    return 0;
+  }
+  if (action === undefined) {
+    throw new UsageError(`usage: balsa shard ${Object.keys(ACTIONS).join("|")} [FLAGS]`);
+  }
+  const { settings } = parseCommandLine(flags, { args, environment: process.env, mixed: true });
+  checkUsage(word, operands, settings);
+  const address = serverAddress(settings);
+  let admin: ShardAdmin | undefined;
+  try {
+    admin = await ShardAdmin.connect(address);
+    const print = settings.json ? console.error : console.log;
+    const fields = await action.run({
+      admin,
+      operands,
+      options: settings,
+      print,
+    });
+    if (settings.json) console.log(JSON.stringify({ ok: true, ...fields }));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof ConnectionError || error instanceof AnswerError)) throw error;
+    const text = error.message +
+      (!admin && error.message.includes("NOAUTH ") ? ` ${PASSWORD_REMEDY}` : "");
+    if (settings.json) console.log(JSON.stringify({ ok: false, error: text }));
+    else console.error(text);
+    return 1;
+  } finally {
+    admin?.close();
+  }
+}
+
+function checkUsage(
+  word: string,
+  operands: readonly string[],
+  { replace, yes }: ShardOptions,
+): void {
+  const { operand } = ACTIONS[word];
+  const count = replace?.split(" ").length ?? (operand ? 1 : 0);
+  if (operands.length !== count) throw new UsageError(`usage: ${usage(word)}`);
+  const wrong = operands.find((each) => operand === "HOST:PORT" && !parseAddress(each));
+  if (wrong !== undefined) {
+    throw new UsageError(`${JSON.stringify(wrong)} is not a HOST:PORT of a node`);
+  }
+  if (replace !== undefined && !yes && !process.stdin.isTTY) {
+    throw new UsageError("--replace needs --yes without a terminal: it gives up the old shard");
+  }
+}
+
+function usage(word: string): string {
+  return ["balsa shard", word, ACTIONS[word].operand ?? [], "[FLAGS]"].flat().join(" ");
+}
+
+function shardHelp(): string {
+  return [
+    "Usage: balsa shard ACTION [FLAGS]",
+    "",
+    "A shard is a cluster that serves some of the 16384 hash slots. Clients see a Redis Cluster.",
+    "",
+    ...Object.entries(ACTIONS).map(([word, { help }]) => `  ${word.padEnd(10)} ${help[0]}`),
+    "",
+    "balsa shard ACTION --help shows the flags. -h and -p name any node of any shard.",
+  ].join("\n");
+}

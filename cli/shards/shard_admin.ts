@@ -1,0 +1,167 @@
+import { setTimeout } from "node:timers/promises";
+import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
+import { type ShardId, type ShardsStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
+import { isTransient } from "../../src/server/shards/calls.ts";
+import { AnswerError, ClusterClient, type NodeAddress } from "../admin/cluster_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { type ServerAddress, serverAddress } from "../client/server_address.ts";
+import { within } from "../client/within.ts";
+import { dialAny, dialAs, ShardClients } from "./shard_clients.ts";
+import { isSharded, type ListedNode, type ListedShard, listShards } from "./topology.ts";
+
+export const POLL_MS = 100;
+const ANSWER_MS = 15_000;
+/** How long a shard may be without a leader, or out of reach. */
+const PATIENCE_MS = 20_000;
+
+/** A refusal that an election or a short wait may end. */
+export class TransientError extends AnswerError {}
+
+/** Runs a step that may be repeated, until it has no transient error or patience runs out. */
+export async function patiently<T>(step: () => Promise<T>): Promise<T> {
+  for (let untilMs: number | undefined;; await setTimeout(POLL_MS)) {
+    try {
+      return await step();
+    } catch (error) {
+      untilMs ??= performance.now() + PATIENCE_MS;
+      const mayPass = error instanceof TransientError || error instanceof ConnectionError;
+      if (!mayPass || performance.now() > untilMs) throw error;
+    }
+  }
+}
+
+/** An administrator's connections to a cluster. Methods throw ConnectionError or AnswerError. */
+export class ShardAdmin {
+  readonly address: ServerAddress;
+  readonly #clients: ShardClients;
+  /** To the node that the user has named, or to another one after its failure. */
+  #client: RespClient;
+
+  private constructor(address: ServerAddress, client: RespClient) {
+    this.address = address;
+    this.#client = client;
+    this.#clients = new ShardClients([], dialAs(address));
+  }
+
+  static async connect(address: ServerAddress): Promise<ShardAdmin> {
+    return new ShardAdmin(address, await dialAny(dialAs(address), [address]));
+  }
+
+  /** Runs `use` if the node belongs to a sharded cluster. */
+  static async ifSharded<T>(
+    node: NodeAddress,
+    use: (admin: ShardAdmin) => Promise<T>,
+  ): Promise<T | undefined> {
+    const address = serverAddress({
+      ...node,
+      password: node.password ?? "",
+      pass: undefined,
+      uri: undefined,
+    });
+    const { connection } = await ClusterClient.connect(node);
+    const admin = new ShardAdmin(address, connection);
+    try {
+      return await isSharded(connection) ? await use(admin) : undefined;
+    } finally {
+      admin.close();
+    }
+  }
+
+  /** Sends a request to the connected node. */
+  async call(request: readonly Bytes[], timeoutMs?: number): Promise<Reply> {
+    return ask(await this.#connected(), request, timeoutMs);
+  }
+
+  /** Sends a request to a shard of the latest `status`. */
+  async callShard(id: ShardId, request: readonly Bytes[]): Promise<Reply> {
+    return ask(await this.#clients.to(shortShardId(id)), request);
+  }
+
+  async status(): Promise<ShardsStatus> {
+    const json = await this.call(["RAFT.SHARD", "STATUS"]);
+    await this.listed();
+    return JSON.parse(utf8Decode(json as Bytes));
+  }
+
+  /** The shards with their addresses for clients; none if the cluster was never seen sharded. */
+  async listed(): Promise<readonly ListedShard[]> {
+    const client = await this.#connected();
+    if (await inTime(client, isSharded(client))) {
+      this.#clients.shards = await inTime(client, listShards(client));
+    }
+    return this.#clients.shards;
+  }
+
+  /** Uses a node of another shard from now on, as the connected one may be cut off. */
+  leaveNode(): void {
+    this.#client.close();
+  }
+
+  /** Waits until all reachable nodes, except those of `removed`, list the same slots and leaders. */
+  agreed(removed: ShardId = ""): Promise<void> {
+    const silent = new Set<string>();
+    const viewOf = async (node: ListedNode): Promise<string[]> => {
+      let client: RespClient | undefined;
+      try {
+        client = await dialAny(dialAs(this.address), [node]);
+        return [(await inTime(client, listShards(client))).map(summaryOf).sort().join()];
+      } catch (error) {
+        if (!(error instanceof ConnectionError)) throw error;
+        silent.add(`${node.id} ${node.port}`);
+        return [];
+      } finally {
+        client?.close();
+      }
+    };
+    return patiently(async () => {
+      const nodes = (await this.listed()).filter(({ name }) => name !== shortShardId(removed))
+        .flatMap(({ nodes }) => nodes)
+        .filter(({ id, port, isOnline }) => isOnline && !silent.has(`${id} ${port}`));
+      if (new Set((await Promise.all(nodes.map(viewOf))).flat()).size > 1) {
+        throw new TransientError("UNKNOWN Some nodes do not know the change yet: see balsa status");
+      }
+    });
+  }
+
+  close(): void {
+    this.#client.close();
+    this.#clients.close();
+  }
+
+  async #connected(): Promise<RespClient> {
+    if (this.#client.open) return this.#client;
+    const nodes = this.#clients.shards.toReversed().flatMap(({ nodes }) => nodes);
+    return this.#client = await dialAny(dialAs(this.address), [...nodes, this.address]);
+  }
+}
+
+/** Nodes may remember different leaders of a shard that is down. */
+function summaryOf({ name, slots, nodes: [{ id, port, isOnline }] }: ListedShard): string {
+  return `${name} ${slots} ${isOnline ? `${id} ${port}` : "down"}`;
+}
+
+/** Closes the connection if the answer does not come. */
+function inTime<T>(client: RespClient, answer: Promise<T>, timeoutMs = ANSWER_MS): Promise<T> {
+  return within(timeoutMs, answer).catch((error) => {
+    client.close();
+    throw error;
+  });
+}
+
+async function ask(
+  client: RespClient,
+  request: readonly Bytes[],
+  timeoutMs?: number,
+): Promise<Reply> {
+  const [reply] = await inTime(client, client.callAll([request]), timeoutMs);
+  if (!(reply instanceof ErrorReply)) return reply;
+  const text = utf8Decode(reply.text);
+  if (text.startsWith("ERR unknown command")) {
+    throw new AnswerError("This server has no shards: upgrade all nodes to this release of Balsa");
+  }
+  if (!isTransient(reply)) throw new AnswerError(text);
+  // The node may be cut off from its shard, so the next attempt chooses again.
+  client.close();
+  throw new TransientError(text);
+}

@@ -1,0 +1,80 @@
+import type { Verification } from "../../src/commands/server/verification.ts";
+import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
+import { AnswerError } from "../admin/cluster_client.ts";
+import { ConnectionError } from "../client/resp_client.ts";
+import type { PeerAddress } from "../peer_address.ts";
+import { moveLines, slotsText } from "./report.ts";
+import type { ShardAdmin } from "./shard_admin.ts";
+import { hasEachSlotOnce } from "./topology.ts";
+
+/** A result of `balsa verify`: fields for --json, lines for the terminal. */
+export interface Verified {
+  readonly fields: Pick<Verification, "result"> & Readonly<Record<string, unknown>>;
+  readonly lines: readonly string[];
+}
+
+/** Verifies each shard at one of its nodes, and that every slot has one owner. */
+export async function verifyShards(
+  admin: ShardAdmin,
+  verifyAt: (node: PeerAddress) => Promise<Verified>,
+): Promise<Verified> {
+  const { shards } = await admin.status();
+  const listed = await admin.listed();
+  const verified = await Promise.all(shards.map(async ({ id, slots, moves, error }) => {
+    const nodes = listed.find(({ name }) => name === shortShardId(id))?.nodes ?? [];
+    const { fields, lines } = error === undefined
+      ? await verifyAtAny(nodes, verifyAt)
+      : unverified(error);
+    return {
+      fields: { id, slots, moves, ...fields },
+      lines: [
+        `shard ${shortShardId(id)}: ${slotsText(slots)}`,
+        ...lines.map((line) => `  ${line}`),
+      ],
+    };
+  }));
+  // Shards answer at different moments, so a whole move may lie between two answers.
+  const isMisowned = lacksOwners(shards) && lacksOwners((await admin.status()).shards);
+  const results = verified.map(({ fields }) => fields.result);
+  const intact = results.filter((each) => each === "ok").length;
+  const result = isMisowned || results.includes("failed")
+    ? "failed"
+    : intact < shards.length
+    ? "incomplete"
+    : "ok";
+  const error = isMisowned ? "not every slot has exactly one owner" : undefined;
+  return {
+    fields: { result, error, shards: verified.map(({ fields }) => fields) },
+    lines: [
+      ...verified.flatMap(({ lines }) => lines),
+      ...moveLines(shards),
+      error ?? `${intact} of ${shards.length} shards are verified and intact`,
+    ],
+  };
+}
+
+async function verifyAtAny(
+  nodes: readonly PeerAddress[],
+  verifyAt: (node: PeerAddress) => Promise<Verified>,
+): Promise<Verified> {
+  let reason = "no address is known";
+  for (const node of nodes) {
+    try {
+      return await verifyAt(node);
+    } catch (error) {
+      if (error instanceof AnswerError) return unverified(error.message);
+      if (!(error instanceof ConnectionError)) throw error;
+      reason = error.message;
+    }
+  }
+  return unverified(reason);
+}
+
+function unverified(error: string): Verified {
+  return { fields: { result: "incomplete", error }, lines: [`not verified: ${error}`] };
+}
+
+function lacksOwners(shards: readonly ShardStatus[]): boolean {
+  return shards.every(({ moves }) => moves?.length === 0) &&
+    !hasEachSlotOnce(shards.flatMap(({ slots }) => slots));
+}
