@@ -75,7 +75,7 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   },
   status: {
     summary: "show the members, the leader, replication lag and health problems",
-    run: async (args) => (await import("./admin/status.ts")).status(args),
+    run: async (args) => (await import("./status.ts")).status(args),
   },
   healthcheck: {
     summary: "check that the node on this machine answers, without a password",

@@ -6,12 +6,13 @@ import type {
   Problem,
 } from "../../src/commands/server/cluster_view.ts";
 import type { Verification, VerifiedMember } from "../../src/commands/server/verification.ts";
-import { ErrorReply, MapReply, type Reply } from "../../src/resp/reply.ts";
+import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { ADMIN_FLAGS } from "./flags.ts";
 import type { Settings } from "../flags.ts";
 import { tlsOptions, type TlsSettings } from "../client/tls_flags.ts";
 import { clientHost } from "../peer_address.ts";
 import { RespClient } from "../client/resp_client.ts";
+import { type Fields, fieldsOf } from "../client/reply_fields.ts";
 
 export const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD.";
 
@@ -155,19 +156,6 @@ function memberOf(reply: Reply): MemberView {
 }
 
 const ROLES = ["voter", "learner", "replica"] as const;
-
-type Fields = ReadonlyMap<string, Reply>;
-
-/** The fields of a map, from RESP2 or RESP3. */
-export function fieldsOf(reply: Reply): Fields {
-  if (reply instanceof MapReply) {
-    return new Map(reply.entries.map(([name, value]) => [String(name), value]));
-  }
-  const fields = new Map<string, Reply>();
-  if (!Array.isArray(reply)) return fields;
-  for (let i = 0; i + 1 < reply.length; i += 2) fields.set(String(reply[i]), reply[i + 1]);
-  return fields;
-}
 
 function text(fields: Fields, name: string): string {
   const value = fields.get(name);

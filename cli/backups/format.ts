@@ -1,12 +1,4 @@
-const UNITS = ["bytes", "KB", "MB", "GB", "TB"];
-
-/** `812 bytes`, `1.5 MB`. */
-export function sizeText(bytes: number): string {
-  let unit = 0;
-  let value = bytes;
-  for (; value >= 999.5 && unit < UNITS.length - 1; unit++) value /= 1000;
-  return `${unit > 0 && value < 9.95 ? value.toFixed(1) : Math.round(value)} ${UNITS[unit]}`;
-}
+export { sizeText } from "../data/size_text.ts";
 
 /** `2026-05-04 13:07:09.120Z`, in UTC. `--at` takes it, and selects the same moment. */
 export function timeText(time: number | string): string {

@@ -13,7 +13,7 @@ import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import type { PeerAddress } from "../peer_address.ts";
-import { redirectOf } from "../shards/topology.ts";
+import { redirectOf } from "../client/shards/topology.ts";
 
 export interface CheckClientsOptions {
   /** The addresses of the store, which may change during the check. */

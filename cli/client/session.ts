@@ -8,10 +8,10 @@ import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
 import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
-import { broadcast, coversOneShard, userChangeOf } from "../shards/broadcast.ts";
-import { readEachShard } from "../shards/each_shard.ts";
-import { ShardClients } from "../shards/shard_clients.ts";
-import { isSharded, redirectOf } from "../shards/topology.ts";
+import { broadcast, coversOneShard, userChangeOf } from "./shards/broadcast.ts";
+import { readEachShard } from "./shards/each_shard.ts";
+import { ShardClients } from "./shards/shard_clients.ts";
+import { isSharded, redirectOf } from "./shards/topology.ts";
 
 const REDIRECTS_MAX = 16;
 

@@ -3,7 +3,7 @@ import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
-import { redirectOf } from "../shards/topology.ts";
+import { redirectOf } from "../client/shards/topology.ts";
 
 /** The node refuses, or its copy is damaged. */
 export class CopyError extends Error {

@@ -13,10 +13,14 @@ import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
 import { keyName, LIBRARY, type Tally } from "./tally.ts";
 import { missingDatabase, OUT_OF_RANGE } from "../client/missing_database.ts";
 import { readInfo, RETRIES_MAX, RETRY_MS } from "../client/retry.ts";
-import { inSlotOf, KeyRouter } from "../shards/key_router.ts";
 
 /** A library of functions, or a key with its value. */
 export type Restorable = RdbKey | Extract<RdbItem, { kind: "function" }>;
+
+export interface RestorePipeline extends Pipeline {
+  /** With several shards: a variant of `name` that can be renamed to `key`. */
+  inSlotOf?(key: Bytes, name: Bytes): Bytes;
+}
 
 /** Receives the items of a file. */
 export interface Destination {
@@ -55,7 +59,7 @@ export class Restorer implements Destination {
   readonly #limitBytes: number;
   /** The temporary key of the collection whose parts are being sent. */
   #incomplete: Bytes | undefined;
-  readonly #client: Pipeline;
+  readonly #client: RestorePipeline;
   readonly #tally: Tally;
   readonly #replaces: boolean;
   #batch: Task[] = [];
@@ -66,12 +70,12 @@ export class Restorer implements Destination {
   #dbRefusal: string | undefined;
 
   /** Reads the limits of the server, and of the tenant that the client has entered. */
-  static async open(client: Pipeline, tally: Tally, replaces: boolean): Promise<Restorer> {
+  static async open(client: RestorePipeline, tally: Tally, replaces: boolean): Promise<Restorer> {
     return new Restorer(client, tally, replaces, await readInfo(client, "memory"));
   }
 
   private constructor(
-    client: Pipeline,
+    client: RestorePipeline,
     tally: Tally,
     replaces: boolean,
     info: Readonly<Record<string, string | undefined>>,
@@ -124,7 +128,7 @@ export class Restorer implements Destination {
         return this.#tally.omit("exists", name, "exists already");
       }
       const temporary = key + PARTS_SUFFIX;
-      this.#incomplete = this.#client instanceof KeyRouter ? inSlotOf(key, temporary) : temporary;
+      this.#incomplete = this.#client.inSlotOf?.(key, temporary) ?? temporary;
     }
     if (this.#incomplete === undefined) return;
     const reply = await this.#addPart(this.#incomplete, item);

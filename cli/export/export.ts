@@ -28,9 +28,9 @@ import { keyCount, tenantCount } from "../data/tally.ts";
 import type { Output } from "../data/write_whole.ts";
 import { readInfo } from "../client/retry.ts";
 import { enterTenant } from "../client/tenant.ts";
-import { readEachShard } from "../shards/each_shard.ts";
+import { readEachShard } from "../client/shards/each_shard.ts";
 import { JoinedRdb } from "../shards/joined_rdb.ts";
-import { dialAs, ShardClients } from "../shards/shard_clients.ts";
+import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 
 const PREPARING = "the node writes the file";
 const POLL_MS = 250;

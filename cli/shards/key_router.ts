@@ -3,11 +3,12 @@ import type { Bytes } from "../../src/base/bytes.ts";
 import { hasSlot, keySlot } from "../../src/base/slots.ts";
 import { Reader } from "../../src/commands/rdb/reader.ts";
 import { ErrorReply, OK, type Reply } from "../../src/resp/reply.ts";
-import { fieldsOf } from "../admin/cluster_client.ts";
-import type { Pipeline, RespClient } from "../client/resp_client.ts";
+import { fieldsOf } from "../client/reply_fields.ts";
+import type { RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
-import { dialAs, ShardClients } from "./shard_clients.ts";
-import { listShards, redirectOf } from "./topology.ts";
+import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
+import { listShards, redirectOf } from "../client/shards/topology.ts";
+import type { RestorePipeline } from "../data/restorer.ts";
 
 const REDIRECTS_MAX = 50;
 const REDIRECT_BACKOFF_MS = 10;
@@ -22,7 +23,7 @@ export async function routed(
   client: RespClient,
   address: ServerAddress,
   tenant?: string,
-): Promise<Pipeline> {
+): Promise<RestorePipeline> {
   const clients = await ShardClients.of(client, dialAs(address, tenant));
   return clients === undefined ? client : new KeyRouter(clients);
 }
@@ -31,7 +32,7 @@ export async function routed(
  * Sends each request to the shard of its first argument, and FUNCTION RESTORE to all shards. The
  * requests of one call may run in any order.
  */
-export class KeyRouter implements Pipeline {
+class KeyRouter implements RestorePipeline {
   readonly #clients: ShardClients;
   readonly #selected = new WeakMap<RespClient, Bytes>();
   #db: Bytes = "0";
@@ -58,6 +59,16 @@ export class KeyRouter implements Pipeline {
       left = left.filter((at) => redirectOf(replies[at]) !== undefined);
     }
     return replies;
+  }
+
+  /** `name` with a hash tag that puts it into the slot of `key`, unless it is there already. */
+  inSlotOf(key: Bytes, name: Bytes): Bytes {
+    const slot = keySlot(key);
+    if (keySlot(name) === slot) return name;
+    let tag = 0;
+    while (keySlot(`${tag}`) !== slot) tag++;
+    // Only the first brace counts. A tag at the end keeps the name within a user's key patterns.
+    return name.includes("{") ? `{${tag}}${name}` : `${name}{${tag}}`;
   }
 
   close(): void {
@@ -101,14 +112,4 @@ export class KeyRouter implements Pipeline {
     }));
     return replies.find((reply) => reply instanceof ErrorReply) ?? OK;
   }
-}
-
-/** `name` with a hash tag that puts it into the slot of `key`, unless it is there already. */
-export function inSlotOf(key: Bytes, name: Bytes): Bytes {
-  const slot = keySlot(key);
-  if (keySlot(name) === slot) return name;
-  let tag = 0;
-  while (keySlot(`${tag}`) !== slot) tag++;
-  // Only the first brace counts. A tag at the end keeps the name within a user's key patterns.
-  return name.includes("{") ? `{${tag}}${name}` : `${name}{${tag}}`;
 }

@@ -4,14 +4,19 @@ import { SLOTS } from "../../src/base/slots.ts";
 import { idOf } from "../../src/commands/discovery/endpoints.ts";
 import { type ShardId, type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
-import { sizeText } from "../backups/format.ts";
+import { sizeText } from "../data/size_text.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
-import { hasFailed, LIST_MIGRATIONS, type Migration, migrationsOf } from "./migrations.ts";
+import {
+  hasFailed,
+  LIST_MIGRATIONS,
+  type Migration,
+  migrationsOf,
+} from "../client/shards/migrations.ts";
 import { type PlannedMove, planRebalance, planRemoval } from "./planner.ts";
 import { moveText } from "./report.ts";
 import { patiently, POLL_MS, type ShardAdmin, TransientError } from "./shard_admin.ts";
-import { hasEachSlotOnce } from "./topology.ts";
+import { hasEachSlotOnce } from "../client/shards/topology.ts";
 
 /**
  * Plans moves and runs them one at a time. All state is in the cluster: after an interruption the

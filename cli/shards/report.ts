@@ -16,7 +16,7 @@ import {
   type StatusReport,
   summaryLines,
 } from "../admin/status_report.ts";
-import { sizeText } from "../backups/format.ts";
+import { sizeText } from "../data/size_text.ts";
 import { keyCount } from "../data/tally.ts";
 import { formatTable } from "../format_table.ts";
 

@@ -7,8 +7,13 @@ import { AnswerError, ClusterClient, type NodeAddress } from "../admin/cluster_c
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { type ServerAddress, serverAddress } from "../client/server_address.ts";
 import { within } from "../client/within.ts";
-import { dialAny, dialAs, ShardClients } from "./shard_clients.ts";
-import { isSharded, type ListedNode, type ListedShard, listShards } from "./topology.ts";
+import { dialAny, dialAs, ShardClients } from "../client/shards/shard_clients.ts";
+import {
+  isSharded,
+  type ListedNode,
+  type ListedShard,
+  listShards,
+} from "../client/shards/topology.ts";
 
 export const POLL_MS = 100;
 const ANSWER_MS = 15_000;

@@ -5,7 +5,7 @@ import { ConnectionError } from "../client/resp_client.ts";
 import type { PeerAddress } from "../peer_address.ts";
 import { moveLines, slotsText } from "./report.ts";
 import type { ShardAdmin } from "./shard_admin.ts";
-import { hasEachSlotOnce } from "./topology.ts";
+import { hasEachSlotOnce } from "../client/shards/topology.ts";
 
 /** A result of `balsa verify`: fields for --json, lines for the terminal. */
 export interface Verified {

@@ -1,7 +1,8 @@
 import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import { AnswerError, fieldsOf } from "../admin/cluster_client.ts";
+import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { fieldsOf } from "../client/reply_fields.ts";
 
 /** A tenant as TENANT LIST describes it. */
 export type ListedTenant = Readonly<Record<string, string | number>> & { readonly name: string };

@@ -1,11 +1,12 @@
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
-import { fieldsOf, statusOf } from "../admin/cluster_client.ts";
+import { statusOf } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import { isLoopback, parseAddress } from "../peer_address.ts";
 import { callTenant } from "./admin_client.ts";
+import { fieldsOf } from "../client/reply_fields.ts";
 
 /** What an application needs to connect to its tenant. */
 export interface Credentials {

@@ -11,7 +11,7 @@ import { UsageError } from "../usage_error.ts";
 import { callTenant } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
 import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
-import { listTenantsOfShards } from "../shards/tenant_usage.ts";
+import { listTenantsOfShards } from "./shard_usage.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 

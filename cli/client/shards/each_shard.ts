@@ -1,8 +1,8 @@
 import { setTimeout } from "node:timers/promises";
-import { pushAll } from "../../src/base/arrays.ts";
-import type { SlotRange } from "../../src/base/slots.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
-import { RETRIES_MAX, RETRY_MS, retryIfBusy } from "../client/retry.ts";
+import { pushAll } from "../../../src/base/arrays.ts";
+import type { SlotRange } from "../../../src/base/slots.ts";
+import { ConnectionError, type RespClient } from "../resp_client.ts";
+import { RETRIES_MAX, RETRY_MS, retryIfBusy } from "../retry.ts";
 import { hasFailed, LIST_MIGRATIONS, migrationsOf } from "./migrations.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import { hasEachSlotOnce, listShards } from "./topology.ts";

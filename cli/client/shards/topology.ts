@@ -1,11 +1,11 @@
-import { countSlots, slotMask, type SlotRange, SLOTS } from "../../src/base/slots.ts";
-import { shortShardId } from "../../src/commands/shards_view.ts";
-import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import { fieldsOf } from "../admin/cluster_client.ts";
-import { rawReply } from "../client/format_reply.ts";
-import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
-import { retryIfBusy } from "../client/retry.ts";
-import type { PeerAddress } from "../peer_address.ts";
+import { countSlots, slotMask, type SlotRange, SLOTS } from "../../../src/base/slots.ts";
+import { shortShardId } from "../../../src/commands/shards_view.ts";
+import { ErrorReply, type Reply } from "../../../src/resp/reply.ts";
+import { fieldsOf } from "../reply_fields.ts";
+import { rawReply } from "../format_reply.ts";
+import { ConnectionError, type Pipeline } from "../resp_client.ts";
+import { retryIfBusy } from "../retry.ts";
+import type { PeerAddress } from "../../peer_address.ts";
 
 /** A node with its address for clients. The host is "" if it is that of the node that was asked. */
 export interface ListedNode extends PeerAddress {

@@ -1,17 +1,17 @@
 import process from "node:process";
-import type { ClusterStatus } from "../../src/commands/server/cluster_view.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
-import { STATUS_FLAGS } from "./flags.ts";
-import { AnswerError, ClusterClient, type NodeAddress } from "./cluster_client.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
-import { parseAddress } from "../peer_address.ts";
-import { ConnectionError } from "../client/resp_client.ts";
-import { reportOf, reportText } from "./status_report.ts";
-import { UsageError } from "../usage_error.ts";
-import type { ShardStatus } from "../../src/commands/shards_view.ts";
-import { within } from "../client/within.ts";
-import { shardedReport, shardedText } from "../shards/report.ts";
-import { ShardAdmin } from "../shards/shard_admin.ts";
+import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
+import { hostPort } from "../src/runtime/listen_error.ts";
+import { STATUS_FLAGS } from "./admin/flags.ts";
+import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
+import { flagHelp, parseCommandLine } from "./flags.ts";
+import { parseAddress } from "./peer_address.ts";
+import { ConnectionError } from "./client/resp_client.ts";
+import { reportOf, reportText } from "./admin/status_report.ts";
+import { UsageError } from "./usage_error.ts";
+import type { ShardStatus } from "../src/commands/shards_view.ts";
+import { within } from "./client/within.ts";
+import { shardedReport, shardedText } from "./shards/report.ts";
+import { ShardAdmin } from "./shards/shard_admin.ts";
 
 /** The default distance between a node's RESP port and its peer port. */
 const PEER_PORT_OFFSET = 10_000;

@@ -1,7 +1,7 @@
-import { utf8Decode } from "../../src/base/bytes.ts";
-import type { Move } from "../../src/commands/shards_view.ts";
-import type { Reply } from "../../src/resp/reply.ts";
-import { fieldsOf } from "../admin/cluster_client.ts";
+import { utf8Decode } from "../../../src/base/bytes.ts";
+import type { Move } from "../../../src/commands/shards_view.ts";
+import type { Reply } from "../../../src/resp/reply.ts";
+import { fieldsOf } from "../reply_fields.ts";
 
 export const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;
 

@@ -1,6 +1,6 @@
-import { type Bytes, utf8Encode } from "../../src/base/bytes.ts";
-import { ErrorReply, type Reply, unknownOutcome } from "../../src/resp/reply.ts";
-import { ConnectionError } from "../client/resp_client.ts";
+import { type Bytes, utf8Encode } from "../../../src/base/bytes.ts";
+import { ErrorReply, type Reply, unknownOutcome } from "../../../src/resp/reply.ts";
+import { ConnectionError } from "../resp_client.ts";
 import type { ShardClients } from "./shard_clients.ts";
 
 /** The part of a command that changes users, and so belongs on all shards. */

@@ -1,8 +1,8 @@
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
-import { connectTo, type ServerAddress } from "../client/server_address.ts";
-import { enterTenant } from "../client/tenant.ts";
-import { within } from "../client/within.ts";
-import type { PeerAddress } from "../peer_address.ts";
+import { ConnectionError, type RespClient } from "../resp_client.ts";
+import { connectTo, type ServerAddress } from "../server_address.ts";
+import { enterTenant } from "../tenant.ts";
+import { within } from "../within.ts";
+import type { PeerAddress } from "../../peer_address.ts";
 import { isSharded, type ListedShard, listShards } from "./topology.ts";
 
 /** A suspended node accepts connections, but never answers. */

@@ -1,7 +1,7 @@
 import type { RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
-import { type ListedTenant, listTenants } from "../tenants/admin_client.ts";
-import { dialAs, ShardClients } from "./shard_clients.ts";
+import { type ListedTenant, listTenants } from "./admin_client.ts";
+import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 
 const SUMMED = ["keys", "used-memory", "connections", "commands", "rejected"];
 
