@@ -3,7 +3,7 @@ import { shortShardId } from "../../src/commands/shards_view.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { findShard } from "./find_shard.ts";
 import { Rebalancer } from "./rebalancer.ts";
-import { shardLines, slotsText } from "./report.ts";
+import { shardLines } from "./report.ts";
 import { patiently, type ShardAdmin } from "./shard_admin.ts";
 
 const DRY_RUN = "dry run: nothing was changed";
