@@ -1,6 +1,8 @@
 import process from "node:process";
 import type { Histogram } from "../base/histogram.ts";
+import { countSlots } from "../base/slots.ts";
 import type { ClusterStatus } from "../commands/server/cluster_view.ts";
+import { shortShardId } from "../commands/shards_view.ts";
 import { BALSA_VERSION } from "../constants.ts";
 import type { HttpCounts } from "../listeners/http/counts.ts";
 import type { RaftStatus } from "../raft/types.ts";
@@ -10,6 +12,12 @@ import type { CommandMetrics } from "../server/metrics/metrics.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Server } from "../server/server.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
+import {
+  hasEnded,
+  type ShardId,
+  type ShardState,
+  slotsOf,
+} from "../storage/metadata/shard_state.ts";
 import type { TenantSeries } from "./metric_tenants.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 
@@ -89,6 +97,14 @@ function byPeer(
 function byTenant(field: keyof TenantSeries): (sources: MetricSources) => readonly Sample[] {
   return ({ tenants }) =>
     [...tenants()].map(([tenant, series]) => ({ labels: { tenant }, value: series[field] }));
+}
+
+function byShard(
+  value: (state: ShardState, id: ShardId) => number,
+): (sources: MetricSources) => readonly Sample[] {
+  return ({ group: { ops: { shards: { state, isSharded } } } }) =>
+    (isSharded ? state.roster.shards : [])
+      .map(({ id }) => ({ labels: { shard: shortShardId(id) }, value: value(state, id) }));
 }
 
 const ROLES = ["leader", "follower", "candidate", "pre_candidate", "learner", "replica"];
@@ -393,11 +409,43 @@ const OF_PROCESS: readonly MetricFamily[] = [
   }),
 ];
 
+const OF_SHARDS: readonly MetricFamily[] = [
+  gauge(
+    "shard_own",
+    "1 for the shard of this node.",
+    byShard(({ self }, id) => Number(id === self)),
+  ),
+  gauge(
+    "shard_slots",
+    "Hash slots of a shard.",
+    byShard(({ runs }, id) => countSlots(slotsOf(runs, id))),
+  ),
+  gauge(
+    "shard_up",
+    "0 if this node's shard reaches no leader of that one.",
+    byShard(({ nodes }, id) => Number(!nodes[id]?.isDown)),
+  ),
+  gauge(
+    "shard_moving_slots",
+    "Slots in unfinished moves from or to this node's shard.",
+    ({ group }) => {
+      const moves = group.ops.shards.state.moves.filter((move) => !hasEnded(move));
+      return [...Map.groupBy(moves, ({ source, target }) => source + target).values()].map((
+        same,
+      ) => ({
+        labels: { source: shortShardId(same[0].source), target: shortShardId(same[0].target) },
+        value: countSlots(same.flatMap(({ slots }) => slots)),
+      }));
+    },
+  ),
+];
+
 /** All metrics of GET /metrics. */
 export const FAMILIES: readonly MetricFamily[] = [
   ...OF_HEALTH,
   ...OF_CLIENTS,
   ...OF_RAFT,
+  ...OF_SHARDS,
   ...OF_STORAGE,
   ...OF_TENANTS,
   ...OF_PROCESS,
