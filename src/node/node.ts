@@ -41,6 +41,7 @@ import { HeavyEntry } from "./heavy_entry.ts";
 import { configurationOf } from "./gateway/configuration.ts";
 import { executeOn, readiness } from "./gateway/executor.ts";
 import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
+import { ShardRouter } from "./gateway/shards/router.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
@@ -84,6 +85,7 @@ export class Node implements RunningServer {
   /** On a Unix socket. */
   #localResp: RespListener | undefined;
   #sentinelResp: RespListener | undefined;
+  readonly #router: ShardRouter;
   #http: HttpGateway | undefined;
   #certificates: CertificateFiles | undefined;
   /** For the server that is followed, if there are no certificates of the node. */
@@ -172,6 +174,7 @@ export class Node implements RunningServer {
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
     const { services, cluster: { router: peers } } = this.#core;
+    this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);
     const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
     this.#peerCommands = new PeerCommands({ clock, peers, services, run });
@@ -293,7 +296,12 @@ export class Node implements RunningServer {
       scheduler: this.#scheduler,
       history: this.#history,
       peers: () => this.#core.server && this.#peerCommands,
-      configuration: configurationOf(this.#core, this.#storage.metadata.users, this.#settings),
+      configuration: configurationOf(this.#core, {
+        users: this.#storage.metadata.users,
+        settings: this.#settings,
+        router: this.#router,
+      }),
+      execute: this.#router.execute,
       connections: this.#descriptors.forHttp(),
     }, httpPorts);
   }
@@ -353,6 +361,7 @@ export class Node implements RunningServer {
       sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
       view: (loop) => this.#view(loop),
     });
+    this.#router.serve();
     this.#addTasks(this.#core.server!, this.#core.group!);
   }
 

@@ -41,11 +41,16 @@ export function positionOf(cursor: number, lineage: number): ScanPosition | unde
   if (cursor < NARROW || cursor >= END) return undefined;
   const isWide = cursor >= WIDE;
   const [positions, lineages] = sizesOf(isWide);
-  const before = cursor % positions;
+  const before = beforeOf(cursor);
   const restarts = Math.floor(cursor / (positions * lineages)) % RESTARTS;
   const isSame = Math.floor(cursor / positions) % lineages === lineage % lineages;
   if (isSame || restarts === RESTARTS - 1) return { before, restarts };
   return { before: Infinity, restarts: restarts + 1 };
+}
+
+/** The position in a cursor of `cursorOf`. */
+export function beforeOf(cursor: number): number {
+  return cursor % sizesOf(cursor >= WIDE)[0];
 }
 
 /**

@@ -1,8 +1,10 @@
-import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import { localContainer } from "../define_local.ts";
 import { helpReply } from "../help.ts";
+import type { LocalContext } from "../local_context.ts";
 
 const HELP = [
   "ADD <host:peer-port>",
@@ -17,10 +19,16 @@ const HELP = [
   "    Give all shards the users and functions of this one.",
 ];
 
+async function add({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+  // The first token creates the key of ACL RESTTOKEN, which the new shard must inherit.
+  const token = await node.acl.restToken("default", "");
+  return token instanceof ErrorReply ? token : node.shards.add(utf8Decode(argv[2]));
+}
+
 /** RAFT.SHARD: the steps of `balsa shard`. */
 export const shardCommand: Command = {
   ...localContainer("raft.shard", [
-    ["add", 3, ({ node }, argv) => node.shards.add(utf8Decode(argv[2]))],
+    ["add", 3, add],
     ["remove", 3, ({ node }, argv) => node.shards.remove(argv[2])],
     ["sizes", 3, ({ node }, argv) => node.shards.sizes(argv[2]), { inMulti: "refused" }],
     ["status", 2, async ({ node }) => utf8Encode(JSON.stringify(await node.shards.status()))],

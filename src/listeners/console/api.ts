@@ -3,7 +3,7 @@ import * as v from "valibot";
 import type { Bytes } from "../../base/bytes.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
-import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
 import { type Access, type Authorizer, bearerToken, isReader, loginOf } from "../http/auth.ts";
@@ -14,6 +14,7 @@ import { jsonOf } from "../http/json.ts";
 import { noPermission, refusedToReaders } from "../http/permissions.ts";
 import type { HttpResponses } from "../http/response.ts";
 import type { Sender, Senders } from "../http/senders.ts";
+import { reportOf } from "../http/tenant_routes.ts";
 import {
   type HttpExecutor,
   HttpProblem,
@@ -141,9 +142,10 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
   post("/edit", EditSchema, async (c, request) => {
     return resp2(c, await edit(request, api.scopeOf(c.get("sender"))));
   });
-  post("/session", CommandsSchema, (c, request) => {
+  post("/session", CommandsSchema, async (c, request) => {
     const authorization = c.get("incoming").headers.get("authorization");
-    return c.json(api.session(request.commands, c.get("sender"), authorization));
+    const session = api.session(request.commands, c.get("sender"), authorization);
+    return c.json(await api.withAllShards(session));
   });
   post("/nodes", NodesSchema, async (c, { command }, { peers }) => {
     return resp2(c, await api.onAllNodes(command, c.get("sender").access, peers()));
@@ -184,6 +186,16 @@ class ConsoleApi {
     const databases = hasAll ? undefined : access.databases;
     const identity = this.#identity(access, authorization);
     return { ...identity, refusals, databaseCount, databases, moduleTypes };
+  }
+
+  /** Gives a tenant's session the usage on all shards, or the reason why that is unknown. */
+  async withAllShards(session: SessionInfo): Promise<SessionInfo> {
+    const { executor } = this.#options;
+    if (session.tenant === undefined || !executor.state().isSharded) return session;
+    const [reply] = (await executor.execute([["TENANT", "LIST", session.tenant.name]])).replies;
+    return reply instanceof ErrorReply
+      ? { ...session, usageError: reply.text }
+      : { ...session, tenant: reportOf((reply as MapReply[])[0]) };
   }
 
   #refusal(access: Access, argv: Argv, db = 0): ErrorReply | undefined {

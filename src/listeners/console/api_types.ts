@@ -64,6 +64,8 @@ export interface SessionInfo {
   readonly user: string;
   /** Only for a tenant's token. */
   readonly tenant?: TenantReport;
+  /** Why the usage in `tenant` lacks other shards. */
+  readonly usageError?: string;
   /** For each command of the request, why the user may not run it; null if the user may. */
   readonly refusals: readonly (string | null)[];
   readonly databaseCount: number;

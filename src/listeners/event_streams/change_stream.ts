@@ -2,7 +2,7 @@ import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.t
 import type { Change, EntryChanges } from "../../server/monitoring/change_feed.ts";
 import { databaseNumber } from "../../server/tenants/ids.ts";
 import type { EventSource } from "./event_stream.ts";
-import { type ChangeSource, HttpProblem } from "../http/types.ts";
+import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts";
 
 /** The position of a reader: it has received all changes before the log entry `index`, and … */
 export interface ChangeCursor {
@@ -17,6 +17,11 @@ export interface ChangeFilter {
   /** Whether the reader sees the database with this id. */
   readonly sees: (db: number) => boolean;
 }
+
+export const NO_FEED: HttpProblem = notWithShards(
+  "The change feed",
+  "subscribe to the keyspace notifications of each shard",
+);
 
 /** SSE text is returned in pieces of about this size. */
 const PIECE_CHARS = 128 * 1024;
@@ -70,6 +75,11 @@ export class ChangeStream implements EventSource {
     // Some runtimes send the headers only with the first bytes.
     let text = this.#isOpened ? "" : ": changes\n\n";
     this.#isOpened = true;
+    if (this.#changes.isSharded) {
+      this.isOver = true;
+      // The id resets the reader's position, as another shard's log may be the one that remains.
+      return `${text}id: 0\n${dropped(NO_FEED.text.slice("ERR ".length))}`;
+    }
     while (text.length < PIECE_CHARS) {
       const gone = goneProblem(this.#changes.trimmedIndex, this.#cursor);
       if (gone !== undefined) {

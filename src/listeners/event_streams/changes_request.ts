@@ -1,6 +1,6 @@
 import type { HttpRequest } from "../http/protocol/request_body.ts";
 import { percentDecode } from "../http/arguments.ts";
-import { ChangeStream, goneProblem, parseCursor } from "../event_streams/change_stream.ts";
+import { ChangeStream, goneProblem, NO_FEED, parseCursor } from "../event_streams/change_stream.ts";
 import type { EventSource } from "../event_streams/event_stream.ts";
 import { type ChangeSource, HttpProblem, NOT_STARTED } from "../http/types.ts";
 
@@ -23,6 +23,7 @@ export function changesSource(
   { appliedIndex, replacedAt, sees }: ChangesReader,
 ): ((wake: () => void) => EventSource) | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
+  if (changes.isSharded) return NO_FEED;
   const given = parameters(query);
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");

@@ -7,10 +7,10 @@ import type { HttpCounts } from "./counts.ts";
 import { backupBody } from "./reply_body.ts";
 import { BINARY_TYPE, type HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";
-import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED } from "./types.ts";
+import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
 
 export interface BackupRoutesOptions {
-  readonly executor: Pick<HttpExecutor, "execute" | "copies" | "backups">;
+  readonly executor: Pick<HttpExecutor, "execute" | "state" | "copies" | "backups">;
   readonly senders: Senders;
   readonly responses: HttpResponses;
   readonly counts: HttpCounts;
@@ -33,6 +33,7 @@ export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
   return new Hono<HttpEnv>()
     .get("/backup", mayBackUp(senders), async (c) => {
       const format = orRefuse(formatOf(c.get("target").query));
+      if (executor.state().isSharded) throw new Refused(ONE_SHARD);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
       // A node without a leader can still send its data.
       await executor.execute([["EXISTS", ""]]);
@@ -64,4 +65,8 @@ function formatOf(query: Bytes): CopyFormat | HttpProblem {
   return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
 }
 
+const ONE_SHARD = notWithShards(
+  "This file",
+  "use balsa backup or balsa export",
+);
 const UNKNOWN_FORMAT = new HttpProblem(400, "ERR the format of a backup is backup or rdb");

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts";
-import type { Reply } from "../../resp/reply.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import {
@@ -10,6 +10,7 @@ import {
 } from "../../server/clients/unread_replies.ts";
 import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
 import { Watches } from "../../server/clients/watches.ts";
+import { SHARD_ADDED } from "../../server/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
 
@@ -36,6 +37,9 @@ export class BatchSession extends Session {
   readonly #replies: Reply[] = [];
   readonly #onUsersChanged: () => void;
   readonly #readsVersions: boolean;
+  readonly #takesRedirects: boolean;
+  /** The first redirection. It is also the reply of all commands that have not begun. */
+  #redirection: ErrorReply | undefined;
   #next = 0;
   /** The long replies so far, and the total size of the short ones. */
   #held: HeldReply[] = [];
@@ -59,6 +63,7 @@ export class BatchSession extends Session {
     this.db = options.db ?? 0;
     if (options.login !== undefined) this.enter(options.login);
     this.#readsVersions = options.readsVersions ?? false;
+    this.#takesRedirects = options.takesRedirects ?? false;
     if (options.watched !== undefined && options.watched.length > 0) {
       this.watches = new Watches(server.watchers);
       this.watches.add(options.watched);
@@ -127,6 +132,10 @@ export class BatchSession extends Session {
     return held.reply;
   }
 
+  override redirected(moved: ErrorReply): ErrorReply {
+    return this.#redirection ??= this.#takesRedirects ? moved : SHARD_ADDED;
+  }
+
   override resume(): void {
     this.#work();
   }
@@ -151,6 +160,11 @@ export class BatchSession extends Session {
   }
 
   #execute(argv: readonly Bytes[]): boolean {
+    if (this.#redirection !== undefined) {
+      if (!this.idle) return false;
+      this.#server.answers.give(this, this.#redirection);
+      return true;
+    }
     return this.#readsVersions && argv[0] === VERSION_NAME
       ? this.#server.executeInternal(this, READ_VERSION, argv)
       : this.#server.execute(this, argv);

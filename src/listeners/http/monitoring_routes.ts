@@ -16,7 +16,7 @@ export function probeRoutes(executor: Pick<HttpExecutor, "readiness">): Hono<Htt
 
 /** The state of the node and its cluster, for those who may run INFO. */
 export function monitoringRoutes(
-  executor: Pick<HttpExecutor, "metrics" | "history">,
+  executor: Pick<HttpExecutor, "metrics" | "history" | "state" | "shards">,
   senders: Senders,
   cluster: ClusterWatch,
 ): Hono<HttpEnv> {
@@ -28,10 +28,16 @@ export function monitoringRoutes(
     .get("/cluster", mayRunInfo, async (c) => {
       const wait = c.req.query("wait") ?? "0";
       if (!/^\d{1,9}$/.test(wait)) throw new Refused(WRONG_WAIT);
-      return c.json(
-        orRefuse(await cluster.status(c.req.query("state"), Number(wait)) ?? NO_CLUSTER),
+      const status = orRefuse(
+        await cluster.status(c.req.query("state"), Number(wait)) ?? NO_CLUSTER,
       );
+      return c.json(executor.state().isSharded ? { ...status, isSharded: true } : status);
     })
+    .get(
+      "/shards",
+      mayRunInfo,
+      async (c) => c.json(orRefuse(await executor.shards() ?? NO_CLUSTER)),
+    )
     .get("/metrics", mayRunInfo, async (c) => {
       const { text, contentType } = await executor.metrics();
       return c.body(text, 200, { "Content-Type": contentType });

@@ -77,6 +77,18 @@ export function optionsOf(
   return { format, consistency, minIndex, idempotency, db: 0 };
 }
 
+/**
+ * The options in a sharded cluster. A log position says nothing about other shards, so a request
+ * with one reads linearizably instead of waiting for it.
+ */
+export function withoutPosition(
+  options: RequestOptions,
+  headers: HttpRequest["headers"],
+): RequestOptions {
+  const hasPosition = options.minIndex > 0 || Boolean(headers.get("upstash-sync-token"));
+  return hasPosition ? { ...options, consistency: "linearizable", minIndex: 0 } : options;
+}
+
 /** Parses the headers Upstash-Encoding and Upstash-Response-Format. */
 function replyFormat(headers: HttpRequest["headers"]): ReplyFormat | HttpProblem {
   const encoding = headers.get("upstash-encoding");

@@ -8,7 +8,12 @@ import type { CorsPolicy } from "./cors.ts";
 import { HostNames } from "./host_names.ts";
 import { noPermission } from "./permissions.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
-import { parseDatabase, ParsedHeaders, type RequestOptions } from "./request_options.ts";
+import {
+  parseDatabase,
+  ParsedHeaders,
+  type RequestOptions,
+  withoutPosition,
+} from "./request_options.ts";
 import { type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
 
 /** The sender of a request, and the response format that it asks for. */
@@ -47,7 +52,8 @@ export class Senders {
 
   /** Checks the credentials, the origin and the headers of a request. */
   identify({ headers }: HttpRequest, query: Bytes): Sender | Refusal {
-    const parsed = this.#parsed(headers);
+    const { clusterId, isSharded } = this.#executor.state();
+    const parsed = this.#parsed(headers, clusterId);
     let accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
     const access = accessNow();
     if (access === "none") {
@@ -62,6 +68,7 @@ export class Senders {
     }
     let { requestOptions } = parsed;
     if (requestOptions instanceof HttpProblem) return requestOptions;
+    if (isSharded) requestOptions = withoutPosition(requestOptions, headers);
     const number = parsed.database === null
       ? defaultDatabase(access)
       : parseDatabase(parsed.database, this.databaseCount(access));
@@ -108,8 +115,7 @@ export class Senders {
   }
 
   /** Returns what the headers report. A client's next request mostly has the same headers. */
-  #parsed(headers: HttpRequest["headers"]): ParsedHeaders {
-    const { clusterId } = this.#executor.state();
+  #parsed(headers: HttpRequest["headers"], clusterId: string): ParsedHeaders {
     const readLevel = this.#executor.readLevel();
     const known = headers.derived;
     if (

@@ -5,6 +5,8 @@ export interface TenantReport {
   readonly name: string;
   readonly keys: number;
   readonly "used-memory": number;
+  /** With several shards: the most on one of them. `maxmemory` applies to each. */
+  readonly "largest-shard-memory"?: number;
   readonly indexes: number;
   /** This and the next two count the clients of the node that answers. */
   readonly connections: number;

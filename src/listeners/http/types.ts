@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
+import type { ShardsStatus } from "../../commands/shards_view.ts";
 import type { Consistency } from "../../commands/client_view.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
@@ -32,6 +33,8 @@ export interface ExecuteOptions {
   readonly watched?: readonly WatchedKey[];
   /** Whether the commands may include VERSION_NAME. */
   readonly readsVersions?: boolean;
+  /** Whether the caller sends commands with a `Moved` reply to their shard. */
+  readonly takesRedirects?: boolean;
 }
 
 /** A position in the log. */
@@ -57,6 +60,8 @@ export interface NodeState {
   readonly role: string;
   /** The cluster ID; "" while the node is in no cluster. */
   readonly clusterId: string;
+  /** Whether the cluster has several shards. The members above then describe this node's. */
+  readonly isSharded?: boolean;
 }
 
 /** What the HTTP listener needs from the server. Its promises never reject. */
@@ -75,6 +80,8 @@ export interface HttpExecutor {
   readiness(): Promise<Readiness>;
   /** The state of the cluster as this node knows it; undefined while it is in no cluster. */
   cluster(): ClusterStatus | undefined;
+  /** Asks all shards for their state; undefined while this node is in no cluster. */
+  shards(): Promise<ShardsStatus> | undefined;
   /** The text of GET /metrics and its content type. */
   metrics(): Promise<{ readonly text: string; readonly contentType: string }>;
   /** The metrics of the last hour after a time, as the JSON of GET /history. */
@@ -112,7 +119,7 @@ export interface HttpTenants {
 }
 
 /** The changes of the latest log entries. */
-export type ChangeSource = Pick<ChangeFeed, "trimmedIndex" | "read" | "follow">;
+export type ChangeSource = Pick<ChangeFeed, "isSharded" | "trimmedIndex" | "read" | "follow">;
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 429 | 500 | 503;
 
@@ -150,3 +157,8 @@ export const NOT_FOR_TENANTS: HttpProblem = new HttpProblem(
 );
 /** The commands of the request may have run before the error. */
 export const INTERNAL_ERROR = new HttpProblem(500, "UNKNOWN internal error");
+
+/** Refuses a route that would show only this node's shard. */
+export function notWithShards(what: string, remedy: string): HttpProblem {
+  return new HttpProblem(409, `ERR ${what} would cover only one of several shards: ${remedy}`);
+}

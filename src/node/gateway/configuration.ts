@@ -4,12 +4,16 @@ import { NOT_STARTED } from "../../server/errors.ts";
 import type { Settings } from "../../server/settings.ts";
 import type { UsersTable } from "../../storage/metadata/users.ts";
 import type { NodeCore } from "../core.ts";
+import type { ShardRouter } from "./shards/router.ts";
 
 /** The users and settings of a node, for the console. */
 export function configurationOf(
   core: NodeCore,
-  users: UsersTable,
-  settings: Settings,
+  { users, settings, router }: {
+    readonly users: UsersTable;
+    readonly settings: Settings;
+    readonly router: ShardRouter;
+  },
 ): Configuration {
   return {
     versionOf: (kind, name) =>
@@ -17,6 +21,7 @@ export function configurationOf(
     setIfUnchanged: (name, value, version) =>
       core.group === undefined
         ? Promise.resolve(NOT_STARTED)
-        : settings.setIfUnchanged(core.group, name, value, version),
+        : router.change(["CONFIG", "SET", name, value], () =>
+          settings.setIfUnchanged(core.group!, name, value, version)),
   };
 }

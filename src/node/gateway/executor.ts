@@ -21,8 +21,9 @@ const READY_WAIT_MS = 1000;
 
 /** Runs the commands of HTTP requests in sessions of their own, once `core` has a server. */
 export function makeHttpExecutor(
-  { core, changes, page, history, backups, nodePassword, databaseCount }: {
+  { core, execute, changes, page, history, backups, nodePassword, databaseCount }: {
     readonly core: NodeCore;
+    readonly execute: HttpExecutor["execute"];
     readonly changes: ChangeFeed;
     readonly page: MetricsPage;
     readonly history: History;
@@ -32,12 +33,13 @@ export function makeHttpExecutor(
   },
 ): HttpExecutor {
   return {
-    execute: executeOn(core),
+    execute,
     state() {
       if (core.group === undefined) return JOINING;
       const { identity, ops, role } = core.group;
       const { nodeId, clusterId } = identity;
-      return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId };
+      const { isSharded } = ops.shards;
+      return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId, isSharded };
     },
     readLevel() {
       const { server, group } = core;
@@ -48,6 +50,7 @@ export function makeHttpExecutor(
     reached: (index) => core.group?.whenApplied(index) ?? Promise.resolve(false),
     readiness: () => readiness(core),
     cluster: () => core.clusterView?.status(),
+    shards: () => core.shards?.status(),
     metrics: () => page.render(),
     history: (since) => history.json(since),
     backups: () =>
@@ -98,6 +101,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       db: options?.db,
       watched: options?.watched,
       readsVersions: options?.readsVersions,
+      takesRedirects: options?.takesRedirects,
     }).run();
   };
 }

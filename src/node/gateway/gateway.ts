@@ -31,6 +31,7 @@ const ANSWER_SENT_MS = 400;
 export interface HttpGatewayOptions {
   readonly config: ServeConfig;
   readonly core: NodeCore;
+  readonly execute: HttpExecutor["execute"];
   readonly logger: Logger;
   readonly storage: NodeStorage;
   readonly sqliteVersion: string;
@@ -75,11 +76,12 @@ export class HttpGateway {
   ): Promise<HttpGateway> {
     const { config, core, storage } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
-    const feed = new ChangeFeed(storage.metadata.changes);
+    const feed = new ChangeFeed(storage.metadata.changes, storage.metadata.settings.shards);
     const tenantMetrics = new TenantMetrics();
     const page = new MetricsPage(() => metricSources(options, app, tenantMetrics));
     const executor = makeHttpExecutor({
       core,
+      execute: options.execute,
       changes: feed,
       page,
       history: options.history,

@@ -4,7 +4,7 @@ import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import type { Reply } from "../../resp/reply.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import {
   databaseId,
   databaseNumber,
@@ -82,6 +82,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   blocked: Blocked | undefined;
   /** Called when the command that holds the session (blocked, or EXEC) fails before its time. */
   onGiveUp: (() => void) | undefined;
+  /** Makes the reply for a redirection, if the client cannot follow an address. */
+  redirected?(moved: ErrorReply): ErrorReply;
   /** Whether something was delivered since the last flush. */
   touched = false;
   /** The client will send no more. */

@@ -1,4 +1,5 @@
 import type { Change, ChangesTable, EntryChanges } from "../../storage/metadata/changes.ts";
+import type { ShardTable } from "../../storage/metadata/shards.ts";
 
 export type { Change, EntryChanges };
 
@@ -8,19 +9,26 @@ const GATHER_MS = 5;
 /** The changes that this node has applied. It wakes any number of readers when new ones come. */
 export class ChangeFeed {
   readonly #changes: ChangesTable;
+  readonly #shards: ShardTable;
   readonly #readers = new Set<() => void>();
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(changes: ChangesTable) {
+  constructor(changes: ChangesTable, shards: ShardTable) {
+    this.#shards = shards;
     this.#changes = changes;
     changes.onEntry = () => {
       if (this.#readers.size > 0) this.#timer ??= setTimeout(() => this.#wake(), GATHER_MS);
     };
   }
 
-  /** Changes of entries up to this one are gone. */
+  /** With several shards there is no feed, as their logs have no common order. */
+  get isSharded(): boolean {
+    return this.#shards.isSharded;
+  }
+
+  /** Changes of entries up to this one are gone, or lack those of other shards. */
   get trimmedIndex(): number {
-    return this.#changes.trimmedIndex;
+    return Math.max(this.#changes.trimmedIndex, this.#shards.state.aloneSince);
   }
 
   /** The changes of the next entries after an index, oldest first; empty if there are none. */

@@ -91,7 +91,9 @@ export class ShardGate {
   }
 
   /** Adds the address of the slot's master, as this client reaches it. */
-  redirect(session: Session, { slot }: Moved): ErrorReply {
+  redirect(session: Session, moved: Moved): ErrorReply {
+    if (session.redirected !== undefined) return session.redirected(moved);
+    const { slot } = moved;
     const { ops: { shards }, config, status } = this.#options;
     const [master] = shards.owns(slot)
       ? endpointsOf(status(), "cluster", session)

@@ -12,7 +12,9 @@ import { STREAM_NAME } from "../replication/stream_command.ts";
 import { MOVED_NAME } from "../writes/moved_key.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 
-const SHARD_ADDED = new ErrorReply("TRYAGAIN A shard was added: the command was not carried out");
+export const SHARD_ADDED: ErrorReply = new ErrorReply(
+  "TRYAGAIN A shard was added: the command was not carried out",
+);
 
 /** The route of a request, as a client sends it or as the log has it. */
 export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Route {

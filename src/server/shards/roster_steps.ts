@@ -100,6 +100,7 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
   const nodes = Object.entries({ ...more, ...known })
     .filter(([id]) => id !== self && isInRoster({ roster }, id));
   shards.update({ roster, nodes: Object.fromEntries(nodes) });
+  if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
   for (const { id } of before.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
       discardAbandoned(context, id, { last: Infinity, open: [] });

@@ -97,6 +97,8 @@ export class Shards implements ShardsView {
     this.#seen = state;
     if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);
     this.gate.resume();
+    // The readers of the change feed end when a shard is added.
+    if (state.roster !== before.roster) this.#options.metadata.changes.onEntry?.();
     this.#options.deadlines.runSoon(this.#task);
   }
 

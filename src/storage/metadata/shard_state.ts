@@ -81,6 +81,8 @@ export interface ShardState {
   readonly roster: Roster;
   /** The shard accepts no slots until the roster has a higher version, as it may be removed. */
   readonly leavingAt: number;
+  /** The log entry with which the last other shard has left; 0 if none has. */
+  readonly aloneSince: number;
   /** All slots, ascending. Those of this shard are certain; the others are hints. */
   readonly runs: readonly SlotRun[];
   readonly nodes: Readonly<Record<ShardId, ShardNodes>>;
@@ -95,6 +97,7 @@ export const NO_SHARDS: ShardState = {
   self: "",
   roster: { id: "", version: 0, shards: [] },
   leavingAt: 0,
+  aloneSince: 0,
   runs: [],
   nodes: {},
   moves: [],

@@ -65,6 +65,7 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     unread: undefined,
     monitors: undefined,
     pubsub: () => undefined,
+    shards: () => undefined,
     changes: undefined,
     copies: undefined,
   };

@@ -1,0 +1,109 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { cursorOf } from "../../../commands/keys/scan_cursor.ts";
+import { Moved } from "../../../commands/sharding/rules.ts";
+import { HTTP_BODY_BYTES_MAX } from "../../../constants.ts";
+import type { ExecuteOptions } from "../../../listeners/http/types.ts";
+import {
+  AnnouncedReply,
+  type Reply,
+  SequenceReply,
+  TransactionReply,
+  unknownOutcome,
+} from "../../../resp/reply.ts";
+import { memoryBytes } from "../../../resp/reply_slices.ts";
+import { fromJson, toJson } from "../../../server/shards/shard_command.ts";
+import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
+import type { NodeCore } from "../../core.ts";
+import { executeOn } from "../executor.ts";
+
+export type Argv = readonly Bytes[];
+
+/** Names the call between shards. */
+export const BATCH_CALL = "http";
+
+const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
+
+/** Commands for one shard. */
+export interface Batch {
+  readonly commands: readonly Argv[];
+  readonly options: ExecuteOptions;
+  readonly wantsRuns?: boolean;
+  /** For a SCAN: the position in place of its cursor, which only the shard can encode. */
+  readonly scanBefore?: number;
+}
+
+/** A shard's answer to a batch. Commands with a `Moved` reply have not run. */
+export interface Answer {
+  readonly replies: readonly Reply[];
+  /** Its slot table; empty unless the batch wants it or was redirected. */
+  readonly runs: readonly SlotRun[];
+  /** Whether the table was the same throughout. */
+  readonly isSteady: boolean;
+  /** The size of the database there. */
+  readonly keys: number;
+}
+
+/** Runs a batch on this node. */
+export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
+  const { options, wantsRuns, scanBefore } = batch;
+  const { db = 0 } = options;
+  const { ops } = core.group!;
+  const before = ops.shards.state.runs;
+  const commands = scanBefore === undefined
+    ? batch.commands
+    : [batch.commands[0].with(1, cursorOf(scanBefore, ops.lineage(db), 0))];
+  const { replies } = await executeOn(core)(commands, { ...options, takesRedirects: true });
+  const { runs } = ops.shards.state;
+  return {
+    replies,
+    runs: wantsRuns || replies.some((reply) => reply instanceof Moved) ? runs : [],
+    isSteady: runs === before,
+    keys: wantsRuns && core.server !== undefined ? ops.size(db) : 0,
+  };
+}
+
+/** The words of the call for a batch. */
+export function encodeBatch({ commands, ...rest }: Batch): Argv {
+  const lengths = commands.map(({ length }) => length);
+  return [BATCH_CALL, toJson({ ...rest, lengths })].concat(commands.flat());
+}
+
+/** Answers the call of another shard. */
+export async function answerBatch(core: NodeCore, words: Argv): Promise<Reply> {
+  const { lengths, ...rest } = fromJson<Omit<Batch, "commands"> & { lengths: number[] }>(words[1]);
+  let at = 2;
+  const commands = lengths.map((length) => words.slice(at, at += length));
+  const { login, user } = rest.options;
+  const { access } = core.connections!;
+  // The tenant or user may be newer than what this node has applied.
+  const isKnown = login ? access.tenantOf(login) : user === undefined || access.user(user);
+  const error = isKnown ? undefined : await core.tenants!.catchUp();
+  if (error !== undefined) return error;
+  const { replies, ...facts } = await runBatch(core, { ...rest, commands });
+  if (memoryBytes(replies) > HTTP_BODY_BYTES_MAX) return TOO_LONG;
+  return [toJson(facts), replies.map(tagged)];
+}
+
+/** Parses the result of `answerBatch`. */
+export function decodeAnswer(reply: Reply): Answer {
+  const [facts, replies] = reply as readonly [Bytes, readonly Tagged[]];
+  return { ...fromJson<Omit<Answer, "replies">>(facts), replies: replies.map(untagged) };
+}
+
+/** A reply with the classes that `packReply` does not keep. */
+type Tagged =
+  | readonly ["", Reply]
+  | readonly ["moved", number]
+  | readonly ["exec", readonly Tagged[]];
+
+function tagged(reply: Reply): Tagged {
+  if (reply instanceof Moved) return ["moved", reply.slot];
+  if (reply instanceof TransactionReply) return ["exec", reply.replies.map(tagged)];
+  if (reply instanceof AnnouncedReply) return tagged(reply.reply);
+  return ["", reply instanceof SequenceReply ? reply.replies : reply];
+}
+
+function untagged([tag, value]: Tagged): Reply {
+  if (tag === "moved") return new Moved(value);
+  return tag === "exec" ? new TransactionReply(value.map(untagged), []) : value;
+}

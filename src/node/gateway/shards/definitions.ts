@@ -1,0 +1,62 @@
+import type { ConfigStore } from "../../../commands/config/store.ts";
+import {
+  ErrorReply,
+  NilArray,
+  type Reply,
+  TransactionReply,
+  unknownOutcome,
+} from "../../../resp/reply.ts";
+import type { Argv } from "./batch.ts";
+import { unavailable } from "./gathered.ts";
+import { firstError } from "./joins.ts";
+import { type ShardedRequest, unwrap } from "./request.ts";
+
+const DEFINITIONS =
+  /^(script\|(load|flush)|function\|(load|delete|flush|restore)|acl\|(setuser|deluser))$/;
+
+/** What other shards must run after this node has run a command; undefined if nothing. */
+export function sharedPart(
+  request: ShardedRequest,
+  argv: Argv,
+  config: Pick<ConfigStore, "check">,
+): Argv | undefined {
+  const { name } = unwrap(argv);
+  if (DEFINITIONS.test(name)) return argv;
+  // The settings of a tenant reach all shards by themselves.
+  if (name !== "config|set" || request.options.login !== undefined) return undefined;
+  const shared = argv.slice(0, 2);
+  for (let at = 2; at + 1 < argv.length; at += 2) {
+    const changes = config.check([[argv[at], argv[at + 1]]]);
+    const isOwn = !(changes instanceof ErrorReply) &&
+      changes.every(({ parameter }) => parameter.isOfNode || parameter.immutable);
+    if (!isOwn) shared.push(argv[at], argv[at + 1]);
+  }
+  return shared.length > 2 ? shared : undefined;
+}
+
+/**
+ * Makes a change on this shard, which checks it, and then runs `shared` on all others. Resolves to
+ * the reply of `changeHere`, in which nil is a conflict.
+ */
+export async function define(
+  request: ShardedRequest,
+  shared: Argv,
+  changeHere: () => Promise<Reply>,
+): Promise<Reply> {
+  const others = () => {
+    const { self, roster } = request.table.state;
+    return roster.shards.map(({ id }) => id).filter((id) => id !== self);
+  };
+  const reply = await unavailable(request, others()) ?? await changeHere();
+  const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
+  if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
+  // Without the user, as the change may have revoked its permission.
+  const options = { db: request.options.db, login: request.options.login };
+  const answers = await Promise.all(others().map((id) => request.send(id, [shared], { options })));
+  const error = firstError(answers.map(({ replies }) => replies[0]));
+  if (error === undefined) return reply;
+  const remedy = /^(acl|function)/.test(unwrap(shared).name)
+    ? "run balsa shard sync on this node"
+    : "repeat the command";
+  return unknownOutcome(`Not all shards were changed (${error.text}): ${remedy}`);
+}

@@ -1,0 +1,88 @@
+import { countSlots, slotMask, SLOTS } from "../../../base/slots.ts";
+import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
+import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
+import type { Answer, Argv } from "./batch.ts";
+import {
+  firstError,
+  joinKeyspaces,
+  joinNames,
+  joinRandomKeys,
+  joinScripts,
+  joinTenants,
+  sum,
+  writeError,
+} from "./joins.ts";
+import { type ShardedRequest, STILL_MOVING, type Unwrapped } from "./request.ts";
+
+/** Makes one reply of those of all shards. This node's is first. */
+type Join = (replies: readonly Reply[], answers: readonly Answer[]) => Reply;
+
+const JOINS: ReadonlyMap<string, Join> = new Map<string, Join>([
+  ["dbsize", sum],
+  ["keys", (replies) => (replies as readonly Argv[]).flat()],
+  ["randomkey", joinRandomKeys],
+  ["scannames", joinNames],
+  ["script|exists", joinScripts],
+  ["tenant|list", joinTenants],
+]);
+
+/** Undefined unless the command reads from all shards. */
+export function joinOf({ name, argv }: Unwrapped): Join | undefined {
+  // Other forms of INFO describe this node, also while another shard is down.
+  const isKeyspace = name === "info" && argv.some((word) => word.toLowerCase() === "keyspace");
+  return isKeyspace ? joinKeyspaces : JOINS.get(name);
+}
+
+/** Runs a read on all shards, until their answers cover each slot once. */
+export async function gather(request: ShardedRequest, argv: Argv, join: Join): Promise<Reply> {
+  const joined = await request.repeat(async () => {
+    const { replies, answers, isWhole } = await askAll(request, argv);
+    return firstError(replies) ?? (isWhole ? join(replies, answers) : undefined);
+  });
+  return joined === undefined ? STILL_MOVING : joined;
+}
+
+/** FLUSHDB and FLUSHALL. Keys may move to a shard that is already flushed: then it is repeated. */
+export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped): Promise<Reply> {
+  const down = await unavailable(request, request.owners);
+  if (down !== undefined) return down;
+  const outcomes: Reply[] = [];
+  return await request.repeat(async (round) => {
+    const { replies, isWhole } = await askAll(
+      request,
+      wrap(argv, round === 0 ? "" : `\0r${round}`),
+    );
+    const ended = replies.filter((each) =>
+      !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
+    );
+    outcomes.push(...ended);
+    return writeError(outcomes) ?? (isWhole && ended.length === replies.length ? OK : undefined);
+  }) ?? writeError([...outcomes, STILL_MOVING])!;
+}
+
+/** The error of a shard that has no leader now. A write for all shards then need not begin. */
+export async function unavailable(
+  request: ShardedRequest,
+  shards: readonly ShardId[],
+): Promise<ErrorReply | undefined> {
+  const options = { consistency: "linearizable" } as const;
+  const answers = await Promise.all(
+    shards.map((id) => request.send(id, [["DBSIZE"]], { options })),
+  );
+  return firstError(answers.map(({ replies }) => replies[0]));
+}
+
+async function askAll(
+  request: ShardedRequest,
+  argv: Argv,
+): Promise<{ replies: Reply[]; answers: Answer[]; isWhole: boolean }> {
+  const shards = [...new Set([request.table.state.self, ...request.owners])];
+  const answers = await Promise.all(
+    shards.map((id) => request.send(id, [argv], { wantsRuns: true })),
+  );
+  const covered = answers.flatMap(({ runs }, at) => slotsOf(runs, shards[at]));
+  const isWhole = answers.every(({ isSteady }) => isSteady) && countSlots(covered) === SLOTS &&
+    !slotMask(covered).includes(0);
+  return { replies: answers.map(({ replies }) => replies[0]), answers, isWhole };
+}

@@ -1,0 +1,77 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import {
+  ErrorReply,
+  MapReply,
+  type Reply,
+  unknownOutcome,
+  VerbatimReply,
+} from "../../../resp/reply.ts";
+import type { Answer } from "./batch.ts";
+
+export function firstError(replies: readonly Reply[]): ErrorReply | undefined {
+  return replies.find((reply) => reply instanceof ErrorReply);
+}
+
+/** The error of a write in several parts. It is UNKNOWN if any part may have had an effect. */
+export function writeError(replies: readonly Reply[]): ErrorReply | undefined {
+  const error = firstError(replies);
+  const hasNoEffect = (reply: Reply) =>
+    reply === 0 || (reply instanceof ErrorReply && !reply.text.startsWith("UNKNOWN "));
+  if (error === undefined || replies.every(hasNoEffect)) return error;
+  return unknownOutcome(`The command may have been carried out in part: ${error.text}`);
+}
+
+export function sum(replies: readonly Reply[]): number {
+  return replies.reduce((total: number, reply) => total + Number(reply), 0);
+}
+
+/** RANDOMKEY: a shard's chance is its share of the keys. */
+export function joinRandomKeys(_replies: readonly Reply[], answers: readonly Answer[]): Reply {
+  const filled = answers.filter(({ replies }) => replies[0] !== null);
+  let rest = Math.random() * sum(filled.map(({ keys }) => keys));
+  return filled.find(({ keys }) => (rest -= keys) <= 0)?.replies[0] ?? null;
+}
+
+/** SCANNAMES: the names up to where every shard has got. */
+export function joinNames(replies: readonly Reply[]): Reply {
+  const pages = replies as readonly (readonly [cursor: Bytes, names: readonly Bytes[]])[];
+  const [next = "0"] = pages.map(([cursor]) => cursor).filter((each) => each !== "0").sort();
+  const names = [...new Set(pages.flatMap(([, found]) => found))].sort();
+  return [next, next === "0" ? names : names.filter((name) => name < next.slice(1))];
+}
+
+/** SCRIPT EXISTS: 1 for a script that all shards have. */
+export function joinScripts(replies: readonly Reply[]): Reply {
+  const flags = replies as readonly (readonly number[])[];
+  return flags[0].map((_, at) => Math.min(...flags.map((each) => each[at])));
+}
+
+/** TENANT LIST: the first list, with the keys and sizes of all. */
+export function joinTenants(replies: readonly Reply[]): Reply {
+  const lists = (replies as readonly (readonly MapReply[])[])
+    .map((list) => list.map(({ entries }) => new Map(entries)));
+  const byId = Map.groupBy(lists.flat(), (tenant) => tenant.get("id"));
+  return lists[0].map((tenant) => {
+    const all = (field: string) =>
+      byId.get(tenant.get("id"))!.map((each) => Number(each.get(field)));
+    const sizes = all("used-memory");
+    tenant.set("keys", sum(all("keys"))).set("used-memory", sum(sizes));
+    return new MapReply([...tenant, ["largest-shard-memory", Math.max(...sizes)]]);
+  });
+}
+
+const KEYSPACE_LINE = /^db(\d+):keys=(\d+),expires=(\d+),avg_ttl=(\d+),subexpiry=(\d+)\r\n/gm;
+
+/** INFO: the first text, with the keyspace of all. */
+export function joinKeyspaces(replies: readonly Reply[]): Reply {
+  const texts = (replies as readonly VerbatimReply[]).map(({ text }) => text);
+  const rows = texts.flatMap((text) => [...text.matchAll(KEYSPACE_LINE)])
+    .map((match) => match.slice(1).map(Number)).sort(([a], [b]) => a - b);
+  const lines = [...Map.groupBy(rows, ([db]) => db)].map(([db, ofDb]) => {
+    const [keys, expires, hashes] = [1, 2, 4].map((at) => sum(ofDb.map((row) => row[at])));
+    const ttl = Math.round(sum(ofDb.map((row) => row[2] * row[3])) / (expires || 1));
+    return `db${db}:keys=${keys},expires=${expires},avg_ttl=${ttl},subexpiry=${hashes}\r\n`;
+  });
+  const text = texts[0].replace(KEYSPACE_LINE, "").replace("# Keyspace\r\n", `$&${lines.join("")}`);
+  return new VerbatimReply("txt", text);
+}

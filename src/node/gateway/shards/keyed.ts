@@ -1,0 +1,103 @@
+import { keySlot } from "../../../base/slots.ts";
+import { Moved } from "../../../commands/sharding/rules.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { argumentsBytes } from "../../../server/entries/batch.ts";
+import type { Argv } from "./batch.ts";
+import { firstError, sum, writeError } from "./joins.ts";
+import { type ShardedRequest, STILL_MOVING, type Unwrapped } from "./request.ts";
+
+/** Longer pipelines are sent in portions, each with its own timeout. */
+const PORTION_PARTS = 1000;
+const PORTION_BYTES = 1024 * 1024;
+
+/** A command for one slot. */
+interface Part {
+  readonly argv: Argv;
+  readonly slot: number;
+  reply?: Reply;
+}
+
+/** A command with keys, as the parts that shards accept. */
+export interface KeyedCommand {
+  readonly parts: readonly Part[];
+  join(replies: readonly Reply[]): Reply;
+}
+
+export function inOneSlot(argv: Argv, slot: number): KeyedCommand {
+  return { parts: [{ argv, slot }], join: ([reply]) => reply };
+}
+
+/** Divides a command by the slots of its keys. Returns undefined if it must stay atomic. */
+export function inSeveralSlots({ name, argv, wrap }: Unwrapped): KeyedCommand | undefined {
+  if (!/^(mget|exists|touch|del|unlink)$/.test(name)) return undefined;
+  const keys = argv.slice(1);
+  const groups = [...Map.groupBy(keys.keys(), (at) => keySlot(keys[at]))];
+  const parts = groups.map(([slot, positions]) => {
+    return { slot, argv: wrap([argv[0], ...positions.map((at) => keys[at])], `\0s${slot}`) };
+  });
+  const inOrder = (replies: readonly Reply[]): Reply => {
+    const values: Reply[] = keys.map(() => null);
+    for (const [part, [, positions]] of groups.entries()) {
+      positions.forEach((at, i) => values[at] = (replies[part] as readonly Reply[])[i]);
+    }
+    return values;
+  };
+  const errorOf = name === "del" || name === "unlink" ? writeError : firstError;
+  return {
+    parts,
+    join: (replies) => errorOf(replies) ?? (name === "mget" ? inOrder : sum)(replies),
+  };
+}
+
+/** Runs commands on the owners of their keys: in order for each slot, and all shards at once. */
+export async function runKeyed(
+  request: ShardedRequest,
+  commands: readonly KeyedCommand[],
+): Promise<Reply[]> {
+  for (let open of portionsOf(commands.flatMap(({ parts }) => parts))) {
+    const isDone = await request.repeat(async () => {
+      const byOwner = Map.groupBy(open, ({ slot }) => request.ownerOf(slot));
+      await Promise.all([...byOwner].map(async ([shard, parts]) => {
+        const { replies } = await request.send(shard, parts.map(({ argv }) => argv));
+        settle(request, parts, replies);
+      }));
+      open = open.filter(({ reply }) => reply === undefined);
+      return open.length === 0 || undefined;
+    });
+    if (!isDone) break;
+  }
+  return commands.map(({ parts, join }) => join(parts.map(({ reply = STILL_MOVING }) => reply)));
+}
+
+/** Gives parts their replies, except those that are to be sent again. */
+function settle(request: ShardedRequest, parts: readonly Part[], replies: readonly Reply[]): void {
+  // A slot may leave and return while commands are in the log. An overtaken one cannot run later.
+  const lastRun = new Map<number, number>();
+  parts.forEach(({ slot }, at) => replies[at] instanceof Moved || lastRun.set(slot, at));
+  for (const [at, part] of parts.entries()) {
+    if (!(replies[at] instanceof Moved)) part.reply = request.hold(part.argv, replies[at]);
+    else if (at < (lastRun.get(part.slot) ?? 0)) part.reply = STILL_MOVING;
+  }
+}
+
+function* portionsOf(parts: readonly Part[]): Generator<readonly Part[]> {
+  let [start, bytes] = [0, 0];
+  for (let end = 1; end <= parts.length; end++) {
+    bytes += argumentsBytes(parts[end - 1].argv);
+    if (end < parts.length && end - start < PORTION_PARTS && bytes < PORTION_BYTES) continue;
+    yield parts.slice(start, end);
+    [start, bytes] = [end, 0];
+  }
+}
+
+/** Runs MULTI … EXEC on the owner of a slot. */
+export async function runTransaction(
+  request: ShardedRequest,
+  commands: readonly Argv[],
+  slot: number,
+): Promise<readonly Reply[]> {
+  return await request.repeat(async () => {
+    const { replies } = await request.send(request.ownerOf(slot), commands);
+    return replies.at(-1) instanceof Moved ? undefined : replies;
+  }) ?? commands.map(() => STILL_MOVING);
+}

@@ -1,0 +1,177 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { sleep, SYSTEM_CLOCK } from "../../../base/clock.ts";
+import { resolve } from "../../../commands/table.ts";
+import { OUTPUT_CHUNK_BYTES } from "../../../constants.ts";
+import type { ExecuteOptions } from "../../../listeners/http/types.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { memoryBytes } from "../../../resp/reply_slices.ts";
+import { permissionRefusal } from "../../../server/tenants/permissions.ts";
+import {
+  runIndexOf,
+  type ShardId,
+  type SlotRun,
+  withClaims,
+} from "../../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import type { NodeCore } from "../../core.ts";
+import { executeOn } from "../executor.ts";
+import {
+  type Answer,
+  type Argv,
+  type Batch,
+  decodeAnswer,
+  encodeBatch,
+  runBatch,
+} from "./batch.ts";
+
+const PAUSE_MS_MAX = 20;
+/** A shard's own timeout comes first, as its error says more. */
+const TRANSIT_MS = 1000;
+
+export const STILL_MOVING: ErrorReply = new ErrorReply(
+  "TRYAGAIN Slots are moving between shards: the command was not carried out",
+);
+
+/** One HTTP request on a running node of a sharded cluster. Call `end` when it is answered. */
+export class ShardedRequest {
+  readonly table: ShardTable;
+  /** This node's slot table, with what the answers to this request have added. */
+  runs: readonly SlotRun[];
+  readonly #core: NodeCore;
+  readonly #timeoutMs: number;
+  /** The shards that have not answered, with the error for further commands. */
+  readonly #failed = new Map<ShardId, ErrorReply>();
+  #options: ExecuteOptions;
+  #heldBytes = 0;
+
+  constructor(core: NodeCore, options: ExecuteOptions, timeoutMs: number) {
+    this.#core = core;
+    this.#options = options;
+    this.#timeoutMs = timeoutMs;
+    this.table = core.shards!.table;
+    this.runs = this.table.state.runs;
+  }
+
+  /** With the sender's user from the moment that it has restrictions. */
+  get options(): ExecuteOptions {
+    const user = this.#options.user === undefined ? this.#options.userNow?.() : undefined;
+    return user === undefined ? this.#options : this.#options = { ...this.#options, user };
+  }
+
+  /** The shards that have slots, in the order of their first ones. */
+  get owners(): ShardId[] {
+    return [...new Set(this.runs.map(([, , owner]) => owner))];
+  }
+
+  ownerOf(slot: number): ShardId {
+    return this.runs[runIndexOf(this.runs, slot)][2];
+  }
+
+  /** Why a command is invalid, or the sender may not run it. */
+  refusal(argv: Argv): ErrorReply | undefined {
+    const command = resolve(argv);
+    if (command instanceof ErrorReply) return command;
+    const { login, user, db = 0 } = this.#options;
+    if (login !== undefined) return permissionRefusal(login, command, argv);
+    if (user === undefined) return undefined;
+    const { access } = this.#core.connections!;
+    return access.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)
+      ?.reply;
+  }
+
+  /** Runs commands on this node, whatever their keys. */
+  async runHere(commands: readonly Argv[]): Promise<readonly Reply[]> {
+    return (await executeOn(this.#core)(commands, this.options)).replies;
+  }
+
+  /** Sends commands to a shard, at most once. Without an answer, each has an error as its reply. */
+  async send(
+    shard: ShardId,
+    commands: readonly Argv[],
+    more: Partial<Batch> = {},
+  ): Promise<Answer> {
+    const batch = { commands, options: this.options, ...more };
+    const answer = shard === this.table.state.self
+      ? await runBatch(this.#core, batch)
+      : await this.#call(shard, batch);
+    this.runs = withClaims(this.runs, answer.runs);
+    return answer;
+  }
+
+  async #call(shard: ShardId, batch: Batch): Promise<Answer> {
+    const timeoutMs = this.#timeoutMs + TRANSIT_MS;
+    const reply = this.#failed.get(shard) ??
+      await this.#core.shards!.calls.call(shard, encodeBatch(batch), { timeoutMs });
+    if (!(reply instanceof ErrorReply)) return decodeAnswer(reply);
+    const code = reply.text.includes("too long for another shard") ? "ERR " : "CLUSTERDOWN ";
+    const notDone = new ErrorReply(reply.text.replace(/^UNKNOWN /, code));
+    this.#failed.set(shard, notDone);
+    const replies = batch.commands.map((argv) => isRead(argv) ? notDone : reply);
+    return { replies, runs: [], isSteady: true, keys: 0 };
+  }
+
+  /** Repeats an attempt that a move has interrupted. Resolves to undefined after the timeout. */
+  async repeat<Result>(
+    attempt: (round: number) => Promise<Result | undefined>,
+  ): Promise<Result | undefined> {
+    const untilMs = SYSTEM_CLOCK.monotonicMs() + this.#timeoutMs;
+    for (let round = 0; SYSTEM_CLOCK.monotonicMs() < untilMs; round++) {
+      const { runs } = this;
+      const result = await attempt(round);
+      if (result !== undefined) return result;
+      if (this.runs === runs) await sleep(SYSTEM_CLOCK, Math.min(2 ** round, PAUSE_MS_MAX));
+    }
+    return undefined;
+  }
+
+  /** Counts a reply towards --replies-mb until the end. Returns it, or the error in its place. */
+  hold(argv: Argv, reply: Reply): Reply {
+    const { unread } = this.#core.connections!.answers;
+    const bytes = memoryBytes(reply);
+    if (this.#heldBytes + bytes > OUTPUT_CHUNK_BYTES && !(reply instanceof ErrorReply)) {
+      const refusal = unread.insteadOf(
+        reply,
+        bytes,
+        isRead(argv) ? "refuse" : "lose",
+        this.#heldBytes,
+      );
+      if (refusal !== undefined) return refusal;
+    }
+    this.#heldBytes += bytes;
+    unread.hold(bytes);
+    return reply;
+  }
+
+  end(): void {
+    this.#core.connections!.answers.unread.hold(-this.#heldBytes);
+  }
+}
+
+function isRead(argv: Argv): boolean {
+  const command = resolve(argv);
+  return command instanceof ErrorReply || command.path === "read" ||
+    /^(info|tenant\|list)$/.test(command.name);
+}
+
+/** A command, apart from the IDEMPOTENT around it. */
+export interface Unwrapped {
+  /** As in the table of commands; "" for an invalid one. */
+  readonly name: string;
+  readonly argv: Argv;
+  /** Puts the IDEMPOTENT around a part of the command, with a key of its own for each suffix. */
+  wrap(part: Argv, suffix: Bytes): Argv;
+}
+
+export function unwrap(argv: Argv): Unwrapped {
+  const command = resolve(argv);
+  const name = command instanceof ErrorReply ? "" : command.name;
+  const inner = name === "idempotent" ? resolve(argv.slice(3)) : undefined;
+  if (inner === undefined || inner instanceof ErrorReply || inner.path !== "write") {
+    return { name, argv, wrap: (part) => part };
+  }
+  return {
+    name: inner.name,
+    argv: argv.slice(3),
+    wrap: (part, suffix) => [argv[0], argv[1] + suffix, argv[2], ...part],
+  };
+}

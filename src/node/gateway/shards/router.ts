@@ -1,0 +1,149 @@
+import { pushAll } from "../../../base/arrays.ts";
+import { keySlot } from "../../../base/slots.ts";
+import type { ConfigStore } from "../../../commands/config/store.ts";
+import { CROSS_SLOT, joinRoutes, type Route } from "../../../commands/sharding/rules.ts";
+import type { ExecuteOptions, HttpExecutor, Outcome } from "../../../listeners/http/types.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { USERS, VERSION_NAME } from "../../../server/clients/versions.ts";
+import { routeOfRequest } from "../../../server/shards/request_route.ts";
+import type { NodeCore } from "../../core.ts";
+import { executeOn } from "../executor.ts";
+import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";
+import { define, sharedPart } from "./definitions.ts";
+import { flush, gather, joinOf } from "./gathered.ts";
+import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
+import { ShardedRequest, unwrap } from "./request.ts";
+import { scan, withOwnCursor } from "./scan.ts";
+
+const NOT_IN_TRANSACTION = new ErrorReply(
+  "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
+);
+
+/** A command runs on the owners of its keys, on this node, or alone by a function. */
+type Plan = KeyedCommand | "here" | (() => Promise<Reply>);
+
+/** Sends the commands of HTTP requests to their shards. See README.md. */
+export class ShardRouter {
+  readonly #core: NodeCore;
+  readonly #config: Pick<ConfigStore, "check">;
+  readonly #timeoutMs: number;
+  readonly #executeHere: HttpExecutor["execute"];
+  #requests = 0;
+
+  constructor(core: NodeCore, config: Pick<ConfigStore, "check">, timeoutMs: number) {
+    this.#core = core;
+    this.#config = config;
+    this.#timeoutMs = timeoutMs;
+    this.#executeHere = executeOn(core);
+  }
+
+  /** Answers other shards, once the node runs. It needs no HTTP port for that. */
+  serve(): void {
+    this.#core.shards!.calls.on(BATCH_CALL, (words) => answerBatch(this.#core, words));
+  }
+
+  readonly execute: HttpExecutor["execute"] = (commands, options) => {
+    const table = this.#core.shards?.table;
+    if (table?.isSharded) return this.#route(commands, options ?? {});
+    return this.#executeHere(table?.state.self ? commands.map(withOwnCursor) : commands, options);
+  };
+
+  /** Calls `changeHere`, which has the effect of `argv`, and then changes the other shards. */
+  change(argv: Argv, changeHere: () => Promise<Reply>): Promise<Reply> {
+    if (!this.#core.shards?.table.isSharded) return changeHere();
+    const request = new ShardedRequest(this.#core, {}, this.#timeoutMs);
+    const shared = sharedPart(request, argv, this.#config);
+    return shared === undefined ? changeHere() : define(request, shared, changeHere);
+  }
+
+  async #route(commands: readonly Argv[], options: ExecuteOptions): Promise<Outcome> {
+    const request = new ShardedRequest(this.#core, options, this.#timeoutMs);
+    try {
+      const replies = commands[0]?.[0] === "MULTI"
+        ? await this.#transaction(request, commands)
+        : await this.#pipeline(request, commands);
+      // The count gives a write to another shard a new sync token.
+      const position = { index: this.#core.group!.ops.applied.index, position: ++this.#requests };
+      return { replies, position };
+    } finally {
+      request.end();
+    }
+  }
+
+  /** Consecutive commands of one kind run together. So a PUBLISH follows the writes before it. */
+  async #pipeline(request: ShardedRequest, commands: readonly Argv[]): Promise<Reply[]> {
+    const replies: Reply[] = [];
+    const take = (reply: Reply) => replies.push(request.hold(commands[replies.length], reply));
+    while (replies.length < commands.length) {
+      const start = replies.length;
+      const first = this.#plan(request, commands[start]);
+      if (typeof first === "function") {
+        take(await first());
+        continue;
+      }
+      const plans: Plan[] = [first];
+      while (start + plans.length < commands.length) {
+        const next = this.#plan(request, commands[start + plans.length]);
+        if (typeof next !== typeof first) break;
+        plans.push(next);
+      }
+      if (first !== "here") pushAll(replies, await runKeyed(request, plans as KeyedCommand[]));
+      else (await request.runHere(commands.slice(start, start + plans.length))).forEach(take);
+    }
+    return replies;
+  }
+
+  #plan(request: ShardedRequest, argv: Argv): Plan {
+    if (readsVersion(request, argv)) return inOneSlot(argv, keySlot(argv[1]));
+    // This node gives the error, and counts and logs it.
+    if (request.refusal(argv) !== undefined) return async () => (await request.runHere([argv]))[0];
+    const route = routeOfRequest(request.table, argv);
+    if (typeof route === "number") return inOneSlot(argv, route);
+    return (route === CROSS_SLOT
+      ? inSeveralSlots(unwrap(argv))
+      : this.#forAllShards(request, argv)) ?? "here";
+  }
+
+  /** Undefined unless the command concerns all shards. */
+  #forAllShards(request: ShardedRequest, argv: Argv): (() => Promise<Reply>) | undefined {
+    const command = unwrap(argv);
+    if (command.name === "scan") return () => scan(request, argv);
+    if (/^flush(db|all)$/.test(command.name)) return () => flush(request, command);
+    const join = joinOf(command);
+    if (join !== undefined) return () => gather(request, argv, join);
+    const shared = sharedPart(request, argv, this.#config);
+    return shared &&
+      (() => define(request, shared, async () => (await request.runHere([argv]))[0]));
+  }
+
+  async #transaction(
+    request: ShardedRequest,
+    commands: readonly Argv[],
+  ): Promise<readonly Reply[]> {
+    const { watched = [] } = request.options;
+    if (watched.some(({ db }) => db === USERS)) {
+      // The console changes one user, if this shard has the expected version of it.
+      const reply = await define(request, commands[1], async () => {
+        const replies = await request.runHere(commands);
+        return replies.find((each) => each instanceof ErrorReply) ?? replies.at(-1)!;
+      });
+      return commands.map(() => reply);
+    }
+    const routes = commands.map((argv): Route => {
+      if (readsVersion(request, argv)) return keySlot(argv[1]);
+      return request.refusal(argv) ??
+        (this.#forAllShards(request, argv)
+          ? NOT_IN_TRANSACTION
+          : routeOfRequest(request.table, argv));
+    });
+    const route = routes.concat(watched.map(({ key }) => keySlot(key))).reduce(joinRoutes);
+    if (route instanceof ErrorReply) return commands.map(() => route);
+    return route === undefined
+      ? request.runHere(commands)
+      : runTransaction(request, commands, route);
+  }
+}
+
+function readsVersion(request: ShardedRequest, argv: Argv): boolean {
+  return argv[0] === VERSION_NAME && request.options.readsVersions === true;
+}

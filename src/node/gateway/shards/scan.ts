@@ -1,0 +1,110 @@
+import { pushAll } from "../../../base/arrays.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import { parseCursor, parseScanOptions } from "../../../commands/keys/scan.ts";
+import { beforeOf, pageCount } from "../../../commands/keys/scan_cursor.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { SINCE } from "../../../state_versions.ts";
+import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
+import type { Argv } from "./batch.ts";
+import { type ShardedRequest, STILL_MOVING } from "./request.ts";
+
+/*
+ * An iteration goes through the shards in order, under one slot table. A key that moves could pass
+ * it, so it restarts when the table changes, with larger pages. The cursor works on every node:
+ *
+ *   2^44 + ((position * shards + shard) * 8 + restarts) * 65521 + the table's version
+ *
+ * It skips the cursors of one shard (commands/keys/scan_cursor.ts), so it is exact as a double only
+ * while position * shards is below 4 billion.
+ */
+const FIRST = 2n ** 44n;
+const [SKIPPED_FROM, SKIPPED_TO] = [2n ** 51n, 2n ** 53n];
+/** A prime above the number of slots, so that a move changes the remainder. */
+const VERSIONS = 65_521;
+const RESTARTS = 8;
+/** Restarts make no page larger than this. */
+const GROWN_COUNT_MAX = 50_000;
+
+interface Place {
+  /** An index into the owners, and the position there; 0: its start. */
+  readonly shard: number;
+  readonly before: number;
+  readonly restarts: number;
+}
+
+/** SCAN over all shards. */
+export async function scan(request: ShardedRequest, argv: Argv): Promise<Reply> {
+  const cursor = parseCursor(argv[1], SINCE.shards);
+  if (cursor instanceof ErrorReply) return cursor;
+  const options = parseScanOptions(argv, 2, "keys", SINCE.shards);
+  if (options instanceof ErrorReply) return options;
+  return await request.repeat(() => page(request, argv, options.count)) ?? STILL_MOVING;
+}
+
+/** Resolves to undefined if a shard has other slots than the request's table gives it. */
+async function page(
+  request: ShardedRequest,
+  argv: Argv,
+  asked: number,
+): Promise<Reply | undefined> {
+  const { runs, owners } = request;
+  let place = placeOf(argv[1], runs, owners.length);
+  const count = Math.max(asked, Math.min(GROWN_COUNT_MAX, pageCount(asked, place)));
+  const found: Bytes[] = [];
+  do {
+    const id = owners[place.shard];
+    const more = { wantsRuns: true, scanBefore: place.before };
+    const answer = await request.send(id, [[...argv, "COUNT", `${count}`]], more);
+    const [reply] = answer.replies;
+    if (reply instanceof ErrorReply) return reply;
+    const claims = (table: readonly SlotRun[]) =>
+      table.filter(([, , owner]) => owner === id).join();
+    if (!answer.isSteady || claims(answer.runs) !== claims(runs)) return undefined;
+    const [next, keys] = reply as readonly [Bytes, Bytes[]];
+    pushAll(found, keys);
+    place = { ...place, shard: place.shard + Number(next === "0"), before: beforeOf(Number(next)) };
+    if (place.shard === owners.length) return ["0", found];
+  } while (place.before === 0 && found.length < count);
+  return [cursorAt(place, runs, owners.length), found];
+}
+
+/** Restarts a SCAN that has begun while the cluster had several shards. */
+export function withOwnCursor(argv: Argv): Argv {
+  const isForeign = argv.length > 1 && /^scan$/i.test(argv[0]) && unpacked(argv[1]) !== undefined;
+  return isForeign ? argv.with(1, "0") : argv;
+}
+
+function versionOf(runs: readonly SlotRun[]): number {
+  return runs.reduce(
+    (sum, [first, last, , epoch]) => (sum + (last - first + 1) * epoch) % VERSIONS,
+    0,
+  );
+}
+
+function cursorAt(
+  { shard, before, restarts }: Place,
+  runs: readonly SlotRun[],
+  shards: number,
+): Bytes {
+  const low = restarts * VERSIONS + versionOf(runs);
+  const cursor = FIRST + BigInt(before * shards + shard) * BigInt(RESTARTS * VERSIONS) +
+    BigInt(low);
+  return String(cursor < SKIPPED_FROM ? cursor : cursor + SKIPPED_TO - SKIPPED_FROM);
+}
+
+function placeOf(cursor: Bytes, runs: readonly SlotRun[], shards: number): Place {
+  const [high, low] = unpacked(cursor) ?? [0, versionOf(runs)];
+  const restarts = Math.floor(low / VERSIONS);
+  return low % VERSIONS === versionOf(runs)
+    ? { shard: high % shards, before: Math.floor(high / shards), restarts }
+    : { shard: 0, before: 0, restarts: Math.min(restarts + 1, RESTARTS - 1) };
+}
+
+/** Undefined for 0, and for the cursor of a single shard. */
+function unpacked(text: Bytes): readonly [high: number, low: number] | undefined {
+  const cursor = /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
+  if (cursor < FIRST || (cursor >= SKIPPED_FROM && cursor < SKIPPED_TO)) return undefined;
+  const packed = cursor - FIRST - (cursor < SKIPPED_FROM ? 0n : SKIPPED_TO - SKIPPED_FROM);
+  const lows = BigInt(RESTARTS * VERSIONS);
+  return [Number(packed / lows), Number(packed % lows)];
+}
