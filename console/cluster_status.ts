@@ -16,6 +16,7 @@ export type ClusterStatus = ClusterView & {
   /** Changes with the leader, the members, their connections and the health problems. */
   readonly state: string;
   readonly problems: readonly Problem[];
+  readonly isSharded?: boolean;
 };
 
 /** A proxy may ask another node each time, and none of them waits then. */

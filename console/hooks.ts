@@ -112,6 +112,9 @@ const REFUSED = "This user may not";
 /** The text of an error. A refusal is shown without the server's code for it. */
 export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
+  if (text.startsWith("CROSSSLOT Keys")) {
+    return "With several shards, both names need the same {hash tag}.";
+  }
   const command = /^NOPERM .* run the '([^']+)' command/.exec(text)?.[1];
   if (command !== undefined) return `${REFUSED} run ${command.replace("|", " ").toUpperCase()}.`;
   const object = /^NOPERM No permissions to access (?:a )?(\w+)/.exec(text)?.[1];

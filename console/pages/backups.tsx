@@ -12,6 +12,7 @@ import { Problems } from "../problems.tsx";
 import { ask } from "../server.ts";
 import { may } from "../session.ts";
 import { Restore } from "./restore.tsx";
+import { ShardNote } from "./shards.tsx";
 
 /** The backup that goes on all the time, and one file to keep. */
 export function Backups() {
@@ -39,6 +40,9 @@ export function Backups() {
       <header>
         <h1>Backups</h1>
       </header>
+      <ShardNote>
+        The state of the backup is that of this shard. balsa backup writes one file with all shards.
+      </ShardNote>
       {status === undefined
         ? <Pending error={error} />
         : <Continuous status={status} isStale={error !== ""} />}
@@ -46,7 +50,7 @@ export function Backups() {
         <Pending error="This user may not run RAFT.BACKUP, which restores and downloads need." />
       )}
       {may("backup") && status?.backup !== undefined && <Restore clusterId={status.clusterId} />}
-      {may("backup") && (
+      {may("backup") && !status?.isSharded && (
         <section class="card">
           <h2>One file with all data</h2>
           <p>

@@ -16,6 +16,7 @@ import { offlineSince, run } from "../server.ts";
 import { may } from "../session.ts";
 import { useShared } from "../shared.ts";
 import { type History, latest, useHistory } from "../history.ts";
+import { Shards } from "./shards.tsx";
 
 /** How long the outcome of an action is shown. */
 const OUTCOME_MS = 15_000;
@@ -60,6 +61,7 @@ export function Cluster() {
         <p class={`banner ${outcome.isBad ? "bad" : ""}`} role="status">{outcome.text}</p>
       )}
       {!isStale && <Problems problems={status.problems} />}
+      {!isStale && status.isSharded && <Shards />}
       <div class="split">
         <section class="card" aria-label="Picture of the cluster">
           <Picture status={status} isStale={isStale} />

@@ -8,6 +8,7 @@ import { SlowLog } from "../live/slow_log.tsx";
 import { Stream } from "../live/stream.tsx";
 import { run } from "../server.ts";
 import { isTenant, may } from "../session.ts";
+import { ShardNote } from "./shards.tsx";
 
 const TABS: readonly (readonly [tab: string, name: string])[] = [
   ["slow", "Slow commands"],
@@ -35,6 +36,9 @@ export function Diagnostics() {
           ))}
         </nav>
       </header>
+      <ShardNote>
+        Clients and commands are those of this shard. The Cluster page links to the others.
+      </ShardNote>
       {tab === "slow" && <SlowLog />}
       {tab === "keys" && <HotKeys />}
       {tab === "clients" && <Clients />}

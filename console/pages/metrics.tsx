@@ -3,6 +3,7 @@ import { BYTE_STEPS, Chart, type ChartProps, WHOLE_STEPS } from "../chart.tsx";
 import { count, duration, percent, size } from "../format.ts";
 import { type History, latest, type Row, useHistory } from "../history.ts";
 import { Choice, Pending, PendingPage } from "../parts.tsx";
+import { ShardNote } from "./shards.tsx";
 
 const SPANS = [["5 min", 5], ["15 min", 15], ["1 h", 60]] as const;
 const STEP_MS = 2000;
@@ -79,6 +80,9 @@ export function Metrics() {
           <Choice label="Time" options={SPANS} value={minutes} onChange={setMinutes} />
         </div>
       </header>
+      <ShardNote>
+        These charts show the nodes of this shard. The Cluster page links to the others.
+      </ShardNote>
       {error !== "" && <Pending error={error} />}
       <Charts history={history} node={node} minutes={minutes} />
     </>

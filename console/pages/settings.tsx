@@ -10,6 +10,7 @@ import { ActionsHeading, Pending, PendingPage } from "../parts.tsx";
 import { fieldsOf } from "../reply.ts";
 import { configure, pipeline, run, versionsOf } from "../server.ts";
 import { may } from "../session.ts";
+import { ShardNote } from "./shards.tsx";
 
 /** What is shown before a search. */
 const COMMON: Readonly<Record<string, string>> = {
@@ -71,6 +72,9 @@ export function Settings() {
           onInput={({ currentTarget }) => setSearch(currentTarget.value)}
         />
       </header>
+      <ShardNote>
+        A setting for all nodes is changed on every shard. Limits apply to each shard.
+      </ShardNote>
       <p class="dim">
         {may("configure")
           ? "A change applies to all nodes at once, unless noted, and lasts through restarts."

@@ -11,6 +11,7 @@ import { pipeline, run } from "../server.ts";
 import { databases as allowedDatabases, isTenant } from "../session.ts";
 import { measure, type Measured } from "../storage/measure.ts";
 import { type Group, partsOf, type SizedKey } from "../storage/usage.ts";
+import { ShardNote } from "./shards.tsx";
 
 const ROWS = 15;
 const SHOW_MS = 250;
@@ -41,6 +42,9 @@ export function Storage() {
           </label>
         )}
       </header>
+      <ShardNote>
+        Keys are those of all shards. The sizes of files are those of this node.
+      </ShardNote>
       {!isTenant() && <Disk files={files} />}
       <Sizes
         key={turn}

@@ -9,6 +9,7 @@ import { askJson } from "../server.ts";
 import { may } from "../session.ts";
 import { add, changeLimits, remove, revocable, revoke, rotate } from "../tenants/actions.tsx";
 import { ofLimit } from "../tenants/format.ts";
+import { ShardNote } from "./shards.tsx";
 
 const EVERY_MS = 10_000;
 const ROWS = 50;
@@ -48,6 +49,7 @@ export function Tenants(): JSX.Element {
         <h1>Tenants</h1>
         {may("addTenant") && button("New tenant", add, "")}
       </header>
+      <ShardNote>Keys and sizes are the sums of all shards. Limits apply to each shard.</ShardNote>
       {error !== "" && <Pending error={error} />}
       {tenants.length === 0 && (
         <p class="card">
@@ -105,7 +107,8 @@ export function Tenants(): JSX.Element {
 }
 
 function Cells({ tenant }: { readonly tenant: TenantReport }): JSX.Element {
-  const { "used-memory": used, maxmemory, "max-rate": rate } = tenant;
+  const { "used-memory": total, maxmemory, "max-rate": rate } = tenant;
+  const used = tenant["largest-shard-memory"] ?? total;
   const isNearlyFull = maxmemory > 0 && used >= maxmemory * NEARLY_FULL &&
     tenant["maxmemory-policy"] === "noeviction";
   return (
@@ -119,7 +122,11 @@ function Cells({ tenant }: { readonly tenant: TenantReport }): JSX.Element {
         </span>
       </td>
       <td data-label="Keys" class="number">{count(tenant.keys)}</td>
-      <td data-label="Size" class="number">{ofLimit(used, maxmemory, size)}</td>
+      <td data-label="Size" class="number">
+        {used === total || maxmemory === 0
+          ? ofLimit(total, maxmemory, size)
+          : `${size(total)} (fullest shard: ${ofLimit(used, maxmemory, size)})`}
+      </td>
       <td data-label="Connections" class="number">
         {ofLimit(tenant.connections, tenant.maxclients)}
       </td>

@@ -6,8 +6,11 @@ import { useShared } from "../shared.ts";
 
 /** The usage and limits of the tenant that is signed in. */
 export function Usage(): JSX.Element {
-  const tenant = useShared(session)?.tenant;
-  if (tenant === undefined) return <PendingPage title="Usage" error="" />;
+  const { tenant, usageError = "" } = useShared(session) ?? {};
+  if (tenant === undefined || usageError !== "") {
+    return <PendingPage title="Usage" error={usageError} />;
+  }
+  const largest = tenant["largest-shard-memory"];
   const limit = (value: number, format = count) => value === 0 ? "no limit" : format(value);
   return (
     <>
@@ -21,7 +24,7 @@ export function Usage(): JSX.Element {
           <Fact name="Size">{size(tenant["used-memory"])}</Fact>
           {tenant.maxmemory > 0 && (
             <Fact name="Share of the limit">
-              {percent(tenant["used-memory"] / tenant.maxmemory)}
+              {percent((largest ?? tenant["used-memory"]) / tenant.maxmemory)}
             </Fact>
           )}
           <Fact name="Search indexes">{count(tenant.indexes)}</Fact>
@@ -36,7 +39,7 @@ export function Usage(): JSX.Element {
         </dl>
       </section>
       <section class="card" aria-label="Limits">
-        <h2>Limits</h2>
+        <h2>{largest === undefined ? "Limits" : "Limits on each shard"}</h2>
         <dl class="facts">
           <Fact name="Size">{limit(tenant.maxmemory, size)}</Fact>
           <Fact name="Eviction policy">{tenant["maxmemory-policy"]}</Fact>
