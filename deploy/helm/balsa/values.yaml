@@ -10,6 +10,9 @@ image:
 fullnameOverride: ""
 clusterDomain: cluster.local
 
+# The number of shards, each with the voters and read replicas below. With more than one, RESP
+# clients need cluster mode. Before you lower it, see docs/deploy.md.
+shards: 1
 # The number of voters. Change it with helm upgrade, which removes members before their pods.
 replicas: 3
 # The number of read replicas, behind the Service NAME-read.

@@ -30,6 +30,7 @@ const EVERYTHING = [
   "metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true",
   "metrics.dashboard.enabled=true,config.maxmemory=2000000000,config.latency-tracking=false",
 ].flatMap((values) => ["--set", values]);
+const SHARDED = [...EVERYTHING, "--set", "shards=3,sentinel.enabled=false"];
 
 /** Runs Helm without the machine's Kubernetes configuration. */
 function helm(args: readonly string[], kubeconfig = join(scratchDirectory(), "none")) {
@@ -49,11 +50,17 @@ function manifestsOf(yaml: string): Manifest[] {
 }
 
 testWithServer("HELM")("the chart passes helm lint, and its schema refuses wrong values", () => {
-  for (const values of [[], EVERYTHING]) {
+  for (const values of [[], EVERYTHING, SHARDED]) {
     expect(helm(["lint", "--strict", CHART, ...values])).toMatchObject({ status: 0 });
   }
   for (
-    const wrong of ["replicas=0", "replica=3", "tls.enabled=true", "backup.to=file:///backups/a"]
+    const wrong of [
+      "replicas=0",
+      "replica=3",
+      "shards=0",
+      "tls.enabled=true",
+      "backup.to=file:///backups/a",
+    ]
   ) {
     expect(helm(["template", CHART, "--set", wrong]).output).toContain("schema");
   }
@@ -105,11 +112,26 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
     // No kubelet runs the hook, so it is submitted below.
     run("upgrade", "a", CHART, "--no-hooks", "--set", "replicas=5,readReplicas=1");
     expect([Object.keys(before), await secret()]).toEqual([["cluster-secret", "password"], before]);
+    const sets = "/apis/apps/v1/namespaces/default/statefulsets";
+    const first = async () => (await (await api.request(`${sets}/a-balsa`)).json()).spec;
+    const withShards = (count: number) =>
+      helm(
+        ["upgrade", "a", CHART, "--no-hooks", "--reuse-values", `--set=shards=${count}`],
+        api.kubeconfig,
+      );
+    const alone = await first();
+    for (const count of [2, 3]) expect(withShards(count)).toMatchObject({ status: 0 });
+    expect(await first()).toEqual(alone);
+    expect(withShards(2).output).toContain("balsa shard remove a-balsa-s2-0.");
+    await api.request(`${sets}/a-balsa-s2`, "DELETE");
+    expect(withShards(2)).toMatchObject({ status: 0 });
+    run("rollback", "a", "2", "--no-hooks");
+    expect((await api.request(`${sets}/a-balsa-s1`)).status).toBe(200);
     run("install", "b", CHART, ...EVERYTHING);
 
     const labels = { "pod-security.kubernetes.io/warn": "restricted" };
     await api.request("/api/v1/namespaces", "POST", { metadata: { name: "strict", labels } });
-    const rendered = manifestsOf(helm(["template", "c", CHART, ...EVERYTHING]).output);
+    const rendered = manifestsOf(helm(["template", "c", CHART, ...SHARDED]).output);
     const plain = ["balsa", "rollout-policy"].flatMap((name) =>
       manifestsOf(readFileSync(join(ROOT, `deploy/kubernetes/${name}.yaml`), "utf8"))
     );

@@ -9,6 +9,27 @@
 {{ include "balsa.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{/* The shards as JSON. The first has no suffix, so it stays as it is when others are added. */}}
+{{- define "balsa.shards" -}}
+{{- $shards := list }}
+{{- range until (int (.Values.shards | default 1)) }}
+{{- $suffix := ternary "" (printf "-s%d" .) (eq . 0) }}
+{{- $name := print (include "balsa.name" $) $suffix }}
+{{- if gt (len $name) 47 }}{{ fail (printf "The name %s has over 47 characters: use a shorter fullnameOverride" $name) }}{{ end }}
+{{- $shards = append $shards (dict "name" $name "suffix" $suffix) }}
+{{- end }}
+{{- toJson $shards }}
+{{- end -}}
+
+{{/* A rollback, or a tool that only renders the chart, must not delete a shard with slots. */}}
+{{- define "balsa.keepShard" -}}
+{{- if .suffix }}
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
+{{- end }}
+{{- end -}}
+
 {{- define "balsa.selector" -}}
 app.kubernetes.io/name: balsa
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

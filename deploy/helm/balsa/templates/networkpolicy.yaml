@@ -18,7 +18,7 @@ spec:
             matchLabels:
               app.kubernetes.io/name: balsa-hook
               app.kubernetes.io/instance: {{ .Release.Name | quote }}
-      ports: [{ port: 6379 }]
+      ports: [{ port: 6379 }{{ if gt (int .Values.shards) 1 }}, { port: 16379 }{{ end }}]
     - from: {{ toJson .Values.networkPolicy.clients }}
       ports:
         {{- range include "balsa.ports" . | fromYaml }}

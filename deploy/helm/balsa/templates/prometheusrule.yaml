@@ -30,6 +30,20 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: The cluster has a problem. balsa status has the remedy.
+        {{- if gt (int .Values.shards) 1 }}
+        - alert: BalsaShardDown
+          expr: min by (namespace, job, shard) (balsa_shard_up{{ $nodes }}) == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: A shard has no reachable leader, so its slots are unavailable. Start its nodes.
+        - alert: BalsaShardsDiffer
+          expr: max by (namespace, job) (balsa_health_problem{code="shards_differ",{{ $labels }}}) > 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: Shards have different users, functions or tenants. Run balsa shard sync.
+        {{- end }}
         - alert: BalsaFrequentElections
           expr: delta(balsa_raft_term{{ $nodes }}[15m]) > 3
           labels: { severity: warning }

@@ -1,7 +1,10 @@
+{{- range $shard := include "balsa.shards" . | fromJsonArray }}
+{{- with $ }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "balsa.name" . }}-remove-members
+  name: {{ $shard.name }}-remove-members
   labels: {{- include "balsa.labels" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
@@ -33,7 +36,7 @@ spec:
             - --key=/tls/tls.key
             {{- end }}
           env:
-            - { name: NAME, value: {{ include "balsa.name" . }} }
+            - { name: NAME, value: {{ $shard.name }} }
             - { name: DOMAIN, value: {{ include "balsa.domain" . }} }
             - { name: VOTERS, value: {{ .Values.replicas | quote }} }
             - { name: READ_REPLICAS, value: {{ .Values.readReplicas | quote }} }
@@ -52,3 +55,5 @@ spec:
       volumes:
         - { name: tls, secret: { secretName: {{ .Values.tls.existingSecret }}, optional: true } }
       {{- end }}
+{{- end }}
+{{- end }}

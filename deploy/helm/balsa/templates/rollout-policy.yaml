@@ -1,5 +1,8 @@
-{{- $name := include "balsa.name" . }}
 {{- if and (dig "admissionPolicy" true (.Values.rollout | default dict)) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+{{- range $shard := include "balsa.shards" . | fromJsonArray }}
+{{- with $ }}
+{{- $name := $shard.name }}
+---
 # The StatefulSet controller replaces pods from the last to the first, even if an earlier one is
 # down. This policy refuses the deletion, and the controller retries it.
 apiVersion: admissionregistration.k8s.io/v1
@@ -14,7 +17,7 @@ spec:
       matchLabels: { kubernetes.io/metadata.name: {{ .Release.Namespace | quote }} }
     objectSelector:
       matchLabels: {{- include "balsa.selector" . | nindent 8 }}
-        app.kubernetes.io/component: voter
+        app.kubernetes.io/component: voter{{ $shard.suffix }}
     resourceRules:
       - { apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE] }
   variables:
@@ -42,4 +45,6 @@ spec:
   policyName: {{ $name }}-rollout.{{ .Release.Namespace }}
   paramRef: { name: {{ $name }}, parameterNotFoundAction: Allow }
   validationActions: [Deny]
+{{- end }}
+{{- end }}
 {{- end }}

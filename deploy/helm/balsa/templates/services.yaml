@@ -16,22 +16,24 @@ spec:
     {{- range $port, $number := $ports }}
     - { name: {{ $port }}, port: {{ $number }} }
     {{- end }}
-{{- range $component, $count := dict "voter" .Values.replicas "read-replica" .Values.readReplicas }}
+{{- range $shard := include "balsa.shards" . | fromJsonArray }}
+{{- range $component, $count := dict "voter" $.Values.replicas "read-replica" $.Values.readReplicas }}
 {{- if $count }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}{{ if ne $component "voter" }}-read{{ end }}
+  name: {{ $shard.name }}{{ if ne $component "voter" }}-read{{ end }}
   labels: {{- include "balsa.labels" $ | nindent 4 }}
   annotations: {{ toJson $.Values.service.annotations }}
 spec:
   type: {{ $.Values.service.type }}
   selector: {{- include "balsa.selector" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ $component }}
+    app.kubernetes.io/component: {{ $component }}{{ $shard.suffix }}
   ports:
     {{- range $port, $number := $ports }}
     - { name: {{ $port }}, port: {{ $number }} }
     {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -3,7 +3,8 @@
 {{- $backup := .Values.backup }}
 {{- /* The kubelet has no client certificate, so its probes may need plain HTTP. */}}
 {{- $probe := ternary "port: 8443, scheme: HTTPS" "port: 8080" (and $tls.enabled (not $tls.authClients)) }}
-{{- range $component, $count := dict "voter" .Values.replicas "read-replica" .Values.readReplicas }}
+{{- range $shard := include "balsa.shards" . | fromJsonArray }}
+{{- range $component, $count := dict "voter" $.Values.replicas "read-replica" $.Values.readReplicas }}
 {{- $isVoter := eq $component "voter" }}
 {{- /* With no replicas it stays, so that scaling to 0 deletes the claims of removed members. */}}
 {{- with $ }}
@@ -11,8 +12,9 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}{{ if not $isVoter }}-read{{ end }}
+  name: {{ $shard.name }}{{ if not $isVoter }}-read{{ end }}
   labels: {{- include "balsa.labels" . | nindent 4 }}
+  {{- include "balsa.keepShard" $shard }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $count }}
@@ -24,11 +26,11 @@ spec:
     whenDeleted: Retain
   selector:
     matchLabels: {{- include "balsa.selector" . | nindent 6 }}
-      app.kubernetes.io/component: {{ $component }}
+      app.kubernetes.io/component: {{ $component }}{{ $shard.suffix }}
   template:
     metadata:
       labels: {{- include "balsa.selector" . | nindent 8 }}
-        app.kubernetes.io/component: {{ $component }}
+        app.kubernetes.io/component: {{ $component }}{{ $shard.suffix }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec: {{- include "balsa.pod" . | nindent 6 }}
@@ -43,7 +45,7 @@ spec:
           whenUnsatisfiable: {{ $.Values.spread.whenUnsatisfiable }}
           labelSelector:
             matchLabels: {{- include "balsa.selector" $ | nindent 14 }}
-              app.kubernetes.io/component: {{ $component }}
+              app.kubernetes.io/component: {{ $component }}{{ $shard.suffix }}
         {{- end }}
       containers:
         - name: balsa
@@ -86,10 +88,10 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: BALSA_ADVERTISE, value: "$(POD).{{ include "balsa.domain" . }}" }
             - name: BALSA_JOIN
-              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: join } }
+              valueFrom: { configMapKeyRef: { name: {{ $shard.name }}, key: join } }
             {{- if $isVoter }}
             - name: BALSA_BOOTSTRAP_EXPECT
-              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: voters } }
+              valueFrom: { configMapKeyRef: { name: {{ $shard.name }}, key: voters } }
             {{- end }}
             - name: BALSA_PASSWORD
               valueFrom:
@@ -154,5 +156,6 @@ spec:
         {{- end }}
         resources:
           requests: { storage: {{ .Values.persistence.size }} }
+{{- end }}
 {{- end }}
 {{- end }}

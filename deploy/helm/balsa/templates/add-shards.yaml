@@ -1,0 +1,63 @@
+{{- define "balsa.addShards" -}}
+{{- $domain := include "balsa.domain" . -}}
+metadata:
+  # No Service selects these.
+  labels:
+    app.kubernetes.io/name: balsa-hook
+    app.kubernetes.io/instance: {{ .Release.Name | quote }}
+spec: {{- include "balsa.pod" . | nindent 2 }}
+  restartPolicy: OnFailure
+  containers:
+    - name: add-shards
+      {{- include "balsa.container" . | nindent 6 }}
+      command:
+        - sh
+        - -ec
+        - |
+          {{- range include "balsa.shards" . | fromJsonArray | rest }}
+          balsa shard add {{ .name }}-0.{{ $domain }}:16379 --yes "$@"
+          {{- end }}
+          balsa shard rebalance "$@"
+        - add-shards
+        - --host={{ include "balsa.name" . }}-0.{{ $domain }}
+        {{- if .Values.tls.enabled }}
+        - --tls
+        - --cacert=/tls/ca.crt
+        - --cert=/tls/tls.crt
+        - --key=/tls/tls.key
+        {{- end }}
+      env:
+        - name: BALSA_PASSWORD
+          valueFrom:
+            secretKeyRef: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.passwordKey }} }
+  {{- if .Values.tls.enabled }}
+      volumeMounts:
+        - { name: tls, mountPath: /tls, readOnly: true }
+  volumes:
+    - { name: tls, secret: { secretName: {{ .Values.tls.existingSecret }} } }
+  {{- end }}
+{{- end -}}
+
+{{- $name := include "balsa.name" . }}
+{{- $count := include "balsa.shards" . | fromJsonArray | len }}
+{{- $surplus := printf "%s-s%d" $name $count }}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $surplus }}
+{{- fail (printf "shards=%d leaves out %s, which may have slots. First run balsa shard remove %s-0.%s:16379, then kubectl -n %s delete statefulset %s %s-read, and delete their claims. Do the same for each later shard" $count $surplus $surplus (include "balsa.domain" .) .Release.Namespace $surplus $surplus) }}
+{{- end }}
+{{- if gt $count 1 }}
+{{- if .Values.sentinel.enabled }}
+{{- fail "Sentinel clients cannot use several shards: set sentinel.enabled=false" }}
+{{- end }}
+{{- $template := include "balsa.addShards" . }}
+# Not a hook, as moving the data may take longer than Helm waits.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # The template of a Job cannot change.
+  name: {{ $name }}-add-shards-{{ sha256sum $template | trunc 6 }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+spec:
+  # It fails until all shards have started. Each step may be repeated.
+  backoffLimit: 30
+  template: {{- $template | nindent 4 }}
+{{- end }}
