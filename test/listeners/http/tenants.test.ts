@@ -16,7 +16,7 @@ const FOR_TENANTS = [
   "/console/api/commands /console/api/versions /console/api/edit /console/api/session",
 ].join(" ").split(" ");
 const FOR_ADMINISTRATORS = [
-  "/cluster /metrics /history /backup /backups",
+  "/cluster /shards /metrics /history /backup /backups",
   "/backups/restore /backups/restore/write /backups/restore/cancel",
   "/tenants /tenants/:name /tenants/:name/rotate /tenants/:name/revoke",
   "/console/api/configure /console/api/nodes /console/api/earlier-values",

@@ -60,5 +60,6 @@ describeWith("chromium")("the console", () => {
     );
     await shards.getByText("Moving 10 slots").waitFor();
     await shards.getByText("Unreachable").waitFor();
+    await page.getByText("has no reachable leader").first().waitFor();
   });
 });

@@ -1,3 +1,4 @@
+import { pushAll } from "../../../base/arrays.ts";
 import { countSlots, slotMask, SLOTS } from "../../../base/slots.ts";
 import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
@@ -56,7 +57,7 @@ export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped):
     const ended = replies.filter((each) =>
       !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
     );
-    outcomes.push(...ended);
+    pushAll(outcomes, ended);
     return writeError(outcomes) ?? (isWhole && ended.length === replies.length ? OK : undefined);
   }) ?? writeError([...outcomes, STILL_MOVING])!;
 }

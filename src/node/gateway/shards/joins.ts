@@ -1,3 +1,4 @@
+import { maxOf } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import {
   ErrorReply,
@@ -43,7 +44,7 @@ export function joinNames(replies: readonly Reply[]): Reply {
 /** SCRIPT EXISTS: 1 for a script that all shards have. */
 export function joinScripts(replies: readonly Reply[]): Reply {
   const flags = replies as readonly (readonly number[])[];
-  return flags[0].map((_, at) => Math.min(...flags.map((each) => each[at])));
+  return flags[0].map((_, at) => Number(flags.every((each) => each[at] === 1)));
 }
 
 /** TENANT LIST: the first list, with the keys and sizes of all. */
@@ -56,7 +57,10 @@ export function joinTenants(replies: readonly Reply[]): Reply {
       byId.get(tenant.get("id"))!.map((each) => Number(each.get(field)));
     const sizes = all("used-memory");
     tenant.set("keys", sum(all("keys"))).set("used-memory", sum(sizes));
-    return new MapReply([...tenant, ["largest-shard-memory", Math.max(...sizes)]]);
+    return new MapReply([...tenant, [
+      "largest-shard-memory",
+      maxOf(sizes),
+    ]]);
   });
 }
 
