@@ -13,6 +13,8 @@ import {
   SEVERITIES,
 } from "../../../src/node/health/problems.ts";
 import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
+import { shardDown, shardsDiffer } from "../../../src/server/shards/exchange.ts";
+import { NO_SHARDS } from "../../../src/storage/metadata/shard_state.ts";
 import { ROOT } from "../../system/harness.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 1);
@@ -52,6 +54,12 @@ const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
   factsOf([BACKS_UP, ...others], { status: { backup: { ...BACKUP, ...more } } });
 const source = (link: string) => factsOf(THREE, { source: { address: "r:1", link, problem: "" } });
 const expires = (days: number) => third({ own: { certificateExpiresMs: NOW_MS + days * DAY_MS } });
+
+const shardWith = (users: number) => ({
+  id: "a",
+  roster: NO_SHARDS.roster,
+  digests: { users, password: 0, functions: 0 },
+});
 
 const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["one node", factsOf([{}]), ""],
@@ -125,6 +133,10 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     third({ own: { stoppedServices: [{ name: "a", error: "b" }] } }),
     "service_stopped@3",
   ],
+  ["other shards", {
+    ...third({}),
+    shardProblems: [...shardsDiffer(shardWith(1), shardWith(2)), shardDown(NO_SHARDS, "b")],
+  }, "shard_down shards_differ"],
 ];
 
 for (const [name, facts, expected] of CASES) {
