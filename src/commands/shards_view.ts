@@ -13,6 +13,12 @@ export interface MoveRequest {
   readonly slots: readonly SlotRange[];
 }
 
+/** The cluster with a node at a peer address is to take the place of a lost shard. */
+export interface Replacement {
+  readonly address: string;
+  readonly lost: ShardId;
+}
+
 /** One shard in RAFT.SHARD STATUS. */
 export interface ShardStatus {
   readonly id: ShardId;
@@ -46,8 +52,10 @@ export interface ShardsStatus {
 export interface ShardsView {
   readonly table: Pick<ShardTable, "state" | "isSharded">;
   status(): Promise<ShardsStatus>;
-  /** Adds the empty cluster with a node at this peer address. Resolves to its id. */
+  /** Adds or reconnects the cluster with a node at this peer address. Resolves to its id. */
   add(address: string): Promise<Reply>;
+  /** Replaces lost shards. Resolves to the id of the first new one. */
+  replace(wanted: readonly Replacement[]): Promise<Reply>;
   /** Removes a shard that has no slots. */
   remove(id: ShardId): Promise<Reply>;
   /** Gives all shards the users and functions of this one. */

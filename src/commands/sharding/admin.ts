@@ -1,14 +1,17 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
-import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import { localContainer } from "../define_local.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
+import type { Replacement } from "../shards_view.ts";
 
 const HELP = [
   "ADD <host:peer-port>",
-  "    Add the empty cluster of that node as a shard without slots.",
+  "    Add the empty cluster of that node as a shard without slots, or reconnect a shard.",
+  "ADD <host:peer-port> REPLACE <shard-id> [<host:peer-port> REPLACE <shard-id> ...]",
+  "    Replace lost shards, each by a copy of it or by an empty cluster.",
   "REMOVE <shard-id>",
   "    Remove a shard that has no slots.",
   "SIZES <cursor>",
@@ -19,16 +22,25 @@ const HELP = [
   "    Give all shards the users and functions of this one.",
 ];
 
-async function add({ node }: LocalContext, argv: readonly Bytes[]): Promise<Reply> {
+async function add({ node }: LocalContext, [, , ...words]: readonly Bytes[]): Promise<Reply> {
   // The first token creates the key of ACL RESTTOKEN, which the new shard must inherit.
   const token = await node.acl.restToken("default", "");
-  return token instanceof ErrorReply ? token : node.shards.add(utf8Decode(argv[2]));
+  if (token instanceof ErrorReply) return token;
+  const { shards } = node;
+  if (words.length === 1) return shards.add(utf8Decode(words[0]));
+  const wanted: Replacement[] = [];
+  for (let at = 0; at < words.length; at += 3) {
+    const [address, option, lost] = words.slice(at, at + 3);
+    if (!lost || option.toLowerCase() !== "replace") return SYNTAX_ERROR;
+    wanted.push({ address: utf8Decode(address), lost });
+  }
+  return shards.replace(wanted);
 }
 
 /** RAFT.SHARD: the steps of `balsa shard`. */
 export const shardCommand: Command = {
   ...localContainer("raft.shard", [
-    ["add", 3, add],
+    ["add", -3, add],
     ["remove", 3, ({ node }, argv) => node.shards.remove(argv[2])],
     ["sizes", 3, ({ node }, argv) => node.shards.sizes(argv[2]), { inMulti: "refused" }],
     ["status", 2, async ({ node }) => utf8Encode(JSON.stringify(await node.shards.status()))],

@@ -23,6 +23,7 @@ export const SEVERITIES = {
   certificate_expired: "critical",
   certificate_invalid: "critical",
   shard_down: "critical",
+  shard_detached: "critical",
   shards_differ: "warning",
   member_down: "warning",
   member_lagging: "warning",

@@ -1,7 +1,6 @@
 import { countSlots } from "../../base/slots.ts";
 import type { Problem } from "../../commands/server/cluster_view.ts";
 import { shortShardId } from "../../commands/shards_view.ts";
-import { LAST_ID } from "../../commands/tenant_admin/change.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import {
   isInRoster,
@@ -12,7 +11,7 @@ import {
 } from "../../storage/metadata/shard_state.ts";
 import { type DefinitionDigests, definitionDigests } from "./definitions.ts";
 import type { ShardOptions } from "./options.ts";
-import { hintsFrom, type RosterCopy, type ShardFacts } from "./roster_steps.ts";
+import { hintsFrom, type RosterCopy, rosterCopyOf, type ShardFacts } from "./roster_steps.ts";
 import { fromJson, step, toJson } from "./shard_command.ts";
 import { openAttempts } from "./source_steps.ts";
 import { abandonedMoves } from "./target_steps.ts";
@@ -95,14 +94,8 @@ export class ReportExchange {
   }
 
   rosterCopy(): RosterCopy {
-    const { tenants, settings } = this.#options.metadata;
-    const { self, roster, nodes } = settings.shards.state;
-    return {
-      roster,
-      tenants: [...tenants.all],
-      lastTenant: settings.find(LAST_ID) ?? "0",
-      nodes: { ...nodes, [self]: this.report().nodes },
-    };
+    const { metadata, ops: { shards: { state: { self, nodes } } } } = this.#options;
+    return { ...rosterCopyOf(metadata), nodes: { ...nodes, [self]: this.report().nodes } };
   }
 
   /** Copies the roster of another shard, if that is newer. */
@@ -217,13 +210,15 @@ export function shardsDiffer(a: Compared, b: Compared): Problem[] {
   }];
 }
 
-export function shardDown({ runs }: ShardState, id: ShardId): Problem {
+export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
   return {
     code: "shard_down",
     severity: "critical",
     message: `shard ${shortShardId(id)} with ${
       countSlots(slotsOf(runs, id))
     } slots has no reachable leader`,
-    remedy: "start its nodes, and check that all shards reach each other's peer ports",
+    remedy: nodes[id]?.members.length === 0
+      ? "start it, and connect it with balsa shard add HOST:PEERPORT"
+      : "start its nodes, and check that all shards reach each other's peer ports",
   };
 }

@@ -1,7 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { readCommand } from "../../commands/define.ts";
 import { errQuoting, quoted } from "../../commands/help.ts";
-import { shortShardId } from "../../commands/shards_view.ts";
 import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import {
   isInRoster,
@@ -17,7 +16,12 @@ import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
 
 /** A read without effect: after it, this node has applied all that its shard has committed. */
 const CATCH_UP = readCommand("raft.shard", 1, () => OK, { isStep: true });
-const REMOVED = err("This shard was removed from its cluster: use a node of another shard");
+export const DETACHED: ErrorReply = err(
+  "That cluster is a copy of a shard: run balsa shard add --replace on a live shard first",
+);
+export const REMOVED: ErrorReply = err(
+  "This shard was removed from its cluster: use a node of another shard",
+);
 
 /** Adds and removes shards, and changes what all of them share. Any node may do that. */
 export class ShardMembership {
@@ -34,38 +38,27 @@ export class ShardMembership {
     return this.#options.ops.shards.state;
   }
 
+  /** Adds an empty cluster, or reconnects a shard of the roster. Resolves to its id. */
   async add(address: string): Promise<Reply> {
-    const { calls, run, metadata, requestTimeoutMs: timeoutMs } = this.#options;
-    const there = { addresses: [address], timeoutMs };
-    const probe = await calls.call("", ["report"], there);
-    if (probe instanceof ErrorReply) {
-      return err(`Cannot add the shard: ${probe.text.replace(/^[^(]*\((.*)\)$/, "$1")}`);
-    }
-    const added = fromJson<ShardReport>(probe);
+    const { calls, run } = this.#options;
+    if (calls.isDetached) return DETACHED;
+    const added = await this.probe(address);
+    if (added instanceof ErrorReply) return added;
     const own = this.#exchange.report();
     if (added.id === own.id) {
       return err("That node belongs to this shard: name a node of a new, empty cluster");
     }
+    const isKnown = () => this.#state.self === own.id && isInRoster(this.#state, added.id);
     const refusal = errorOf(await run(step("found", memberOf(own)))) ?? await this.#refresh();
+    // The first shard, which has the latest roster, may be the one that has moved.
+    if (refusal !== REMOVED && isKnown()) return this.#reconnect(added, address);
     if (refusal !== undefined) return refusal;
-    const { roster, runs } = this.#state;
-    if (isInRoster({ roster }, added.id)) {
-      return err(`That node belongs to shard ${shortShardId(added.id)} already`);
-    }
+    const { roster } = this.#state;
     if (roster.shards.length >= SHARDS_MAX) {
       return err(`A cluster has at most ${SHARDS_MAX} shards`);
     }
-    const inherited = {
-      ...this.#exchange.rosterCopy(),
-      ...sharedDefinitions(this.#options, added.digests),
-      ...inheritedDefaults(metadata),
-      self: added.id,
-      runs,
-    };
-    const joined = await calls.call(added.id, step("join", inherited), there);
-    if (joined instanceof ErrorReply) {
-      return new ErrorReply(joined.text.replace(" ", " Cannot add the shard. "));
-    }
+    const joined = await this.invite(added, address, roster);
+    if (joined instanceof ErrorReply) return joined;
     const next = {
       ...roster,
       version: roster.version + 1,
@@ -73,6 +66,50 @@ export class ShardMembership {
     };
     const nodes = { [added.id]: added.nodes };
     return errorOf(await this.change(step("changeRoster", { roster: next, nodes }))) ?? added.id;
+  }
+
+  /** The report of the cluster with a node at this peer address. */
+  async probe(address: string): Promise<ShardReport | ErrorReply> {
+    const reply = await this.#callAt("", address, ["report"]);
+    if (!(reply instanceof ErrorReply)) return fromJson<ShardReport>(reply);
+    return err(`Cannot add the shard: ${reply.text.replace(/^[^(]*\((.*)\)$/, "$1")}`);
+  }
+
+  /** Has an empty cluster join, so that the version after `roster` may list it. */
+  async invite({ id, digests }: ShardReport, address: string, roster: Roster): Promise<Reply> {
+    const inherited = {
+      ...this.#exchange.rosterCopy(),
+      ...sharedDefinitions(this.#options, digests),
+      ...inheritedDefaults(this.#options.metadata),
+      roster,
+      self: id,
+      runs: this.#state.runs,
+    };
+    const reply = await this.#callAt(id, address, step("join", inherited));
+    if (!(reply instanceof ErrorReply)) return reply;
+    return new ErrorReply(reply.text.replace(" ", " Cannot add the shard. "));
+  }
+
+  /** Tells a shard where the others are, and those where it is. */
+  async #reconnect({ id, nodes }: ShardReport, address: string): Promise<Reply> {
+    const { calls, run } = this.#options;
+    const copy = this.#exchange.rosterCopy();
+    const locate = step("locate", { ...copy.nodes, [id]: nodes });
+    const refusal = errorOf(await this.#callAt(id, address, step("adopt", copy))) ??
+      errorOf(await this.#callAt(id, address, locate)) ?? errorOf(await run(locate));
+    if (refusal !== undefined) return refusal;
+    calls.prefer(id, address);
+    // A shard that misses it learns it from the next report.
+    const others = Object.entries(this.#state.nodes).filter(([each, { isDown }]) =>
+      each !== id && !isDown
+    );
+    await Promise.all(others.map(([each]) => calls.call(each, locate)));
+    return id;
+  }
+
+  #callAt(id: ShardId, address: string, words: readonly Bytes[]): Promise<Reply> {
+    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    return calls.call(id, words, { addresses: [address], timeoutMs });
   }
 
   async remove(id: ShardId): Promise<Reply> {
@@ -114,6 +151,7 @@ export class ShardMembership {
   /** Runs a step on the first shard. Resolves when all reachable shards have its result. */
   async change(words: readonly Bytes[]): Promise<Reply> {
     const { calls, group, requestTimeoutMs: timeoutMs } = this.#options;
+    if (calls.isDetached) return DETACHED;
     if (!isInRoster(this.#state, this.#state.self)) return REMOVED;
     const reply = await calls.call(this.#state.roster.shards[0].id, ["change", ...words], {
       timeoutMs,
@@ -124,6 +162,7 @@ export class ShardMembership {
 
   async #changeHere(words: readonly Bytes[]): Promise<Reply> {
     const { calls, run } = this.#options;
+    if (calls.isDetached) return DETACHED;
     const reachable = () => {
       const { self, roster, nodes } = this.#state;
       return roster.shards.filter(({ id }) => id !== self && !nodes[id]?.isDown)
@@ -141,12 +180,13 @@ export class ShardMembership {
 
   /** Gets the latest roster. */
   async #refresh(): Promise<ErrorReply | undefined> {
+    if (this.#options.calls.isDetached) return DETACHED;
     const reply = await this.#exchange.fetchRoster(this.#state.roster.shards[0].id);
     return errorOf(reply) ?? (isInRoster(this.#state, this.#state.self) ? undefined : REMOVED);
   }
 }
 
-function memberOf({ id, nodes }: ShardReport): Roster["shards"][number] {
+export function memberOf({ id, nodes }: ShardReport): Roster["shards"][number] {
   return { id, addresses: nodes.members.map(({ address }) => address) };
 }
 

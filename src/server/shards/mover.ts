@@ -2,6 +2,7 @@ import { sleep } from "../../base/clock.ts";
 import { keySlot, slotMask } from "../../base/slots.ts";
 import { ErrorReply, OK } from "../../resp/reply.ts";
 import { hasEnded, type HiddenSlots, type Move } from "../../storage/metadata/shard_state.ts";
+import { knowsAddresses } from "./copy_steps.ts";
 import { MOVE_RETRY_MS, MoveAttempt } from "./move_attempt.ts";
 import type { ShardOptions } from "./options.ts";
 import type { RosterCopy } from "./roster_steps.ts";
@@ -24,7 +25,7 @@ export class Mover {
 
   /** Starts the work that is due. */
   review(): void {
-    const { ops, calls, leadingTerm } = this.#options;
+    const { ops, calls, group, run, leadingTerm } = this.#options;
     if (leadingTerm() === 0) return;
     const { self, moves, hidden } = ops.shards.state;
     for (const move of calls.isDetached ? [] : moves) {
@@ -32,11 +33,14 @@ export class Mover {
       if (move.phase === "released") this.#start(move.name, () => this.#confirm(move));
       else this.#start("copy", () => this.#copy(move));
     }
+    if (calls.isDetached && knowsAddresses(ops.shards.state)) {
+      this.#start("detach", () => run(step("detach", group.identity.clusterId)));
+    }
     const discarded = hidden.find(({ phase }) => phase === "discarded");
     if (discarded !== undefined) this.#start("purge", () => this.#purge(discarded));
   }
 
-  #start(name: string, work: () => Promise<void>): void {
+  #start(name: string, work: () => Promise<unknown>): void {
     if (this.#running.has(name)) return;
     const { clock, fatal } = this.#options;
     this.#running.add(name);

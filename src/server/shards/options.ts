@@ -28,4 +28,5 @@ export interface ShardOptions extends
   readonly run: (words: readonly Bytes[]) => Promise<Reply>;
   /** The term in which this node leads; 0 if it does not, or has stopped. */
   readonly leadingTerm: () => number;
+  readonly isStopped: () => boolean;
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { SLOTS } from "../../base/slots.ts";
+import { overlap, SLOTS } from "../../base/slots.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import {
@@ -24,9 +24,10 @@ import {
 } from "../../storage/metadata/shard_state.ts";
 import type { Tenant } from "../../storage/metadata/tenants.ts";
 import type { User } from "../../storage/metadata/users.ts";
+import type { Metadata } from "../metadata.ts";
 import { Aborted } from "../writes/undo.ts";
-import type { OpenAttempts } from "./source_steps.ts";
-import { discardAbandoned } from "./target_steps.ts";
+import { changeMove, type OpenAttempts } from "./source_steps.ts";
+import { discardAbandoned, TARGET_STEPS } from "./target_steps.ts";
 
 export const SHARDS_MAX = 256;
 
@@ -65,10 +66,21 @@ export interface ShardFacts {
   readonly attempts: OpenAttempts;
 }
 
+/** A shard's roster and tenants, without nodes. */
+export function rosterCopyOf({ tenants, settings }: Metadata): RosterCopy {
+  const { roster } = settings.shards.state;
+  return {
+    roster,
+    tenants: [...tenants.all],
+    lastTenant: settings.find(LAST_ID) ?? "0",
+    nodes: {},
+  };
+}
+
 /** What a report changes in the hints of another shard. */
 export function hintsFrom(
   state: ShardState,
-  { id, nodes, claims }: ShardFacts,
+  { id, nodes, claims }: Omit<ShardFacts, "attempts">,
 ): Partial<ShardState> {
   const known = state.nodes[id];
   const shown = (each?: ShardNodes) => JSON.stringify([each?.term, each?.members, each?.isDown]);
@@ -101,6 +113,7 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
     .filter(([id]) => id !== self && isInRoster({ roster }, id));
   shards.update({ roster, nodes: Object.fromEntries(nodes) });
   if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
+  if (roster.reassigned !== undefined) takeReassigned(context, roster.reassigned);
   for (const { id } of before.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
       discardAbandoned(context, id, { last: Infinity, open: [] });
@@ -108,6 +121,30 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
   }
   // A replica would miss the other shards.
   if (shards.isSharded && stream!.state.isOn) stream!.update({ isOn: false });
+}
+
+/** Gives the slots of replaced shards to their new owners, and ends the moves of those shards. */
+function takeReassigned(context: DataContext, claims: readonly SlotRun[]): void {
+  const { shards } = context.ops;
+  shards.update({ runs: withClaims(shards.state.runs, claims) });
+  const { state } = shards;
+  for (const move of state.moves) {
+    const { source, target, slots, phase } = move;
+    if (hasEnded(move) || (isInRoster(state, source) && isInRoster(state, target))) continue;
+    if (source !== state.self) {
+      if (overlap(slots, slotsOf(state.runs, target))) TARGET_STEPS.own(context, move);
+    } else if (phase === "released") changeMove(context, move, { phase: "success" });
+    else changeMove(context, move, { phase: "failed", message: "a shard has left the cluster" });
+  }
+}
+
+function adopt(context: DataContext, copy: RosterCopy): Reply {
+  const { id, version } = context.ops.shards.state.roster;
+  if (copy.roster.id !== id) return err("the shard belongs to another cluster");
+  if (copy.roster.version <= version) return OK;
+  setRoster(context, copy.roster, copy.nodes);
+  setTenants(context, copy);
+  return OK;
 }
 
 function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): void {
@@ -238,12 +275,21 @@ export const ROSTER_STEPS = {
     return reply;
   },
 
-  adopt(context: DataContext, copy: RosterCopy): Reply {
-    const { id, version } = context.ops.shards.state.roster;
-    if (copy.roster.id !== id) return err("the shard belongs to another cluster");
-    if (copy.roster.version <= version) return OK;
-    setRoster(context, copy.roster, copy.nodes);
-    setTenants(context, copy);
+  adopt,
+
+  /** On the first live shard: sets the roster that replaces lost shards of `version`. */
+  supersede(context: DataContext, { version, next }: { version: number; next: RosterCopy }): Reply {
+    return context.ops.shards.state.roster.version > version
+      ? ROSTER_CHANGED
+      : adopt(context, next);
+  },
+
+  /** Learns where shards are now. */
+  locate({ ops: { shards } }: DataContext, found: ShardState["nodes"]): Reply {
+    for (const [id, nodes] of Object.entries(found)) {
+      if (nodes.isDown || id === shards.state.self || !isInRoster(shards.state, id)) continue;
+      shards.update(hintsFrom(shards.state, { id, nodes, claims: [] }));
+    }
     return OK;
   },
 

@@ -3,6 +3,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { since } from "../../commands/since.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { COPY_STEPS } from "./copy_steps.ts";
 import { ROSTER_STEPS } from "./roster_steps.ts";
 import { SOURCE_STEPS } from "./source_steps.ts";
 import { TARGET_STEPS } from "./target_steps.ts";
@@ -10,7 +11,7 @@ import { TARGET_STEPS } from "./target_steps.ts";
 /** `SHARD_NAME, step, argument as JSON, word …`. No client can send it. */
 export const SHARD_NAME = "\0shard";
 
-const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS };
+const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS, ...COPY_STEPS };
 
 export type StepName = keyof typeof STEPS;
 

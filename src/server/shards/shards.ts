@@ -5,6 +5,7 @@ import { SLOTS } from "../../base/slots.ts";
 import type { Problem } from "../../commands/server/cluster_view.ts";
 import type {
   MoveRequest,
+  Replacement,
   ShardsStatus,
   ShardStatus,
   ShardsView,
@@ -23,16 +24,17 @@ import { OVERLOADED, STOPPING } from "../errors.ts";
 import { ShardCalls, type ShardLinks } from "./calls.ts";
 import { ReportExchange, shardDown, type ShardReport, shardsDiffer } from "./exchange.ts";
 import { ShardGate } from "./gate.ts";
-import { ShardMembership } from "./membership.ts";
+import { DETACHED, ShardMembership } from "./membership.ts";
 import { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
+import { shardDetached, ShardReplacement } from "./replacement.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
 
 /** How long a chunk waits for state.db before its source is asked to send it again. */
 const LOAD_WAIT_MS = 2000;
 
-export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm"> & {
+export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped"> & {
   readonly shardLinks: ShardLinks;
 };
 
@@ -44,6 +46,7 @@ export class Shards implements ShardsView {
   readonly #options: ShardOptions;
   readonly #exchange: ReportExchange;
   readonly #membership: ShardMembership;
+  readonly #replacement: ShardReplacement;
   readonly #mover: Mover;
   readonly #task: Task;
   /** The state to which this node has reacted. */
@@ -64,18 +67,20 @@ export class Shards implements ShardsView {
       calls,
       run: (words: readonly Bytes[]) => this.#run(words),
       leadingTerm: () => group.leadership.isLeader && !this.#isStopped ? group.leadership.term : 0,
+      isStopped: () => this.#isStopped,
     };
     const exchange = this.#exchange = new ReportExchange(
       options,
       () => deadlines.runSoon(this.#task),
     );
     this.#membership = new ShardMembership(options, exchange);
+    this.#replacement = new ShardReplacement(options, exchange, this.#membership);
     this.#mover = new Mover(options, () => exchange.rosterCopy());
     this.gate = new ShardGate(options, this.#mover);
     this.#task = deadlines.add((nowMs) => {
       if (!this.table.isSharded) return Infinity;
       this.#mover.review();
-      return exchange.tick(nowMs);
+      return calls.isDetached ? Infinity : exchange.tick(nowMs);
     });
     calls.on(SHARD_NAME, async (words) => await this.#refusal(words) ?? this.#run(words));
     calls.on("status", () => toJson([exchange.report(), this.#ownStatus()]));
@@ -103,6 +108,7 @@ export class Shards implements ShardsView {
   }
 
   problems(): readonly Problem[] {
+    if (this.calls.isDetached) return [shardDetached(this.table.state)];
     return this.table.isSharded ? this.#exchange.problems() : [];
   }
 
@@ -115,6 +121,7 @@ export class Shards implements ShardsView {
   /** The admission checks for a step from another shard. */
   async #refusal([, name, json]: readonly Bytes[]): Promise<ErrorReply | undefined> {
     if (!isStepName(name)) return err("the shard runs an earlier release: upgrade it first");
+    if (this.calls.isDetached) return DETACHED;
     if (name !== "load" || fromJson<{ isLast: boolean }>(json).isLast) return undefined;
     const { group: { disk, dataLimits }, unwritten, clock } = this.#options;
     if (!disk.takesData) return err("the disk of the target is full");
@@ -137,7 +144,7 @@ export class Shards implements ShardsView {
       state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
         const reply = await this.calls.call(id, ["status"]);
         if (reply instanceof ErrorReply) {
-          problems.push(shardDown(state, id));
+          if (!this.calls.isDetached) problems.push(shardDown(state, id));
           const members = state.nodes[id]?.members ?? [];
           return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
         }
@@ -172,6 +179,10 @@ export class Shards implements ShardsView {
 
   add(address: string): Promise<Reply> {
     return this.#membership.add(address);
+  }
+
+  replace(wanted: readonly Replacement[]): Promise<Reply> {
+    return this.#replacement.replace(wanted);
   }
 
   remove(id: ShardId): Promise<Reply> {

@@ -7,6 +7,7 @@ import {
   hasEnded,
   type KeyCounts,
   type Move,
+  type ShardId,
   type ShardState,
   type SlotRun,
   withClaims,
@@ -136,7 +137,8 @@ export const SOURCE_STEPS = {
       runs: withClaims(shards.state.runs, claimsOf(move)),
       hidden: [...shards.state.hidden, left],
     });
-    return changeMove(context, move, { phase: "released", message: "" });
+    const changedAt = context.ops.applied.index;
+    return changeMove(context, move, { phase: "released", message: "", changedAt });
   },
 
   /** Keeps the slots. Unless `isFinal`, another attempt follows. */
@@ -153,6 +155,15 @@ export const SOURCE_STEPS = {
     const moves = outgoing(context).filter(({ phase }) => phase !== "released");
     for (const move of moves) changeMove(context, move, { phase: "cancelled" });
     return moves.length > 0 ? OK : err("No migrations ongoing");
+  },
+
+  /** Ends the moves to lost shards, unless they are released. */
+  withhold(context: DataContext, lost: readonly ShardId[]): Reply {
+    for (const move of outgoing(context)) {
+      if (move.phase === "released" || !lost.includes(move.target)) continue;
+      changeMove(context, move, { phase: "failed", message: "the target is lost" });
+    }
+    return OK;
   },
 
   /** The target owns the slots. */

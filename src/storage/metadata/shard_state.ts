@@ -11,6 +11,8 @@ export interface Roster {
   readonly version: number;
   /** With the peer addresses that each had when it was added. */
   readonly shards: readonly { readonly id: ShardId; readonly addresses: readonly string[] }[];
+  /** The owners that the slots of replaced shards have got. Later moves have higher epochs. */
+  readonly reassigned?: readonly SlotRun[];
 }
 
 /** Slots with their owner. Each move gives them a higher epoch. */
@@ -49,7 +51,10 @@ export interface Move {
   readonly attempts: number;
   /** The epoch that the slots get. */
   readonly epoch: number;
-  /** While it is paused: the last log entry that has changed a key of the slots. */
+  /**
+   * While it is paused: the last log entry that has changed a key of the slots. Once it is released:
+   * the last entry before that.
+   */
   readonly changedAt: number;
   /** Unix times. */
   readonly createdMs: number;

@@ -1,0 +1,86 @@
+// Who gets each slot, given states of shards that are not from the same moment.
+import { maxOf } from "../../base/arrays.ts";
+import { rangesOf, slotMask, type SlotRange, SLOTS } from "../../base/slots.ts";
+import {
+  type Move,
+  type ShardId,
+  type ShardState,
+  type SlotRun,
+  slotsOf,
+  withClaims,
+} from "../../storage/metadata/shard_state.ts";
+import { claimsOf } from "./source_steps.ts";
+
+/** A cluster that takes the place of a lost shard. */
+export interface Successor {
+  readonly id: ShardId;
+  readonly lost: ShardId;
+  /** Its state, if it has data of that shard. */
+  readonly copy: ShardState | undefined;
+}
+
+/** All slots, each with its claim of the highest epoch. Without a claim, the owner is "". */
+export function highestClaims(claims: readonly SlotRun[]): readonly SlotRun[] {
+  return withClaims([[0, SLOTS - 1, "", 0]], claims.filter(([, , owner]) => owner !== ""));
+}
+
+/** The moves whose slots a shard has given away, as far as it remembers. */
+export function releasedMoves({ self, moves }: ShardState): Move[] {
+  return moves.filter(({ source, phase }) =>
+    source === self && (phase === "released" || phase === "success")
+  );
+}
+
+/** The slots that a shard owns, and those that it has completely after their release. */
+export function holdings(state: ShardState, all: readonly ShardState[]): SlotRun[] {
+  const received = state.hidden.filter(({ phase }) => phase === "complete").flatMap((hidden) =>
+    all.flatMap(releasedMoves)
+      .filter(({ source, attempt }) => source === hidden.source && attempt === hidden.attempt)
+  );
+  return [
+    ...state.runs.filter(([, , owner]) => owner === state.self),
+    ...received.flatMap(claimsOf),
+  ];
+}
+
+/**
+ * New owners for all slots that no live shard owns. `emptied`: those whose keys none of the states
+ * has.
+ */
+export function reassign(
+  live: readonly ShardState[],
+  successors: readonly Successor[],
+): { readonly claims: readonly SlotRun[]; readonly emptied: readonly SlotRange[] } {
+  const copies = successors.flatMap(({ copy }) => copy ?? []);
+  const all = [...live, ...copies];
+  const known = highestClaims(all.flatMap(({ runs }) => runs));
+  const ofLive = highestClaims(live.flatMap(({ runs }) => runs));
+  const held = highestClaims(copies.flatMap((copy) => holdings(copy, all)));
+  // A lost shard may have released slots with the next epoch.
+  const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
+  const open = slotMask(live.flatMap(({ self }) => slotsOf(ofLive, self))).map((bit) => 1 - bit);
+  const claims: SlotRun[] = [];
+  const give = (slots: readonly SlotRange[], owner: ShardId) => {
+    for (const [first, last] of rangesOf(slotMask(slots).map((bit, slot) => bit & open[slot]))) {
+      claims.push([first, last, owner, epoch]);
+      open.fill(0, first, last + 1);
+    }
+  };
+  // A move with all its keys on a live target succeeds, unless the copy of its source has them too.
+  const arrived = live.flatMap(({ self, hidden }) => hidden.map((each) => ({ ...each, self })))
+    .filter(({ phase, source }) =>
+      phase === "complete" && successors.some(({ lost }) => lost === source)
+    );
+  for (const { self, source, slots } of arrived.sort((a, b) => b.attempt - a.attempt)) {
+    if (hasAll(open, slots) && !hasAll(slotMask(slotsOf(held, source)), slots)) give(slots, self);
+  }
+  for (const { id, lost } of successors) give(slotsOf(held, lost), id);
+  const emptied = rangesOf(open);
+  for (const { id, lost } of successors) give(slotsOf(known, lost), id);
+  give(emptied, successors[0].id);
+  return { claims, emptied };
+}
+
+function hasAll(mask: Uint8Array, slots: readonly SlotRange[]): boolean {
+  return slots.every(([first, last]) => !mask.subarray(first, last + 1).includes(0));
+}
