@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import process from "node:process";
 import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recover.ts";
+import { replacementLine } from "./backups/next_steps.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { type Flag, type FlagTable } from "./flag.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
@@ -53,6 +54,7 @@ export async function recover(args: readonly string[]): Promise<number> {
     const clusterId = recovery.forceNewCluster();
     console.log(`done: new cluster ${clusterId}, its only member is node ${recovery.facts.nodeId}`);
     console.log(`start it:  balsa serve --data ${settings.data} (and its other flags)`);
+    if (recovery.facts.shard !== undefined) console.log(replacementLine(recovery.facts.shard));
     return 0;
   } catch (error) {
     if (settings["sqlite-driver"] === "auto" && (error as Error).name === "SqliteTooOldError") {

@@ -1,4 +1,5 @@
 import process from "node:process";
+import { replacementLine } from "./backups/next_steps.ts";
 import { quoteBytes } from "./client/format_reply.ts";
 import { keyCount } from "./data/tally.ts";
 import type { FlagTable } from "./flag.ts";
@@ -31,7 +32,7 @@ export async function salvage(args: readonly string[]): Promise<number> {
   return await withSqlite(settings["sqlite-driver"], ["salvage", ...args], async (name) => {
     const { salvage } = await import("../src/node/restores/salvage.ts");
     const { createLogger } = await import("../src/server/log.ts");
-    const { keys, lostKeys, otherLosses } = await salvage({
+    const { keys, lostKeys, otherLosses, shard } = await salvage({
       from: dataDirectoryIn(data),
       to,
       driverName: name,
@@ -45,6 +46,7 @@ export async function salvage(args: readonly string[]): Promise<number> {
     if (lostKeys.length + otherLosses.length === 0) console.log("no loss was found");
     console.log(`salvaged ${keyCount(keys)} into a new cluster of one node`);
     console.log(`start it:  balsa serve --data ${to} (and its other flags)`);
+    if (shard !== undefined) console.log(replacementLine(shard));
     return 0;
   }, `cannot salvage ${data}`);
 }

@@ -1,9 +1,13 @@
 import { type Bytes, toBuffer } from "../../src/base/bytes.ts";
+import { SHARDS_MAGIC } from "../../src/node/backups/copy_file.ts";
 import type { RespClient } from "../client/resp_client.ts";
+import { serverAddress } from "../client/server_address.ts";
 import type { Progress } from "../data/progress.ts";
-import { saveToFile } from "../data/save_to_file.ts";
+import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
 import type { GrowingFile } from "../data/write_whole.ts";
 import { flagHelp } from "../flags.ts";
+import { readEachShard } from "../client/shards/each_shard.ts";
+import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
 import { sizeText } from "./format.ts";
 import { awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
@@ -15,9 +19,9 @@ export function backup(args: readonly string[]): Promise<number> {
     operand: "FILE",
     help: backupHelp,
     allDatabases: "a backup has all databases",
-    write: copy,
-    report: ({ index, bytes }, path, seconds) =>
-      console.log(`data up to index ${index} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),
+    write: copyAll,
+    report: ({ what, bytes }, path, seconds) =>
+      console.log(`data ${what} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),
   }, args);
 }
 
@@ -28,16 +32,39 @@ function backupHelp(): string {
     "",
     "Writes a consistent copy of a running node's data to a file, including all earlier writes.",
     "The node keeps serving. balsa restore FILE creates a new cluster from the file.",
+    "The shards of a cluster are copied one after the other.",
     "",
     flagHelp(BACKUP_FLAGS),
   ].join("\n");
+}
+
+interface Saved {
+  readonly what: string;
+  readonly bytes: number;
+}
+
+async function copyAll(
+  client: RespClient,
+  file: GrowingFile,
+  progress: Progress,
+  settings: SaveSettings,
+): Promise<Saved> {
+  const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
+  if (clients === undefined) return await copy(client, file, progress);
+  await file.write(toBuffer(SHARDS_MAGIC));
+  let bytes = SHARDS_MAGIC.length;
+  await readEachShard(clients, async (shard) => {
+    progress.beginPhase();
+    bytes += (await copy(shard, file, progress)).bytes;
+  });
+  return { what: "of all shards", bytes };
 }
 
 async function copy(
   client: RespClient,
   file: GrowingFile,
   progress: Progress,
-): Promise<{ readonly index: number; readonly bytes: number }> {
+): Promise<Saved> {
   const why = await awaitWrites(client);
   if (why !== undefined) {
     console.error(`The latest writes may be missing: the node cannot reach a leader (${why})`);
@@ -51,5 +78,5 @@ async function copy(
     written += piece.length;
     progress.update(written / bytes, sizeText(written));
   }
-  return { index, bytes };
+  return { what: `up to index ${index}`, bytes };
 }

@@ -1,5 +1,6 @@
 import process from "node:process";
 import type { ListedChain } from "../../src/node/backups/overview.ts";
+import type { ShardSet } from "../../src/node/backups/shard_sets.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
@@ -7,7 +8,7 @@ import { BACKUPS_FLAGS } from "./flags.ts";
 import { sizeText, timeText } from "./format.ts";
 import { sourceOf } from "./source.ts";
 
-/** `balsa backups FROM`. Returns the exit code: 1 if there is none. */
+/** `balsa backups FROM`. Returns the exit code: 1 if there is none, or a shard has none. */
 export async function backups(args: readonly string[]): Promise<number> {
   const { settings, positionals, help } = parseCommandLine(BACKUPS_FLAGS, {
     args,
@@ -26,15 +27,26 @@ export async function backups(args: readonly string[]): Promise<number> {
   if ("file" in source) throw new UsageError(`${from} is a file: balsa backup-check reads it`);
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const { listBackups } = await import("../../src/node/backups/overview.ts");
+  const { groupClusters, lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
   try {
-    const { backups, locked } = await listBackups(openBackups(source));
+    const objects = openBackups(source);
+    const { backups, locked } = await listBackups(objects);
+    const { sets } = await groupClusters(objects);
     for (const { cluster, number, reason } of locked) {
       console.error(`balsa: cannot read chain ${number} of cluster ${cluster}: ${reason}`);
     }
     if (backups.length === 0 && locked.length > 0) return 1;
-    if (settings.json) console.log(JSON.stringify(backups, null, 2));
-    else if (backups.length > 0) console.log(backups.map(textOf).join("\n\n"));
-    if (backups.length > 0) return 0;
+    const listed = backups.map((chain) => ({
+      ...chain,
+      shardOf: sets.find(({ stored }) => stored.includes(chain.cluster))?.id,
+    }));
+    const texts = [...backups.map(textOf), ...sets.map((set) => shardsText(set, backups))];
+    if (settings.json) console.log(JSON.stringify(listed, null, 2));
+    else if (backups.length > 0) console.log(texts.join("\n\n"));
+    const missing = sets.flatMap(({ shards }) => shards)
+      .filter((id) => ![...backups, ...locked].some(({ cluster }) => cluster === id));
+    for (const id of missing) console.error(`balsa: ${lacksBackup(id)}`);
+    if (backups.length > 0) return missing.length === 0 ? 0 : 1;
     console.error(`balsa: there is no backup in ${from}`);
   } catch (error) {
     console.error(`balsa: cannot read ${from}: ${error instanceof Error ? error.message : error}`);
@@ -51,6 +63,19 @@ function backupsHelp(): string {
     "(the value of --backup-to).",
     "",
     flagHelp(BACKUPS_FLAGS),
+  ].join("\n");
+}
+
+function shardsText({ id, shards, stored }: ShardSet, backups: readonly ListedChain[]): string {
+  const rows = [...new Set([...shards, ...stored])].map((shard) => {
+    const last = backups.findLast(({ cluster }) => cluster === shard);
+    const range = last ? [timeText(last.from.time), timeText(last.to.time)] : ["no backup", ""];
+    return [shards.includes(shard) ? shard : `${shard} (former)`, ...range];
+  });
+  return [
+    `sharded cluster ${id}: balsa restore takes these together`,
+    "",
+    formatTable([["shard", "from", "to"], ...rows]),
   ].join("\n");
 }
 

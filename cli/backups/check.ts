@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import type { BackupObjects } from "../../src/node/backups/objects.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
@@ -44,23 +45,31 @@ async function checkLocation(
   location: BackupLocation,
   choice: Choice,
 ): Promise<boolean> {
-  const { listChains } = await import("../../src/node/backups/layout.ts");
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
+  const { lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
   const { selectChains } = await import("../../src/node/restores/selection.ts");
   const { verify } = await import("../../src/node/backups/verify.ts");
   const objects = openBackups(location);
-  const { cluster: prefix = "", chain } = choice;
-  const found = new Set((await listChains(objects.store, prefix)).map(({ cluster }) => cluster));
+  const { chain } = choice;
+  const found = await selectClusters(objects, choice);
   let isSound = true;
-  for (const cluster of found.size > 1 ? found : [prefix]) {
-    const name = found.size > 1 ? `cluster ${cluster} in ${from}` : from;
+  for (const { cluster, stored, missing } of found) {
+    const name = found.length > 1 ? `cluster ${cluster} in ${from}` : from;
     const progress = new Progress();
+    for (const id of missing) console.error(`balsa: ${name}: ${lacksBackup(id)}`);
+    isSound &&= missing.length === 0;
     try {
       const restored = await tryRestore(location, { ...choice, cluster });
-      const chains = await selectChains(objects.store, { cluster, chain });
-      const { errors, warnings } = await verify(objects, chains, (bytes, total) => {
-        progress.update(bytes / total, sizeText(bytes));
-      });
+      const [errors, warnings]: string[][] = [[], []];
+      for (const id of stored) {
+        const chains = await selectChains(objects.store, { cluster: id, chain });
+        const result = await verify(objects, chains, (bytes, total) => {
+          progress.update(bytes / total, sizeText(bytes));
+        });
+        const prefix = stored.length > 1 ? `shard ${id}: ` : "";
+        for (const error of result.errors) errors.push(prefix + error);
+        for (const warning of result.warnings) warnings.push(prefix + warning);
+      }
       progress.clear();
       for (const warning of warnings) console.error(`balsa: warning: ${name}: ${warning}`);
       for (const error of errors) console.error(`balsa: ${name}: ${error}`);
@@ -69,12 +78,37 @@ async function checkLocation(
       isSound &&= errors.length === 0;
     } catch (error) {
       progress.clear();
-      if (found.size <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
+      if (found.length <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
       console.error(`balsa: ${name} cannot be restored: ${(error as Error).message}`);
       isSound = false;
     }
   }
   return isSound;
+}
+
+/** A cluster to check, and its shards with and without backups. */
+interface Checked {
+  readonly cluster: string | undefined;
+  readonly stored: readonly string[];
+  readonly missing: readonly string[];
+}
+
+/** At least one: a restore explains why nothing matches. */
+async function selectClusters(
+  objects: BackupObjects,
+  { cluster, shard }: Choice,
+): Promise<Checked[]> {
+  if (shard !== undefined) return [{ cluster, stored: [shard], missing: [] }];
+  const { groupClusters, isNamed } = await import("../../src/node/backups/shard_sets.ts");
+  const { sets, singles } = await groupClusters(objects);
+  const found = [
+    ...singles.filter((id) => id.startsWith(cluster ?? ""))
+      .map((id) => ({ cluster: id, stored: [id], missing: [] })),
+    ...sets.filter((set) => isNamed(set, cluster ?? "")).map(({ shards, stored }) => (
+      { cluster: shards[0], stored, missing: shards.filter((id) => !stored.includes(id)) }
+    )),
+  ];
+  return found.length > 0 ? found : [{ cluster, stored: [], missing: [] }];
 }
 
 /** Restores into a temporary directory, and describes the data. */
@@ -83,15 +117,18 @@ async function tryRestore(source: ReturnType<typeof sourceOf>, choice: Choice): 
   const directory = mkdtempSync(join(tmpdir(), "balsa-check-"));
   const { countKeys } = await import("../../src/node/restores/saved_keys.ts");
   let contents = "";
+  let keys = 0;
   const look = ({ storage }: NewDirectory) => {
     const { size } = storage.metadata.tenants;
-    contents = keyCount(countKeys(storage)) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
+    keys += countKeys(storage);
+    contents = keyCount(keys) + (size === 0 ? "" : ` and ${tenantCount(size)}`);
     return storage.scans.check();
   };
   try {
     const path = join(directory, "data");
-    const { index, timeMs } = await restoreSource(source, path, choice, progress, look);
-    return `${contents} as of ${timeText(timeMs)}, index ${index} (${progress.seconds} s)`;
+    const { index, timeMs, shards } = await restoreSource(source, path, choice, progress, look);
+    const where = shards === undefined ? `index ${index}` : `in ${shards.length} shards`;
+    return `${contents} as of ${timeText(timeMs)}, ${where} (${progress.seconds} s)`;
   } finally {
     progress.clear();
     rmSync(directory, { recursive: true, force: true });

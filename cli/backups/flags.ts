@@ -25,6 +25,12 @@ const CLUSTER = {
   notInEnvironment: true,
 } as const;
 
+const SHARD = {
+  kind: kinds.name("ID"),
+  help: "only this shard of a sharded cluster: its ID or a prefix of it",
+  notInEnvironment: true,
+} as const;
+
 const CHAIN = {
   kind: kinds.integer("N", 0, Number.MAX_SAFE_INTEGER),
   help: "backup chain, as listed by balsa backups",
@@ -49,6 +55,7 @@ const AT = {
 export const CHECK_FLAGS = {
   at: AT,
   cluster: CLUSTER,
+  shard: SHARD,
   chain: CHAIN,
   ...LOCATION_FLAGS,
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
@@ -59,6 +66,7 @@ export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
   at: AT,
   cluster: CLUSTER,
+  shard: SHARD,
   chain: CHAIN,
   ...LOCATION_FLAGS,
   ...SERVER_FLAGS,

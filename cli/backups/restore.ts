@@ -6,6 +6,7 @@ import { partsOf } from "../../src/commands/rdb/file_reader.ts";
 import type { Definition } from "../../src/commands/search/index/schema.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import { rawValue } from "../client/raw_arguments.ts";
+import type { Pipeline } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
 import { readInfo } from "../client/retry.ts";
 import { enterTenant } from "../client/tenant.ts";
@@ -13,9 +14,11 @@ import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally, tenantCount } from "../data/tally.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { routed } from "../shards/key_router.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { timeText } from "./format.ts";
+import { replacementLine, restoredShardsText } from "./next_steps.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
 import { restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
@@ -73,7 +76,7 @@ function restoreHelp(): string {
     "Restores a backup to a new data directory. FROM is a file from balsa backup, or a location of",
     "continuous backups, which allows point-in-time restore (see balsa backups). balsa serve",
     "--data DIR then runs a new cluster of one node; others may join it. The directory must be new",
-    "or empty.",
+    "or empty. A sharded cluster gets one directory for each shard below it.",
     "",
     "With --key, only matching keys are restored, into the running cluster at --host and --port.",
     "--key '*' also creates the search indexes that the cluster lacks.",
@@ -88,15 +91,20 @@ function restoreHelp(): string {
 async function restoreAll(source: Source, settings: RestoreSettings): Promise<number> {
   const progress = new Progress();
   try {
-    const { clusterId, index, timeMs } = await restoreSource(
+    const { clusterId, index, timeMs, shard, shards } = await restoreSource(
       source,
       settings.data,
       settings,
       progress,
     );
     progress.clear();
+    if (shards !== undefined) {
+      console.log(restoredShardsText(shards));
+      return 0;
+    }
     console.log(`data of ${timeText(timeMs)}, index ${index}, are in ${settings.data}`);
     console.log(`new cluster ${clusterId}; start it:  balsa serve --data ${settings.data}`);
+    if (shard !== undefined) console.log(replacementLine(shard));
     return 0;
   } finally {
     progress.clear();
@@ -123,6 +131,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
   const address = serverAddress({ ...settings, key: settings["cert-key"] });
   const client = await connectTo(address);
   const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
+  let pipeline: Pipeline | undefined;
   try {
     const pattern = rawValue("key", settings.key!);
     const { savedKeys } = await import("../../src/node/restores/saved_keys.ts");
@@ -130,7 +139,8 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     const target = (await readInfo(client, "raft")).raft_cluster_id;
     const name = await enterTenant(client, address.password, settings.tenant);
     let tenantsLeftOut = 0;
-    const restorer = await Restorer.open(client, tally, true);
+    pipeline = await routed(client, address, settings.tenant);
+    const restorer = await Restorer.open(pipeline, tally, true);
     const isAll = /^\*+$/.test(pattern);
     const definitions: Definition[] = [];
     const look = async ({ storage }: NewDirectory) => {
@@ -167,6 +177,7 @@ async function restoreKeys(source: Source, settings: RestoreSettings): Promise<n
     return tally.keys === 0 || tally.omitted("refused") > 0 || indexes.isRefused ? 1 : 0;
   } finally {
     progress.clear();
+    pipeline?.close();
     client.close();
     rmSync(directory, { recursive: true, force: true });
   }

@@ -6,7 +6,7 @@ import process from "node:process";
 import { UNITS_PER_MS } from "../../src/commands/tenants/work.ts";
 import { COMMAND_UNITS_MAX } from "../../src/constants.ts";
 import { extractTenant, type SavedTenant } from "../../src/node/restores/saved_tenant.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type Pipeline, type RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
 import { enterTenant } from "../client/tenant.ts";
@@ -16,6 +16,7 @@ import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally } from "../data/tally.ts";
 import { ofFiles } from "../import/source.ts";
 import { Selection, transfer } from "../import/transfer.ts";
+import { routed } from "../shards/key_router.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
 import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
 import { timeText } from "./format.ts";
@@ -41,7 +42,7 @@ export class TenantRestore {
   readonly #prefix: string;
   /** It is unique, so that a restore never switches to the incomplete data of another. */
   readonly #temporary: string;
-  #loader: RespClient | undefined;
+  #loader: Pipeline | undefined;
   #isInterrupted = false;
 
   constructor(options: TenantRestoreOptions) {
@@ -59,17 +60,24 @@ export class TenantRestore {
     const remove = (): void => rmSync(directory, { recursive: true, force: true });
     process.once("exit", remove);
     try {
-      const [data, file] = [join(directory, "data"), join(directory, "tenant.rdb")];
+      const data = join(directory, "data");
+      const files: string[] = [];
       let saved: SavedTenant | undefined;
-      const { timeMs, from } = await restoreSource(
+      const { timeMs, from, shard } = await restoreSource(
         source,
         data,
         { ...choice, target },
         this.#progress,
-        async ({ storage }) => void (saved = await extractTenant(storage, name, file)),
+        async ({ storage }) => {
+          files.push(join(directory, `tenant-${files.length}.rdb`));
+          saved = await extractTenant(storage, name, files.at(-1)!);
+        },
       );
+      if (shard !== undefined) {
+        throw new Error("the tenant would lose its keys on all other shards: add --key '*'");
+      }
       rmSync(data, { recursive: true });
-      const indexLines = await this.#replace(saved!, file);
+      const indexLines = await this.#replace(saved!, files);
       const whose = from === target ? "" : ` from cluster ${from}`;
       const done = `tenant ${name} restored${whose}: ${keyCount(this.#tally.keys)} of ` +
         `${timeText(timeMs)} (${this.#progress.seconds} s)`;
@@ -104,14 +112,14 @@ export class TenantRestore {
   }
 
   /** Returns a line for each search index. */
-  async #replace(saved: SavedTenant, file: string): Promise<string[]> {
+  async #replace(saved: SavedTenant, files: readonly string[]): Promise<string[]> {
     const interrupt = (): void => {
       this.#isInterrupted = true;
       this.#loader?.close();
     };
     process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
     try {
-      const lines = await this.#connected((client) => this.#load(client, saved, file))
+      const lines = await this.#connected((client) => this.#load(client, saved, files))
         .catch((cause) => {
           const hint = cause instanceof ConnectionError
             ? " (a second restore of the same tenant also ends the first)"
@@ -128,18 +136,23 @@ export class TenantRestore {
       );
       throw error;
     } finally {
+      this.#loader?.close();
       process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
     }
   }
 
-  async #load(client: RespClient, { indexes }: SavedTenant, file: string): Promise<string[]> {
+  async #load(
+    client: RespClient,
+    { indexes }: SavedTenant,
+    files: readonly string[],
+  ): Promise<string[]> {
     await this.#removeAll(client, this.#prefix);
     const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
     await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
     // An interruption waits for that reply, so that the cleanup finds the tenant.
-    this.#loader = client;
-    if (this.#isInterrupted) client.close();
-    const restorer = await Restorer.open(client, this.#tally, true);
+    const loader = this.#loader = await routed(client, this.#options.address, this.#temporary);
+    if (this.#isInterrupted) loader.close();
+    const restorer = await Restorer.open(loader, this.#tally, true);
     await enterTenant(client, this.#options.address.password, this.#temporary);
     // The indexes come first, so that they are complete with the last key.
     const { lines, isRefused } = await restoreIndexes(client, indexes, true);
@@ -147,7 +160,7 @@ export class TenantRestore {
     await client.call("SELECT", "0");
     this.#progress.beginPhase();
     const all = new Selection({}, this.#tally);
-    const failure = await transfer(ofFiles([file], false), all, restorer, this.#progress);
+    const failure = await transfer(ofFiles(files, false), all, restorer, this.#progress);
     if (failure !== undefined) throw new Error(failure);
     if (!this.#tally.isComplete) throw new Error("the cluster has refused some of the data");
     return lines;

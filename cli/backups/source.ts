@@ -3,8 +3,9 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LogFields, Logger } from "../../src/base/log.ts";
 import type { GivenMoment } from "../../src/node/restores/given_moment.ts";
-import type { Restored } from "../../src/node/restores/restore_file.ts";
-import type { RestoreOptions } from "../../src/node/restores/restore.ts";
+import type { RestoredMoment, RestoreOptions } from "../../src/node/restores/restore.ts";
+import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";
+import type { ShardSource } from "../../src/node/restores/shards/sources.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
 import type { Progress } from "../data/progress.ts";
 import { checkedValue } from "../checked_value.ts";
@@ -17,6 +18,7 @@ import { backupLocation } from "../serve/backup_config.ts";
 export interface Choice {
   readonly at: GivenMoment | undefined;
   readonly cluster: string | undefined;
+  readonly shard: string | undefined;
   readonly chain: number | undefined;
   /** The id of the cluster into which keys are restored. */
   readonly target?: string;
@@ -42,53 +44,77 @@ export function sourceOf(
   return backupLocation(pathToFileURL(resolve(from)).href, settings);
 }
 
-/** What was restored, from either kind of source. */
-export interface Result {
-  readonly clusterId: string;
-  readonly index: number;
-  readonly timeMs: number;
-  readonly from: string;
+/** What was restored, from either kind of source. With several shards, it describes the latest. */
+export interface Result extends RestoredMoment {
+  /** The directories of a cluster with several shards. */
+  readonly shards?: readonly ShardDirectory[];
 }
 
-/** Restores a source into a new directory. */
+/** Restores a source into a new directory. `look` is called for each shard. */
 export async function restoreSource(
   source: BackupLocation | { file: string },
   path: string,
-  { at, cluster, chain, target, "sqlite-driver": driver }: Choice,
+  choice: Choice,
   progress: Progress,
   look?: RestoreOptions["look"],
 ): Promise<Result> {
+  const { at, shard, cluster = shard, chain, target, "sqlite-driver": driver } = choice;
+  if (shard !== undefined && choice.cluster !== undefined) {
+    throw new UsageError("--shard: not with --cluster, since a shard's ID is unique");
+  }
+  const { KEYS_CACHE_BYTES, restoreMoment } = await import("../../src/node/restores/restore.ts");
+  const { shardsInFile, shardsInLocation } = await import(
+    "../../src/node/restores/shards/sources.ts"
+  );
+  // Reading is also allowed on the machine of a node.
+  const cacheBytes = look && KEYS_CACHE_BYTES;
+  const common = { path, driver, cluster, target, look, cacheBytes, logger: LOGGER };
+  const copied = (bytes: number, total: number) => progress.update(bytes / total, sizeText(bytes));
   if ("file" in source) {
     if (at !== undefined) throw new UsageError("--at: a backup file has only one restore point");
     if (chain !== undefined) throw new UsageError("--chain: a file has no chains");
+    const { listParts } = await import("../../src/node/backups/shards_file.ts");
     const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
-    const { info, clusterId }: Restored = await restoreFile({
-      file: source.file,
-      path,
-      driver,
-      cluster,
-      look,
-      progress: (bytes, total) => progress.update(bytes / total, sizeText(bytes)),
-    });
-    return { clusterId, index: info.index, timeMs: info.timeMs, from: info.cluster };
+    const options = { ...common, ...source, progress: copied };
+    const parts = shard === undefined && await listParts(source.file);
+    if (parts) return await restoreEach(shardsInFile(parts, options), common);
+    const { info, ...made } = await restoreFile(options);
+    return warnOfPart({ ...made, index: info.index, timeMs: info.timeMs, from: info.cluster });
   }
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
-  const { KEYS_CACHE_BYTES, restoreMoment } = await import("../../src/node/restores/restore.ts");
-  return await restoreMoment({
+  const options: RestoreOptions = {
+    ...common,
     objects: openBackups(source),
-    path,
-    driver,
     until: at ?? "latest",
-    cluster,
     chain,
-    target,
-    logger: LOGGER,
-    look,
-    // Reading is also allowed on the machine of a node.
-    cacheBytes: look && KEYS_CACHE_BYTES,
-    copied: (bytes, total) => progress.update(bytes / total, sizeText(bytes)),
+    copied,
     progress: (index, last) => progress.update(index / last, `index ${index}`),
-  });
+  };
+  const shards = shard === undefined && await shardsInLocation(options);
+  return shards ? await restoreEach(shards, common) : warnOfPart(await restoreMoment(options));
+}
+
+async function restoreEach(
+  source: ShardSource,
+  options: Omit<RestoreOptions, "objects" | "until">,
+): Promise<Result> {
+  const { NewDirectory } = await import("../../src/node/restores/new_directory.ts");
+  const { restoreShards } = await import("../../src/node/restores/shards/restore_shards.ts");
+  const { look, target } = options;
+  const shards = await restoreShards(source, options);
+  if (look !== undefined) {
+    for (const { path } of shards) await NewDirectory.reopen({ ...options, path }, look);
+  }
+  const [latest] = shards.toSorted((a, b) => b.timeMs - a.timeMs);
+  const from = source.shards.find((id) => id === target) ?? source.shards[0];
+  return { ...latest, from, ...shards.length > 1 && { shards } };
+}
+
+function warnOfPart(result: Result): Result {
+  if (result.shard !== undefined) {
+    print("warning", `these are only the keys of shard ${result.shard}`);
+  }
+  return result;
 }
 
 const LOGGER: Logger = {

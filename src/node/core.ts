@@ -236,6 +236,11 @@ export class NodeCore {
     const { clock, entropy } = outside;
     const source: BackupSource = {
       cluster: () => storage.log.identity!.clusterId,
+      roster: () => {
+        const { self, roster: { id, version, shards } } = storage.ops.shards.state;
+        if (self !== source.cluster()) return undefined;
+        return { id, version, shards: shards.map(({ id }) => id) };
+      },
       log: storage.log,
       applied: () => storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),

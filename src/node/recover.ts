@@ -25,6 +25,8 @@ export interface RecoveryFacts {
   readonly commit: number;
   /** Last index in its log. */
   readonly lastIndex: number;
+  /** The shard that the node is of, if its cluster has several. */
+  readonly shard?: string;
 }
 
 /** The data directory of a stopped node whose cluster has lost its majority permanently. */
@@ -48,6 +50,7 @@ export class Recovery {
       members: memberIds(this.#configuration).map((id) => ({ id, address: addresses[id] ?? "" })),
       commit: Math.max(log.hardState.commit, ops.applied.index),
       lastIndex: log.lastIndex,
+      ...ops.shards.isSharded && { shard: ops.shards.state.self },
     };
   }
 

@@ -4,7 +4,9 @@ import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 
 /** The first bytes of a copy in one file, up to its header. */
 const MAGIC = "balsa backup 1\n";
-const HEADER_BYTES_MAX = 1024 * 1024;
+/** Those of a file with the copies of several shards. */
+export const SHARDS_MAGIC = "balsa backup of shards 1\n";
+export const HEADER_BYTES_MAX = 1024 * 1024;
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const hex = v.pipe(v.string(), v.regex(/^([0-9a-f]{2})*$/));
@@ -47,7 +49,12 @@ export function decodeCopyHeader(
   const isOurs = text.subarray(0, MAGIC.length).equals(Buffer.from(MAGIC).subarray(0, text.length));
   if (!isOurs) {
     const head = text.subarray(0, 40).toString("latin1");
-    if (/^balsa backup \d+\n/.test(head)) throw new BackupError("it was made by a newer release");
+    if (head.startsWith(SHARDS_MAGIC)) {
+      throw new BackupError("a backup of several shards must be a regular file");
+    }
+    if (/^balsa backup (of shards )?\d+\n/.test(head)) {
+      throw new BackupError("it was made by a newer release");
+    }
     const hint = /^(REDIS|VALKEY)\d/.test(head) ? ", but an RDB file: balsa import reads it" : "";
     throw new BackupError(`it is no backup of Balsa${hint}`);
   }

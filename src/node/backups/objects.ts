@@ -9,8 +9,16 @@ import type { BackupStore } from "./store.ts";
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const name = v.pipe(v.string(), v.regex(/^[0-9a-z/-]+$/));
 
+/** The roster of a shard, as it was when an object was written. */
+const RosterSchema = v.object({ id: v.string(), version: count, shards: v.array(v.string()) });
+export type StoredRoster = Readonly<v.InferOutput<typeof RosterSchema>>;
+
 /** The parts of a snapshot's state.db, in their order. */
-const SnapshotSchema = v.object({ copy: CopySchema, parts: v.array(name) });
+const SnapshotSchema = v.object({
+  copy: CopySchema,
+  parts: v.array(name),
+  roster: v.optional(RosterSchema),
+});
 export type StoredSnapshot = Readonly<v.InferOutput<typeof SnapshotSchema>>;
 
 const SegmentSchema = v.object({
@@ -22,6 +30,7 @@ const SegmentSchema = v.object({
   version: count,
   /** The digest of the state after the last entry, where it was known. */
   digest: v.optional(count),
+  roster: v.optional(RosterSchema),
 });
 
 /** Entries of the log, as the state machine of `version` has applied them. */

@@ -81,6 +81,7 @@ export class Shipper {
       lastTerm,
       version,
       digest: last === index ? digest : undefined,
+      roster: this.#source.roster?.(),
       entries,
     });
     const endMs = lastTimeMs(entries) ?? this.#end.timeMs;

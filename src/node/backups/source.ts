@@ -4,10 +4,13 @@ import type { AppliedState } from "../../storage/redis_operations.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { CopyInfo } from "./copy_file.ts";
 import { wholeMs } from "./layout.ts";
+import type { StoredRoster } from "./objects.ts";
 
 /** What a backup reads of its node. */
 export interface BackupSource {
   cluster(): string;
+  /** Undefined unless the cluster is a shard. */
+  roster?(): StoredRoster | undefined;
   readonly log: LogReader;
   applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
   /** Log time now, in milliseconds. */

@@ -321,7 +321,7 @@ export class TermWriter {
       if (this.#logError === undefined) this.#dueMs.round = 0;
       await sleep(clock, LOG_WAIT_MS);
     }
-    await publish(stored, options);
+    await publish({ ...stored, roster: source.roster?.() }, options);
     if (state.snapshot === undefined) this.#planAudit(0);
     state.snapshot = { index, timeMs };
     logger.info("snapshot backed up", { index });

@@ -4,6 +4,7 @@ import { utf8Encode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
+import { keySlot } from "../../base/slots.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
 import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
 import type { ConsoleServices } from "../../listeners/console/api.ts";
@@ -167,10 +168,12 @@ function restoreOptionsOf(
   const { backup, program, sqliteDriver: driver } = config;
   if (backup === undefined || program === undefined) return undefined;
   const data = storage.directory.path;
+  const { shards } = storage.ops;
   return {
     program,
     place: backup,
     clusterId: () => storage.log.identity?.clusterId,
+    shardOf: (key) => shards.owns(keySlot(key)) ? undefined : shards.ownerOf(keySlot(key)),
     data,
     driver,
     logger,

@@ -66,7 +66,7 @@ export class EarlierValuesReader implements EarlierValues {
   }
 
   async #run(search: Search): Promise<void> {
-    const { program, data, clusterId } = this.#options;
+    const { program, data, clusterId, shardOf } = this.#options;
     const { db, request: { key, spanMs } } = search;
     const path = join(data, DIRECTORY + randomHex(SYSTEM_ENTROPY, 4));
     const sinceMs = SYSTEM_CLOCK.wallMs() - spanMs;
@@ -74,7 +74,7 @@ export class EarlierValuesReader implements EarlierValues {
       mkdirSync(path, { mode: 0o700 });
       search.reader = new ReaderProcess(program, {
         ...taskOf(this.#options, join(path, "data")),
-        selection: { until: "latest", sinceMs, target: clusterId() },
+        selection: { until: "latest", sinceMs, cluster: shardOf?.(key), target: clusterId() },
         pattern: key,
         db,
       });

@@ -31,6 +31,8 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
   readonly place: BackupLocation;
   /** The id of this node's cluster, whose backup is the default. */
   readonly clusterId: () => string | undefined;
+  /** The shard that owns a key; undefined if it is this one. */
+  readonly shardOf?: (key: Bytes) => string | undefined;
   /** The node's data directory. */
   readonly data: string;
   readonly driver: ServeConfig["sqliteDriver"];

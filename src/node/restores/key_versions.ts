@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
 import { isModuleType, moduleType } from "../../commands/module_types.ts";
 import type { KeyVersion } from "../../listeners/console/api_types.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -7,6 +8,7 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { ReplayObserver } from "./replay.ts";
 import { SavedKeys } from "./saved_keys.ts";
+import { BackupError } from "../backups/copy_file.ts";
 import { entryTimeMs } from "../backups/source.ts";
 
 /** With more versions, only the last one of each interval is kept. */
@@ -54,13 +56,21 @@ export class KeyVersions implements ReplayObserver {
 
   /** Returns the versions, oldest first, once the replay has ended. */
   finish(storage: NodeStorage): readonly KeyVersion[] {
+    if (!storage.ops.shards.owns(keySlot(this.#key))) {
+      throw new BackupError("the key has just moved to another shard: try again");
+    }
     this.#start(storage);
     if (this.#unread !== undefined) this.#read(storage);
     return this.#versions;
   }
 
-  /** The value in the snapshot is the first version. */
-  #start({ ops: { applied } }: NodeStorage): void {
+  /** The value in the snapshot is the first version, or that with which its slot has arrived. */
+  #start({ ops: { applied, shards } }: NodeStorage): void {
+    if (shards.isSharded && !shards.owns(keySlot(this.#key))) {
+      this.#versions = [];
+      this.#unread = undefined;
+      return;
+    }
     if (this.#versions.length > 0 || this.#unread !== undefined) return;
     const timeMs = Math.floor(applied.logTimeMs + applied.wall.offsetMs);
     this.#entry = { index: applied.index, timeMs };

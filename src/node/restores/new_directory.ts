@@ -1,7 +1,10 @@
 import { toBuffer } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { DataContext } from "../../commands/data_context.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import { dropLoaded } from "../../server/replication/source_command.ts";
+import { COPY_STEPS } from "../../server/shards/copy_steps.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { syncFile } from "../../storage/files.ts";
 import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
@@ -17,6 +20,12 @@ const SYNC_BYTES = 64 * 1024 * 1024;
 
 /** How `NewDirectory.make` fills the directory. */
 export type Fill = (directory: NewDirectory) => Promise<void>;
+
+interface OpenOptions {
+  readonly path: string;
+  readonly driver: SqliteDriverName | "auto";
+  readonly cacheBytes?: number;
+}
 
 /** The data directory of a new cluster, which is made from a backup. */
 export class NewDirectory {
@@ -39,14 +48,42 @@ export class NewDirectory {
     fill: Fill,
     cacheBytes = CACHE_BYTES,
   ): Promise<string> {
-    const open = async () => {
-      const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
-      return new NewDirectory(openNodeStorage(driver, { path, cacheBytes }), driver);
-    };
+    const open = () => NewDirectory.#open({ path, driver: driverName, cacheBytes });
     return await makeDirectory(path, open, async (made) => {
       await fill(made);
       return made.#found();
     });
+  }
+
+  /** Opens a directory that `make` has made, and no node has used, for the time of `use`. */
+  static async reopen(options: OpenOptions, use: Fill): Promise<void> {
+    const made = await NewDirectory.#open(options);
+    try {
+      await use(made);
+    } finally {
+      await made.close();
+    }
+  }
+
+  static async #open(options: OpenOptions): Promise<NewDirectory> {
+    const { path, cacheBytes = CACHE_BYTES } = options;
+    const driver = await loadSqlite(options.driver === "auto" ? undefined : options.driver);
+    return new NewDirectory(openNodeStorage(driver, { path, cacheBytes }), driver);
+  }
+
+  /** The shard that the data are a copy of, if their cluster has several. */
+  get shard(): string | undefined {
+    const { isSharded, state } = this.storage.ops.shards;
+    return isSharded ? state.self : undefined;
+  }
+
+  /** Changes the data without a log entry. */
+  edit(change: (context: DataContext) => void): void {
+    const { ops, metadata } = this.storage;
+    const context = new DataContext(ops, new Prng(0), metadata);
+    context.beginEntry(ops.applied);
+    change(context);
+    ops.setApplied(ops.applied);
   }
 
   /** Closes the storage. */
@@ -71,7 +108,9 @@ export class NewDirectory {
       ops.setApplied(ops.applied);
     }
     this.#leaveSource();
-    return foundCluster(log, ops.applied);
+    const clusterId = foundCluster(log, ops.applied);
+    if (ops.shards.isSharded) this.edit((context) => COPY_STEPS.detach(context, clusterId));
+    return clusterId;
   }
 
   /** The former cluster may have followed a Redis, whose data would replace the restored ones. */

@@ -7,13 +7,16 @@ import { withFooter } from "../../commands/rdb/footer.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { lowerPriority } from "../../runtime/priority.ts";
 import { diskReserveBytes } from "../../server/disk/disk_guard.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { BackupError } from "../backups/copy_file.ts";
-import type { NewDirectory } from "./new_directory.ts";
+import { type Fill, NewDirectory } from "./new_directory.ts";
 import { openBackups } from "../backups/open_store.ts";
-import { KEYS_CACHE_BYTES, restoreMoment } from "./restore.ts";
+import { KEYS_CACHE_BYTES, restoreMoment, type RestoreOptions } from "./restore.ts";
 import { SavedKeys, type SavedName } from "./saved_keys.ts";
 import { KeyVersions } from "./key_versions.ts";
+import { restoreShards } from "./shards/restore_shards.ts";
+import { shardsInLocation } from "./shards/sources.ts";
 import type { RestoreOrder, RestoreTask } from "./task.ts";
 
 /** The number of values that are sent together; fewer when they are large. */
@@ -51,12 +54,8 @@ export async function readForNode(): Promise<number> {
 async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   const { secrets, path, selection, driver } = task;
   const keys = secrets.map((secret) => Buffer.from(secret, "hex"));
-  const { sinceMs } = selection;
-  const versions = sinceMs === undefined
-    ? undefined
-    : new KeyVersions(task.db ?? 0, task.pattern, sinceMs);
   let copied = 0;
-  await restoreMoment({
+  const options: RestoreOptions = {
     ...selection,
     objects: openBackups({ ...task.place, keys }),
     path,
@@ -72,29 +71,74 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
       checkSpace(path, 0);
       send("reading", String(Math.max(copied, 0.5 + index / last / 2)));
     },
-    observer: versions,
-    look: async (made) => {
-      if (versions === undefined) await sendKeys(made, task, orders);
-      else await orders.after("versions", JSON.stringify(versions.finish(made.storage)));
-    },
-  });
+  };
+  if (selection.sinceMs !== undefined) return await sendVersions(options, task, orders);
+  const source = await shardsInLocation(options);
+  if (source === undefined) {
+    await restoreMoment({ ...options, look: (made) => sendKeys((use) => use(made), task, orders) });
+    return;
+  }
+  const shards = await restoreShards(source, options);
+  const withEach = async (use: Fill) => {
+    for (const { path } of shards) await NewDirectory.reopen({ ...options, path }, use);
+  };
+  await sendKeys(withEach, task, orders);
 }
 
-/** Sends the names, and then the values once the node asks for them. */
-async function sendKeys(
-  { storage }: NewDirectory,
+async function sendVersions(
+  options: RestoreOptions,
   task: RestoreTask,
   orders: Orders,
 ): Promise<void> {
-  const { pattern, db } = task;
-  const saved = new SavedKeys(storage);
-  const isGone = ({ expireAtMs = Infinity }: SavedName) => expireAtMs <= Date.now();
-  let expired = 0;
+  const observer = new KeyVersions(task.db ?? 0, task.pattern, options.sinceMs!);
+  const look: Fill = async ({ storage }) => {
+    await orders.after("versions", JSON.stringify(observer.finish(storage)));
+  };
+  await restoreMoment({ ...options, observer, look });
+}
+
+/** What the search for names has found. */
+interface Found {
+  expired: number;
   /** For each page, the versions of its keys in the cluster. The node does not hold them. */
-  const seen: (readonly number[])[] = [];
+  readonly seen: (readonly number[])[];
+}
+
+/** Sends the names of each shard, and then the values once the node asks for them. */
+async function sendKeys(
+  withEach: (use: Fill) => Promise<void>,
+  task: RestoreTask,
+  orders: Orders,
+): Promise<void> {
+  const found: Found = { expired: 0, seen: [] };
+  let latest = { index: 0, timeMs: -Infinity };
+  await withEach(async ({ storage }) => {
+    await sendNames(storage, { ...task, orders }, found);
+    const { index, logTimeMs, wall } = storage.ops.applied;
+    const timeMs = logTimeMs + wall.offsetMs;
+    if (timeMs > latest.timeMs) latest = { index, timeMs };
+  });
+  await orders.after("found", ...[latest.index, latest.timeMs, found.expired].map(String));
+  const seen = found.seen.values();
+  await withEach(({ storage }) => sendValues(storage, { ...task, orders }, seen));
+}
+
+type Search = Pick<RestoreTask, "pattern" | "db"> & { readonly orders: Orders };
+
+function isGone({ expireAtMs = Infinity }: SavedName): boolean {
+  return expireAtMs <= Date.now();
+}
+
+async function sendNames(
+  storage: NodeStorage,
+  { pattern, db, orders }: Search,
+  found: Found,
+): Promise<void> {
+  const saved = new SavedKeys(storage);
+  const { seen } = found;
   for (const page of saved.pages(pattern, db)) {
     const there = page.filter((name) => !isGone(name));
-    expired += page.length - there.length;
+    found.expired += page.length - there.length;
     const names = there.flatMap(({ key, type }) => [key, type]);
     if (names.length === 0) {
       seen.push([]);
@@ -105,11 +149,16 @@ async function sendKeys(
     let next = 0;
     seen.push(page.map((name) => name === there[next] ? versions[next++] : 0));
   }
-  const { index, logTimeMs, wall } = storage.ops.applied;
-  await orders.after("found", String(index), String(logTimeMs + wall.offsetMs), String(expired));
-  let pages = 0;
+}
+
+async function sendValues(
+  storage: NodeStorage,
+  { pattern, db, orders }: Search,
+  seen: Iterator<readonly number[]>,
+): Promise<void> {
+  const saved = new SavedKeys(storage);
   for (const page of saved.pages(pattern, db)) {
-    const versions = seen[pages++];
+    const versions: readonly number[] = seen.next().value;
     let batch: Bytes[] = [];
     let bytes = 0;
     const flush = async () => {

@@ -38,6 +38,10 @@ export interface RestoredMoment {
   /** The cluster that was backed up, and the new one. */
   readonly from: string;
   readonly clusterId: string;
+  /** The shard that the directory is a copy of, if its cluster has several. */
+  readonly shard?: string;
+  /** The number of the chain; a file has none. */
+  readonly chain?: number;
   /** The last entry in the data, and its time of day in Unix milliseconds. */
   readonly index: number;
   readonly timeMs: number;
@@ -72,7 +76,7 @@ export async function restoreMoment(options: RestoreOptions): Promise<RestoredMo
 async function restorePlan(plan: Plan, options: RestoreOptions): Promise<RestoredMoment> {
   const { path, driver, look, cacheBytes } = options;
   const { archive, snapshot } = plan;
-  let reached: Pick<RestoredMoment, "index" | "timeMs"> | undefined;
+  let reached: Pick<RestoredMoment, "index" | "timeMs" | "shard"> | undefined;
   const clusterId = await NewDirectory.make(path, driver, async (made) => {
     const { storage } = made;
     const { copy } = snapshot.stored;
@@ -84,10 +88,10 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
     await replayLog(made, plan, options);
     await endLog(storage);
     const { index, logTimeMs, wall } = storage.ops.applied;
-    reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs) };
+    reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs), shard: made.shard };
     await look?.(made);
   }, cacheBytes);
-  return { ...reached!, from: archive.chain.cluster, clusterId };
+  return { ...reached!, from: archive.chain.cluster, chain: archive.chain.number, clusterId };
 }
 
 async function replayLog(

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { createReadStream } from "node:fs";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import { BackupError, type CopyInfo, decodeCopyHeader } from "../backups/copy_file.ts";
+import { listParts } from "../backups/shards_file.ts";
 import { installCopy, NewDirectory } from "./new_directory.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -12,7 +13,7 @@ export interface RestoreFileOptions {
   /** The data directory to make. */
   readonly path: string;
   readonly driver: SqliteDriverName | "auto";
-  /** The beginning of the id of the cluster that the file must be from. */
+  /** The beginning of the id of the cluster that the file must be from, or of one of its shards. */
   readonly cluster?: string;
   /** Inspects the data before the directory is closed. */
   readonly look?: (made: NewDirectory) => Promise<void>;
@@ -24,6 +25,8 @@ export interface Restored {
   readonly info: CopyInfo;
   /** The id of the new cluster. */
   readonly clusterId: string;
+  /** As in RestoredMoment. */
+  readonly shard: string | undefined;
 }
 
 /**
@@ -32,7 +35,11 @@ export interface Restored {
  */
 export async function restoreFile(options: RestoreFileOptions): Promise<Restored> {
   const { file, path, driver, progress, look } = options;
-  const source: AsyncIterator<Uint8Array> = createReadStream(file, { highWaterMark: CHUNK_BYTES })
+  const part = await partOf(options);
+  const source: AsyncIterator<Uint8Array> = createReadStream(file, {
+    ...part,
+    highWaterMark: CHUNK_BYTES,
+  })
     [Symbol.asyncIterator]();
   let start = new Uint8Array();
   let header: ReturnType<typeof decodeCopyHeader>;
@@ -58,12 +65,25 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
     if (!info.cluster.startsWith(options.cluster ?? "")) {
       throw new BackupError(`it is a backup of cluster ${info.cluster}, not of ${options.cluster}`);
     }
+    let shard: string | undefined;
     const clusterId = await NewDirectory.make(path, driver, async (made) => {
       await installCopy(made.storage, info, pieces());
+      shard = made.shard;
       await look?.(made);
     });
-    return { info, clusterId };
+    return { info, clusterId, shard };
   } finally {
     await source.return?.();
   }
+}
+
+/** In a file of several shards: the bytes of the selected one. */
+async function partOf(
+  { file, cluster = "" }: RestoreFileOptions,
+): Promise<{ readonly start: number; readonly end: number } | undefined> {
+  const parts = await listParts(file);
+  if (parts === undefined) return undefined;
+  const named = parts.filter(({ id }) => id.startsWith(cluster));
+  if (named.length === 1) return { start: named[0].start, end: named[0].end };
+  throw new BackupError(`name one of its shards: ${parts.map(({ id }) => id).join(", ")}`);
 }

@@ -37,6 +37,8 @@ export interface SalvageReport {
   /** `isRewritten`: later commands have created the key again, without its earlier value. */
   readonly lostKeys: readonly (StateLosses["keys"][number] & { readonly isRewritten: boolean })[];
   readonly otherLosses: readonly string[];
+  /** The shard that the data are of, if their cluster has several. */
+  readonly shard?: string;
 }
 
 export interface SalvageOptions {
@@ -55,13 +57,14 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
   const source = openStoppedNode(driver, from);
   let report: SalvageReport | undefined;
   try {
-    await NewDirectory.make(to, driver.name, async ({ storage }) => {
+    await NewDirectory.make(to, driver.name, async (made) => {
+      const { storage } = made;
       const copies = join(to, "salvage");
       mkdirSync(copies, { mode: 0o700 });
       for (const name of readdirSync(from).filter((name) => COPIED.test(name))) {
         copyReadable(storage.disk, join(from, name), join(copies, name));
       }
-      report = await fill(storage, copies, driver, logger);
+      report = { ...await fill(storage, copies, driver, logger), shard: made.shard };
       rmSync(copies, { recursive: true });
     });
   } finally {

@@ -34,6 +34,27 @@ export interface Plan {
   readonly problem: string | undefined;
 }
 
+/** A location has nothing of a cluster. */
+export class NoSuchCluster extends BackupError {}
+
+/** A backup is intact, but does not have the wanted moment. */
+export class NotInBackup extends BackupError {
+  /** The last moment before it that can be restored. */
+  readonly before: { readonly index: number; readonly chain: number } | undefined;
+
+  constructor(message: string, before?: Range & Chain) {
+    super(message);
+    this.before = before && { index: before.to.index, chain: before.number };
+  }
+}
+
+export function severalClusters(ids: readonly string[]): BackupError {
+  return new BackupError(
+    `there are backups of ${ids.length} clusters: name one with --cluster ` +
+      `(${ids.map((id) => id.slice(0, 8)).join(", ")}); balsa backups shows their times`,
+  );
+}
+
 /** The ways to restore a moment, fastest first. Throws BackupError if there is none. */
 export async function* plans(objects: BackupObjects, selection: Selection): AsyncGenerator<Plan> {
   const { until, sinceMs } = selection;
@@ -79,14 +100,9 @@ export async function selectChains(
   const clusters = [...new Set(chains.map((each) => each.cluster))];
   if (clusters.length === 0) {
     const whose = cluster === "" ? "" : ` of a cluster ${cluster}`;
-    throw new BackupError(`there is no backup${whose} in ${store.place}`);
+    throw new NoSuchCluster(`there is no backup${whose} in ${store.place}`);
   }
-  if (clusters.length > 1) {
-    throw new BackupError(
-      `there are backups of ${clusters.length} clusters: name one with --cluster ` +
-        `(${clusters.map((id) => id.slice(0, 8)).join(", ")}); balsa backups shows their times`,
-    );
-  }
+  if (clusters.length > 1) throw severalClusters(clusters);
   if (chain === undefined) return chains;
   const named = chains.filter(({ number }) => number === chain);
   if (named.length > 0) return named;
@@ -175,17 +191,19 @@ async function notInBackup(
   const what = "index" in until ? `entry ${until.index}` : timeText(until.timeMs);
   if (before === undefined) {
     const first = after ?? ranges[0];
-    return new BackupError(`the backup begins later than ${what}: ${hint(first.from, first)}`);
+    return new NotInBackup(`the backup begins later than ${what}: ${hint(first.from, first)}`);
   }
   if (after === undefined) {
-    return new BackupError(
+    return new NotInBackup(
       `${what} is not in the backup, which ends at ${before.to.index} ` +
         `(${timeText(before.to.timeMs)}): leave out --at for the latest data`,
+      before,
     );
   }
-  return new BackupError(
+  return new NotInBackup(
     `${what} is not in the backup: the nearest moments are ${hint(before.to, before)} and ` +
       hint(after.from, after),
+    before,
   );
 }
 

@@ -1,0 +1,31 @@
+// What to do with the directories of restored shards.
+import { countSlots } from "../../src/base/slots.ts";
+import { shortShardId } from "../../src/commands/shards_view.ts";
+import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";
+import { formatTable } from "../format_table.ts";
+import { timeText } from "./format.ts";
+
+/** Describes a restored cluster, and the commands that start it. */
+export function restoredShardsText(shards: readonly ShardDirectory[]): string {
+  const rows = shards.map(({ from, clusterId, slots, timeMs, index, path }) => [
+    shortShardId(from),
+    shortShardId(clusterId),
+    String(countSlots(slots)),
+    timeText(timeMs),
+    String(index),
+    path,
+  ]);
+  return [
+    formatTable([["shard", "new ID", "slots", "data of", "index", "directory"], ...rows]),
+    "",
+    `new cluster of ${shards.length} shards; start each on its own machine or ports, with the same cluster secret:`,
+    ...shards.map(({ path }) => `  balsa serve --data ${path}`),
+    "then connect them, with the client address of the first and the peer address of each other:",
+    ...shards.slice(1).map((_, at) => `  balsa shard add HOST${at + 2}:PEERPORT -h HOST1 -p PORT`),
+  ].join("\n");
+}
+
+/** How the copy of one shard returns to its cluster. */
+export function replacementLine(shard: string): string {
+  return `then, on a live shard:  balsa shard add HOST:PEERPORT --replace ${shard}`;
+}

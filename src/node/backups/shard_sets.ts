@@ -1,0 +1,58 @@
+// Which clusters of a location are the shards of one.
+import type { ShardId } from "../../storage/metadata/shard_state.ts";
+import { BackupError } from "./copy_file.ts";
+import { type Chain, listChains, listSnapshots } from "./layout.ts";
+import type { BackupObjects, StoredRoster } from "./objects.ts";
+import { StoredLog } from "./stored_log.ts";
+
+/** A cluster that is or was sharded, with the latest roster in its backups. */
+export interface ShardSet extends StoredRoster {
+  /** The clusters that have backups: its shards, also removed and replaced ones. */
+  readonly stored: readonly ShardId[];
+}
+
+export interface LocatedClusters {
+  readonly sets: readonly ShardSet[];
+  /** The clusters that belong to no set. */
+  readonly singles: readonly string[];
+}
+
+export async function groupClusters(objects: BackupObjects): Promise<LocatedClusters> {
+  const rosters = new Map<string, StoredRoster | undefined>();
+  for (const chain of (await listChains(objects.store)).reverse()) {
+    if (rosters.has(chain.cluster)) continue;
+    // Another shard's roster lists an unreadable chain, and its restore reports the reason.
+    const roster = await lastRoster(objects, chain).catch((error) => {
+      if (!(error instanceof BackupError)) throw error;
+      return undefined;
+    });
+    rosters.set(chain.cluster, roster);
+  }
+  const all = [...rosters.values()].filter((each) => each !== undefined)
+    .sort((a, b) => a.version - b.version);
+  const setOf = (cluster: string) =>
+    (rosters.get(cluster) ?? all.findLast(({ shards }) => shards.includes(cluster)))?.id;
+  const within = (id?: string) => [...rosters.keys()].filter((each) => setOf(each) === id).sort();
+  const latest = new Map(all.map((roster) => [roster.id, roster]));
+  return {
+    sets: [...latest.values()].map((roster) => ({ ...roster, stored: within(roster.id) })),
+    singles: within(undefined),
+  };
+}
+
+/** Whether the id of a set, or of one of its shards, begins with `prefix`. */
+export function isNamed({ id, shards, stored }: ShardSet, prefix: string): boolean {
+  return [id, ...shards, ...stored].some((each) => each.startsWith(prefix));
+}
+
+export function lacksBackup(shard: ShardId): string {
+  return `shard ${shard} has no backup: give its nodes the same --backup-to as the others`;
+}
+
+async function lastRoster(objects: BackupObjects, chain: Chain): Promise<StoredRoster | undefined> {
+  const snapshot = (await listSnapshots(objects.store, chain)).findLast((each) => each.isComplete);
+  const log = await StoredLog.read(objects.store, chain, snapshot?.index);
+  const last = log.endingAt(log.last);
+  if (last !== undefined) return (await objects.segment(await objects.fetch(last.name))).roster;
+  return snapshot && (await objects.snapshot(snapshot.descriptor!)).roster;
+}

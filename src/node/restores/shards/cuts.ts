@@ -1,0 +1,157 @@
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Logger } from "../../../base/log.ts";
+import { formatRanges, hasSlot, SLOTS } from "../../../base/slots.ts";
+import { shortShardId } from "../../../commands/shards_view.ts";
+import { highestClaims, holdings, releasedMoves } from "../../../server/shards/holdings.ts";
+import { type RosterCopy, rosterCopyOf } from "../../../server/shards/roster_steps.ts";
+import {
+  type Move,
+  NO_SHARDS,
+  runIndexOf,
+  type ShardId,
+  type ShardState,
+  type SlotRun,
+  slotsOf,
+} from "../../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import { BackupError } from "../../backups/copy_file.ts";
+import type { NewDirectory } from "../new_directory.ts";
+import { ofShard, type RestoredShard, type ShardSource } from "./sources.ts";
+
+/** The directory of one shard, restored up to some entry of its log. */
+export interface Cut extends RestoredShard {
+  readonly path: string;
+  /** NO_SHARDS if it did not belong to the cluster then. */
+  readonly state: ShardState;
+  readonly copy: RosterCopy;
+}
+
+/** Cuts that have the keys of all slots. */
+export interface Cover {
+  readonly cuts: readonly Cut[];
+  readonly runs: readonly SlotRun[];
+  /** The latest roster among them. */
+  readonly copy: RosterCopy;
+}
+
+/** Restores shards below a directory until each slot has an owner. README.md has the rules. */
+export class Cuts {
+  readonly #source: ShardSource;
+  readonly #path: string;
+  readonly #logger: Logger;
+  readonly #cuts = new Map<ShardId, Cut>();
+  readonly #missing = new Map<ShardId, BackupError>();
+
+  constructor(source: ShardSource, path: string, logger: Logger) {
+    this.#source = source;
+    this.#path = path;
+    this.#logger = logger;
+  }
+
+  /** Leaves only the directories of the result. Throws BackupError. */
+  async cover(): Promise<Cover> {
+    const { id: founder, shards, stored } = this.#source;
+    await this.#add(shards);
+    for (;;) {
+      const states = [...this.#cuts.values()].map(({ state }) => state);
+      if (await this.#add(states.flatMap(({ roster }) => roster.shards.map(({ id }) => id)))) {
+        continue;
+      }
+      for (const [, , owner] of highestClaims(states.flatMap(({ runs }) => runs))) {
+        if (founder !== undefined && this.#missing.has(owner)) throw this.#lacks(owner);
+      }
+      const runs = highestClaims(states.flatMap((state) => holdings(state, states)));
+      const unowned = slotsOf(runs, "");
+      if (unowned.length === 0) return this.#finish(runs);
+      const move = this.#unreceived(states, unowned[0][0]);
+      if (move !== undefined) await this.#undo(move);
+      else if (!await this.#add(stored.concat(founder ?? []))) {
+        const [missing] = this.#missing.keys();
+        throw missing !== undefined ? this.#lacks(missing) : new BackupError(
+          `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
+        );
+      }
+    }
+  }
+
+  /** Returns whether some of them are new. */
+  async #add(ids: readonly ShardId[]): Promise<boolean> {
+    const added = new Set(ids.filter((id) => !this.#cuts.has(id) && !this.#missing.has(id)));
+    for (const id of added) await this.#restore(id);
+    return added.size > 0;
+  }
+
+  /** `index`: restores it again, up to that entry. */
+  async #restore(id: ShardId, index?: number): Promise<void> {
+    const path = join(this.#path, `restoring-${id}`);
+    rmSync(path, { recursive: true, force: true });
+    let found: Pick<Cut, "state" | "copy"> | undefined;
+    const look = ({ storage: { ops, metadata } }: NewDirectory) => {
+      found = { state: this.#stateOf(id, ops.shards), copy: rosterCopyOf(metadata) };
+      return Promise.resolve();
+    };
+    const restoring = index === undefined
+      ? this.#source.restore(id, { path, look })
+      : this.#source.rewind(this.#cuts.get(id)!, index, { path, look });
+    const shard = await restoring.catch((error) => Promise.reject(ofShard(id, error)));
+    if (shard instanceof BackupError) this.#missing.set(id, shard);
+    else this.#cuts.set(id, { ...shard, ...found!, path });
+  }
+
+  #stateOf(id: ShardId, { state, isSharded }: ShardTable): ShardState {
+    const { id: founder = state.roster.id } = this.#source;
+    if (state.self === id) return state.roster.id === founder ? state : NO_SHARDS;
+    if (id !== founder || isSharded) return NO_SHARDS;
+    return { ...NO_SHARDS, self: id, runs: [[0, SLOTS - 1, id, 1]] };
+  }
+
+  /** The last release of a slot that its target has not got yet. */
+  #unreceived(states: readonly ShardState[], slot: number): Move | undefined {
+    const [move] = states.flatMap(releasedMoves).filter(({ slots }) => hasSlot(slots, slot))
+      .sort((a, b) => b.epoch - a.epoch);
+    const runs = move && this.#cuts.get(move.target)?.state.runs;
+    return runs && (runs[runIndexOf(runs, slot)]?.[3] ?? 0) < move.epoch ? move : undefined;
+  }
+
+  async #undo({ source, target, changedAt }: Move): Promise<void> {
+    await this.#restore(source, changedAt);
+    this.#warn(
+      source,
+      `later it gave slots to shard ${shortShardId(target)}, whose data lack them`,
+    );
+  }
+
+  #finish(runs: readonly SlotRun[]): Cover {
+    const all = [...this.#cuts.values()];
+    if (all.every(({ shortfall }) => shortfall !== undefined)) {
+      throw all.toSorted((a, b) => b.timeMs - a.timeMs)[0].shortfall;
+    }
+    const members = all.filter(({ state }) => state !== NO_SHARDS);
+    const [newest] = members.toSorted((a, b) => b.state.roster.version - a.state.roster.version);
+    const ids = new Set([
+      ...newest.state.roster.shards.map(({ id }) => id),
+      ...runs.map(([, , owner]) => owner),
+    ]);
+    const cuts = [...ids].flatMap((id) => members.find(({ from }) => from === id) ?? []);
+    for (const cut of all) {
+      if (!cuts.includes(cut)) rmSync(cut.path, { recursive: true });
+      else if (cut.shortfall) this.#warn(cut.from, "it was idle then, or its backup lacks writes");
+    }
+    for (const [id, { message }] of this.#missing) {
+      if (!ids.has(id)) continue;
+      this.#logger.warn(`shard ${shortShardId(id)} has no slots, and is left out: ${message}`, {});
+    }
+    return { cuts, runs, copy: newest.copy };
+  }
+
+  #warn(id: ShardId, reason: string): void {
+    const time = new Date(this.#cuts.get(id)!.timeMs).toISOString();
+    this.#logger.warn(`shard ${shortShardId(id)} is restored only up to ${time}: ${reason}`, {});
+  }
+
+  #lacks(id: ShardId): unknown {
+    const { message } = this.#missing.get(id)!;
+    return ofShard(id, new BackupError(`${message}; --shard ID restores one shard alone`));
+  }
+}

@@ -1,0 +1,97 @@
+import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
+import { join } from "node:path";
+import type { SlotRange } from "../../../base/slots.ts";
+import {
+  COPY_STEPS,
+  foreignKeys,
+  type Place,
+  unknownNodes,
+} from "../../../server/shards/copy_steps.ts";
+import { NO_SHARDS, type SlotRun, slotsOf } from "../../../storage/metadata/shard_state.ts";
+import { makeDirectory } from "../../new_cluster.ts";
+import { NewDirectory } from "../new_directory.ts";
+import type { RestoredMoment, RestoreOptions } from "../restore.ts";
+import { type Cover, type Cut, Cuts } from "./cuts.ts";
+import type { ShardSource } from "./sources.ts";
+
+/** state.db is written after this many keys are deleted. */
+const FLUSH_KEYS = 20_000;
+
+export interface ShardDirectory extends RestoredMoment {
+  readonly path: string;
+  readonly slots: readonly SlotRange[];
+}
+
+/**
+ * Makes the data directories of a new sharded cluster below `path`, or in `path` itself if it has
+ * one shard. Each has only the keys of its slots. Throws as `restoreMoment` does.
+ */
+export function restoreShards(
+  source: ShardSource,
+  options: Pick<RestoreOptions, "path" | "driver" | "logger" | "cacheBytes">,
+): Promise<ShardDirectory[]> {
+  const { path, logger } = options;
+  const create = () => {
+    mkdirSync(path, { recursive: true, mode: 0o700 });
+    return Promise.resolve({ close() {} });
+  };
+  return makeDirectory(path, create, async () => {
+    const cover = await new Cuts(source, path, logger).cover();
+    const { cuts, runs } = cover;
+    const cluster = renamed(cover);
+    for (const cut of cuts) {
+      await NewDirectory.reopen({ ...options, path: cut.path }, (made) => {
+        return settle(made, cut, { ...cluster, self: cut.clusterId });
+      });
+    }
+    return cuts.map(({ path: made, from, clusterId, index, timeMs }, at) => {
+      const to = cuts.length === 1 ? path : join(path, `shard-${at + 1}`);
+      if (to === path) moveContents(made, to);
+      else renameSync(made, to);
+      return { path: to, from, clusterId, index, timeMs, slots: slotsOf(runs, from) };
+    });
+  });
+}
+
+/** The new cluster has no id and no address in common with the original. */
+function renamed({ cuts, runs, copy }: Cover): Omit<Place, "self"> {
+  const ids = new Map(cuts.map(({ from, clusterId }) => [from, clusterId]));
+  const shards = [...ids.values()].map((id) => ({ id, addresses: [] }));
+  return {
+    ...copy,
+    roster: { id: shards[0].id, version: 1, shards },
+    nodes: unknownNodes(shards),
+    runs: runs.map(([first, last, owner, epoch]): SlotRun => [first, last, ids.get(owner)!, epoch]),
+  };
+}
+
+async function settle(made: NewDirectory, { state }: Cut, place: Place): Promise<void> {
+  const { ops } = made.storage;
+  const { self, runs, roster } = place;
+  const slots = slotsOf(runs, self);
+  made.edit((context) => {
+    // Before its second shard, a cluster stores no slots.
+    ops.shards.update(state);
+    COPY_STEPS.narrow(context, { self, slots });
+  });
+  const isExact = state.hidden.length === 0 && `${slotsOf(state.runs, state.self)}` === `${slots}`;
+  let unflushed = 0;
+  for (const [db, keys] of isExact ? [] : foreignKeys(ops)) {
+    made.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
+    if ((unflushed += keys.length) < FLUSH_KEYS) continue;
+    unflushed = 0;
+    ops.flushAll();
+    ops.reload();
+    // A signal may end the restore.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  made.edit((context) => {
+    COPY_STEPS.attach(context, place);
+    if (roster.shards.length === 1) ops.shards.update(NO_SHARDS);
+  });
+}
+
+function moveContents(from: string, to: string): void {
+  for (const name of readdirSync(from)) renameSync(join(from, name), join(to, name));
+  rmdirSync(from);
+}
