@@ -3,6 +3,7 @@ import type { ShardId } from "../../storage/metadata/shard_state.ts";
 import { BackupError } from "./copy_file.ts";
 import { type Chain, listChains, listSnapshots } from "./layout.ts";
 import type { BackupObjects, StoredRoster } from "./objects.ts";
+import { KeyError } from "./sealer.ts";
 import { StoredLog } from "./stored_log.ts";
 
 /** A cluster that is or was sharded, with the latest roster in its backups. */
@@ -15,15 +16,19 @@ export interface LocatedClusters {
   readonly sets: readonly ShardSet[];
   /** The clusters that belong to no set. */
   readonly singles: readonly string[];
+  /** Set if no given key opens any cluster, so that shards cannot be recognized. */
+  readonly locked: KeyError | undefined;
 }
 
 export async function groupClusters(objects: BackupObjects): Promise<LocatedClusters> {
   const rosters = new Map<string, StoredRoster | undefined>();
+  const locks: KeyError[] = [];
   for (const chain of (await listChains(objects.store)).reverse()) {
     if (rosters.has(chain.cluster)) continue;
     // Another shard's roster lists an unreadable chain, and its restore reports the reason.
     const roster = await lastRoster(objects, chain).catch((error) => {
       if (!(error instanceof BackupError)) throw error;
+      if (error instanceof KeyError) locks.push(error);
       return undefined;
     });
     rosters.set(chain.cluster, roster);
@@ -37,6 +42,7 @@ export async function groupClusters(objects: BackupObjects): Promise<LocatedClus
   return {
     sets: [...latest.values()].map((roster) => ({ ...roster, stored: within(roster.id) })),
     singles: within(undefined),
+    locked: locks.length === rosters.size ? locks[0] : undefined,
   };
 }
 

@@ -52,8 +52,8 @@ export interface Move {
   /** The epoch that the slots get. */
   readonly epoch: number;
   /**
-   * While it is paused: the last log entry that has changed a key of the slots. Once it is released:
-   * the last entry before that.
+   * While it is paused: the last log entry that has changed a key of the slots. Once it is
+   * released: the last entry before that.
    */
   readonly changedAt: number;
   /** Unix times. */

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { cpSync, existsSync, truncateSync } from "node:fs";
+import { cpSync, existsSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { listParts } from "../../../src/node/backups/shards_file.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
@@ -83,6 +83,17 @@ test("a location has all shards, and one without a backup is noticed", async () 
     await expect(balsa("restore", location, "--data", data, "--at", at)).rejects.toThrow(reason);
   }
   expect(existsSync(data)).toBe(false);
+}, 120_000);
+
+test("a restore of encrypted shards asks for their key", async () => {
+  const [place, key] = [scratchDirectory(), join(scratchDirectory(), "key")];
+  writeFileSync(key, "ab".repeat(32), { mode: 0o600 });
+  const flags = ["--backup-key-file", key];
+  const encrypted = await TestShards.start(2, { args: [...backupFlags(place), ...flags] });
+  await Promise.all(encrypted.nodes.map(backedUp));
+  await encrypted.kill();
+  await expect(restored(place)).rejects.toThrow("--backup-key-file");
+  expect((await restored(place, ...flags)).output).toContain("2 shards");
 }, 120_000);
 
 test("a time before the first add gives a cluster without shards", async () => {

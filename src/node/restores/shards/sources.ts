@@ -66,7 +66,7 @@ export async function shardsInLocation(
 async function selectSet(
   { objects, cluster = "", target }: Pick<RestoreOptions, "objects" | "cluster" | "target">,
 ): Promise<ShardSet | undefined> {
-  const { sets, singles } = await groupClusters(objects);
+  const { sets, singles, locked } = await groupClusters(objects);
   const named = (prefix: string) => {
     // A cluster may have left one set and joined another.
     const having = sets.filter(({ stored }) => stored.some((id) => id.startsWith(prefix)));
@@ -78,7 +78,8 @@ async function selectSet(
   const own = cluster === "" && target !== undefined ? named(target) : [];
   const found = own.length > 0 ? own : named(cluster);
   if (found.length > 1) {
-    throw severalClusters(found.map((each) => typeof each === "string" ? each : each.shards[0]));
+    throw locked ??
+      severalClusters(found.map((each) => typeof each === "string" ? each : each.shards[0]));
   }
   return found.find((each) => typeof each !== "string");
 }
