@@ -111,7 +111,9 @@ test("a restored cluster runs beside the original, and shares its location", asy
     expect(await from.command("RAFT.SHARD", "ADD", to.node(1).address))
       .toMatchObject({ text: expect.stringContaining("a shard of a cluster already") });
   }
-  await copies.join();
+  for (const { address } of copies.nodes.slice(1)) {
+    await balsa("shard", "add", address, "-p", String(copies.node(0).port));
+  }
   await copies.join();
   await expectWhole(copies);
   await copies.shards[1].add(backupFlags(location)).then((node) => node.ready());

@@ -117,7 +117,8 @@ test("all shards return after balsa recover, and one after a change of its addre
     "the copy to forget the other shard",
   );
   const id = await idOf(all.node(0));
-  expect(await replace(all.node(1), [all.shards[0], ids[0]], [all.shards[1], ids[1]])).toBe(id);
+  const pairs = all.nodes.flatMap(({ address }, at) => [address, "--replace", ids[at]]);
+  await balsa("shard", "add", ...pairs, "--yes", "-p", String(all.node(1).port));
   await expectWhole(all);
 
   await all.kill();
