@@ -23,8 +23,8 @@ const F_SETFD = 2;
 const held: ArrayBufferView[] = [];
 
 /**
- * Sets the environment variables that the runtime reads only at its start, by replacing this process
- * with a new one. It keeps its id, name and inherited files. Returns if each variable has a value,
+ * Sets the environment variables that the runtime reads only at its start, by replacing this
+ * process. It keeps its id, name and inherited files. Returns if each variable has a value,
  * and where the process cannot be replaced.
  */
 export function applyStartSettings(isServer: boolean): void {

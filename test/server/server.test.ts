@@ -17,6 +17,7 @@ import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
 import { makeMetadata } from "../../src/server/metadata.ts";
 import { NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
+import { FakeCluster } from "../commands/fake_views.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 import { MEMBERS } from "./fake_cluster.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
@@ -68,6 +69,8 @@ beforeEach(() => {
   };
   deadlines = new Deadlines({ clock, fatal });
   loop = new Loop({
+    shardLinks: { serve() {}, request: () => Promise.reject(new Error("no other shard")) },
+    status: () => new FakeCluster().status(),
     deadlines,
     config,
     limits: new Limits(config),

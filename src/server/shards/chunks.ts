@@ -51,43 +51,46 @@ export class ChunkWriter {
   }
 
   select(db: number): void {
-    if (db !== this.#db) this.#add("d", String(this.#db = db));
+    if (db !== this.#db) this.#add(["d", String(this.#db = db)]);
   }
 
   delete(key: Bytes): void {
-    this.#add("x", key);
+    this.#add(["x", key]);
   }
 
   string(key: Bytes, value: Bytes, { expireAtMs, encoding = "" }: RawKey): void {
     const expiry = expireAtMs === NO_EXPIRY ? "" : String(this.#shift.expiry(expireAtMs));
-    this.#add("s", key, value, expiry, encoding);
+    this.#add(["s", key, value, expiry, encoding]);
   }
 
   open(key: Bytes, type: KeyType, isNew: boolean): void {
-    if (isNew) this.#add("t", key, type);
-    else this.#add("o", key);
+    if (isNew) this.#add(["t", key, type]);
+    else this.#add(["o", key]);
   }
 
   remove(type: KeyType, from: Position, to: Position): void {
-    this.#add("r", ...[from, to].map((end) => encodePosition(this.#shift.position(type, end), 0)));
+    this.#add([
+      "r",
+      ...[from, to].map((end) => encodePosition(this.#shift.position(type, end), 0)),
+    ]);
   }
 
   entry(type: KeyType, entry: TreeEntry): void {
     const { position, tag, value } = this.#shift.entry(type, entry);
-    this.#add("e", encodePosition(position, tag), value);
+    this.#add(["e", encodePosition(position, tag), value]);
   }
 
   close(counters: TreeCounters, { expireAtMs, encoding = "" }: RawKey): void {
     const { size, elementBytes, lastInsertion, nextExpiryMs } = counters;
     const times = [nextExpiryMs, expireAtMs].map((ms) => this.#shift.expiry(ms));
-    this.#add("c", [size, elementBytes, lastInsertion, ...times].join(), encoding);
+    this.#add(["c", [size, elementBytes, lastInsertion, ...times].join(), encoding]);
   }
 
   reply({ tenant, key, fingerprint, dueAtMs, reply }: RememberedRow): void {
-    this.#add("i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply);
+    this.#add(["i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply]);
   }
 
-  #add(...words: Bytes[]): void {
+  #add(words: readonly Bytes[]): void {
     for (const word of words) {
       this.words.push(word);
       this.bytes += WORD_BYTES + word.length;

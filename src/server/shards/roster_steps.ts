@@ -113,7 +113,7 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
     .filter(([id]) => id !== self && isInRoster({ roster }, id));
   shards.update({ roster, nodes: Object.fromEntries(nodes) });
   if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
-  if (roster.reassigned !== undefined) takeReassigned(context, roster.reassigned);
+  takeReassigned(context, roster.reassigned ?? []);
   for (const { id } of before.shards) {
     if (id !== self && !isInRoster({ roster }, id)) {
       discardAbandoned(context, id, { last: Infinity, open: [] });
@@ -123,7 +123,7 @@ function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes
   if (shards.isSharded && stream!.state.isOn) stream!.update({ isOn: false });
 }
 
-/** Gives the slots of replaced shards to their new owners, and ends the moves of those shards. */
+/** Gives replaced shards' slots to their new owners, and ends the moves of all that have left. */
 function takeReassigned(context: DataContext, claims: readonly SlotRun[]): void {
   const { shards } = context.ops;
   shards.update({ runs: withClaims(shards.state.runs, claims) });

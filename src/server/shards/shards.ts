@@ -1,3 +1,4 @@
+import { pushAll } from "../../base/arrays.ts";
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep } from "../../base/clock.ts";
 import type { Task } from "../../base/deadlines.ts";
@@ -22,6 +23,7 @@ import {
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { OVERLOADED, STOPPING } from "../errors.ts";
 import { ShardCalls, type ShardLinks } from "./calls.ts";
+import { definitionDigests } from "./definitions.ts";
 import { ReportExchange, shardDown, type ShardReport, shardsDiffer } from "./exchange.ts";
 import { ShardGate } from "./gate.ts";
 import { DETACHED, ShardMembership } from "./membership.ts";
@@ -107,6 +109,12 @@ export class Shards implements ShardsView {
     this.#options.deadlines.runSoon(this.#task);
   }
 
+  /** Equal on shards with the same users. */
+  get usersDigest(): string {
+    const { password, users } = definitionDigests(this.#options);
+    return `${password} ${users}`;
+  }
+
   problems(): readonly Problem[] {
     if (this.calls.isDetached) return [shardDetached(this.table.state)];
     return this.table.isSharded ? this.#exchange.problems() : [];
@@ -149,7 +157,7 @@ export class Shards implements ShardsView {
           return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
         }
         const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
-        problems.push(...shardsDiffer(own, report));
+        pushAll(problems, shardsDiffer(own, report));
         return status;
       }),
     );

@@ -5,6 +5,7 @@ import type { MoveRequest } from "../../commands/shards_view.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import {
   hasEnded,
+  isInRoster,
   type KeyCounts,
   type Move,
   type ShardId,
@@ -68,6 +69,7 @@ export const SOURCE_STEPS = {
     }
     const added: Move[] = [];
     for (const { target, slots } of requests) {
+      if (!isInRoster(state, target)) return err("The target shard was removed");
       const runs = state.runs.filter(([first, last]) => overlap(slots, [[first, last]]));
       if (runs.some(([, , owner]) => owner !== state.self)) {
         return err("Slots are not served by this node: send the command to their owner");

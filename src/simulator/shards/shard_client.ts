@@ -8,6 +8,7 @@ import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
 import { isTransient } from "../../server/shards/calls.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
+import type { ShardId } from "../../storage/metadata/shard_state.ts";
 import { DEFECT_KEY } from "../workload/commands.ts";
 import type { ShardMachine } from "./shard_machine.ts";
 import type { ShardWorld } from "./shard_world.ts";
@@ -50,8 +51,8 @@ export interface ShardClientOptions {
 }
 
 /**
- * A cluster client. It repeats each write with an idempotency key until it has the reply, which must
- * be that of a single store without shards.
+ * A cluster client. It repeats each write with an idempotency key until it has the reply, which
+ * must be that of a single store without shards.
  */
 export class ShardClient {
   readonly #world: ShardWorld;
@@ -66,7 +67,7 @@ export class ShardClient {
   constructor(world: ShardWorld, options: ShardClientOptions) {
     this.#world = world;
     this.#options = options;
-    const sql = world.real.open(":memory:", { synchronous: "normal" });
+    const sql = world.real.open("memory", { synchronous: "normal", memory: true });
     this.#store = new SqlRedisOperations(sql, { cacheBytes: 64 * 1024 * 1024, now: () => 0 });
     this.#store.setApplied({ ...this.#store.applied, version: STATE_VERSION_NEWEST });
     this.#reference = new DataContext(this.#store, new Prng(1));
@@ -178,7 +179,7 @@ export class ShardClient {
   /** The sources and targets of the moves that have copied some keys of this client. */
   #movingShards(): ShardId[] {
     return this.#options.groups.flat().flatMap(({ core, shardId }) =>
-      (core?.shards!.table.state.hidden ?? [])
+      (core?.shards?.table.state.hidden ?? [])
         .filter(({ phase, counts }) => phase !== "discarded" && this.#options.db in counts)
         .flatMap(({ source }) => [source, shardId])
     );

@@ -178,7 +178,7 @@ class ShardSimulation {
   async #grow(): Promise<void> {
     const world = this.#world;
     const [first] = world.groups;
-    while (!first.some(({ core }) => core?.tenants!.table.size)) {
+    while (!first.some(({ core }) => core?.tenants?.table.size)) {
       await world.sleep(100);
       await this.#ask(
         first,

@@ -14,6 +14,7 @@ import {
 } from "../../../src/node/health/problems.ts";
 import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
 import { shardDown, shardsDiffer } from "../../../src/server/shards/exchange.ts";
+import { shardDetached } from "../../../src/server/shards/replacement.ts";
 import { NO_SHARDS } from "../../../src/storage/metadata/shard_state.ts";
 import { ROOT } from "../../system/harness.ts";
 
@@ -137,6 +138,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     ...third({}),
     shardProblems: [...shardsDiffer(shardWith(1), shardWith(2)), shardDown(NO_SHARDS, "b")],
   }, "shard_down shards_differ"],
+  ["a shard's copy", { ...third({}), shardProblems: [shardDetached(NO_SHARDS)] }, "shard_detached"],
 ];
 
 for (const [name, facts, expected] of CASES) {

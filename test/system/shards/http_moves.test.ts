@@ -132,4 +132,6 @@ test("the change feed and SCAN, from one shard to two and back", async () => {
     "OK",
     102,
   ]);
+  expect(await ask(all.node(0), "ACL SETUSER x")).toBe("OK");
+  expect(await ask(all.node(1), "GET a")).toContain("was removed");
 });

@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from "bun:test";
 import { keySlot } from "../../../src/base/slots.ts";
+import type { ShardsStatus } from "../../../src/commands/shards_view.ts";
 import { drive, request } from "../../bench/driver.ts";
 import { orThrow } from "../cluster/cluster.ts";
 import { until } from "../harness.ts";
@@ -14,7 +15,8 @@ const on = async (shard: number, line: string) =>
 const many = (count: number, make: (i: number) => string) =>
   Array.from({ length: count }, (_, i) => make(i)).join(" ");
 const add = (shard: number, to = 0) => on(to, `RAFT.SHARD ADD ${all.node(shard).address}`);
-const status = async (shard = 0) => JSON.parse(String(await on(shard, "RAFT.SHARD STATUS")));
+const status = async (shard = 0): Promise<ShardsStatus> =>
+  JSON.parse(String(await on(shard, "RAFT.SHARD STATUS")));
 const purged = () =>
   until(async () => (await status()).shards.every((each) => !each.isPurging), "the purge");
 
@@ -83,7 +85,10 @@ test("each type moves with its times, in any database, there and back", async ()
     expect(await (await all.node(to).client()).pipeline(reads)).toEqual(expected);
     expect(Number(await on(to, "TTL ttl"))).toBeWithin(900, 1010);
     expect(Number(await on(to, "HTTL hash FIELDS 1 f2"))).toBeWithin(900, 1010);
-    expect((await on(to, "XPENDING stream g - + 1"))[0][2]).toBeWithin(490_000, 600_000);
+    expect((await on(to, "XPENDING stream g - + 1") as number[][])[0][2]).toBeWithin(
+      490_000,
+      600_000,
+    );
   }
   expect(await on(0, "XACK stream g 1")).toBe(1);
   expect(await on(0, "HPERSIST hash FIELDS 2 f1 f2")).toEqual([1, 1]);
@@ -96,7 +101,7 @@ test("keys are invisible while they arrive, and a cancelled move leaves none", a
   await fill(60_000);
   await all.join();
   await all.beginMove(0, 1, 0, 16_383);
-  await until(async () => (await status(1)).shards[1].bytes > 0, "the first keys");
+  await until(async () => (await status(1)).shards[1].bytes! > 0, "the first keys");
   all.node(0).signal("SIGSTOP");
   for (
     const [line, reply] of [["DBSIZE", 0], ["KEYS *", []], ["RANDOMKEY", null], [
@@ -104,7 +109,7 @@ test("keys are invisible while they arrive, and a cancelled move leaves none", a
       "# Keyspace\r\n",
     ]]
   ) {
-    expect(await on(1, line)).toEqual(reply);
+    expect(await on(1, `${line}`)).toEqual(reply);
   }
   const cancelling = on(0, "CLUSTER CANCELSLOTMIGRATIONS");
   all.node(0).signal("SIGCONT");
@@ -116,7 +121,7 @@ test("keys are invisible while they arrive, and a cancelled move leaves none", a
   });
   expect(await all.moveEnded(1)).toMatchObject({ operation: "IMPORT", state: "failed" });
   await purged();
-  expect((await status()).shards.map(({ keys, bytes }) => [keys, bytes > 0])).toEqual([[
+  expect((await status()).shards.map(({ keys, bytes }) => [keys, bytes! > 0])).toEqual([[
     60_000,
     true,
   ], [0, false]]);
@@ -220,4 +225,16 @@ test("a cluster with another secret cannot be added", async () => {
   expect(await add(1)).toContain("--cluster-secret");
   expect(await on(0, "RAFT.SHARD ADD nonsense")).toStartWith("ERR ");
   expect(await on(0, "MGET a b")).toEqual([null, null]);
+});
+
+test("a queued move ends when its target is removed", async () => {
+  all = await TestShards.separate(3);
+  await all.join();
+  const { id } = (await status()).shards[2];
+  const stopped = await on(1, "CLUSTER MYID");
+  await all.shards[1].kill();
+  await on(0, `CLUSTER MIGRATESLOTS SLOTSRANGE 1 1 NODE ${stopped}`);
+  await all.beginMove(0, 2, 2);
+  expect(await on(0, `RAFT.SHARD REMOVE ${id}`)).toBe("OK");
+  expect(await all.lastMove(0)).toMatchObject({ slot_ranges: "2-2", state: "failed" });
 });

@@ -11,6 +11,7 @@ import {
   unknownOutcome,
 } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
+import { REMOVED } from "../../../server/shards/membership.ts";
 import { fromJson, toJson } from "../../../server/shards/shard_command.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
@@ -28,6 +29,8 @@ export interface Batch {
   readonly commands: readonly Argv[];
   readonly options: ExecuteOptions;
   readonly wantsRuns?: boolean;
+  /** From a removed shard, which gets no changes of users: its `usersDigest`. */
+  readonly users?: string;
   /** For a SCAN: the position in place of its cursor, which only the shard can encode. */
   readonly scanBefore?: number;
 }
@@ -75,6 +78,7 @@ export async function answerBatch(core: NodeCore, words: Argv): Promise<Reply> {
   const commands = lengths.map((length) => words.slice(at, at += length));
   const { login, user } = rest.options;
   const { access } = core.connections!;
+  if (rest.users !== undefined && rest.users !== core.shards!.usersDigest) return REMOVED;
   // The tenant or user may be newer than what this node has applied.
   const isKnown = login ? access.tenantOf(login) : user === undefined || access.user(user);
   const error = isKnown ? undefined : await core.tenants!.catchUp();

@@ -7,6 +7,7 @@ import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
 import { permissionRefusal } from "../../../server/tenants/permissions.ts";
 import {
+  isInRoster,
   runIndexOf,
   type ShardId,
   type SlotRun,
@@ -90,8 +91,10 @@ export class ShardedRequest {
     commands: readonly Argv[],
     more: Partial<Batch> = {},
   ): Promise<Answer> {
-    const batch = { commands, options: this.options, ...more };
-    const answer = shard === this.table.state.self
+    const { state } = this.table;
+    const users = isInRoster(state, state.self) ? undefined : this.#core.shards!.usersDigest;
+    const batch = { commands, options: this.options, users, ...more };
+    const answer = shard === state.self
       ? await runBatch(this.#core, batch)
       : await this.#call(shard, batch);
     this.runs = withClaims(this.runs, answer.runs);
