@@ -257,6 +257,9 @@ export class LogClock {
       ms: Math.round(offMs),
     });
     if (offMs > 0 && offMs <= OFF_MS_MAX) this.#setTo(this.#ownMs() + offMs);
+    // The next entries carry this guess, so a restart must not take an older time from a peer.
+    this.#isSure = true;
+    this.#recordUptime();
   }
 
   #findJump(aheadMs: number): void {

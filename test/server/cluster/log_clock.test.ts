@@ -177,6 +177,15 @@ test.each([5000, -5000])("log time from a later guess counts, %d ms away", (byMs
   expect(later.reported).toEqual({ logTimeMs: guessed.logTimeMs + 1000, guessedIn: 4 });
 });
 
+test("a guess of log time survives a restart of the process right after it", () => {
+  machine.wallAheadMs += HOUR_MS;
+  const time = machine.create();
+  time.applied({ isLeader: true, term: 1, leader: 1 });
+  const later = machine.create();
+  later.heard({ logTimeMs: START_MS + 1000, guessedIn: 0 }, false, false);
+  expect(later.reported).toEqual({ logTimeMs: time.nowMs(), guessedIn: 1 });
+});
+
 test("of the peers that send a restarted machine log time, the fastest message counts", () => {
   const time = machine.create();
   const told = [5000, 5300, 4000].map((ms) => {
