@@ -9,10 +9,13 @@ import { areUnchanged } from "../../../src/server/clients/watches.ts";
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeSession } from "../fakes.ts";
 
+const ops = { shards: { isSharded: false } } as DataContext["ops"];
+
 test("a stale WATCH of a key whose time has come by the clock alone watches it", () => {
   const context: Partial<DataContext> = {
     db: 0,
     dueSeen: true,
+    ops,
     findInDatabase: (() => ({ version: 7 })) as unknown as DataContext["findInDatabase"],
   };
   const submit = (_session: unknown, command: DataCommand) =>
@@ -32,6 +35,7 @@ test("what is watched is compared where it is, whatever database EXEC is in", ()
   const versions = new Map([["0:k", 7], ["1:k", 3]]);
   const context = {
     db: 1,
+    ops,
     findInDatabase: (db: number, key: string) => ({ version: versions.get(`${db}:${key}`) }),
   } as unknown as DataContext;
   const watched = [{ db: 0, key: "k", version: 7 }];

@@ -1,4 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
+import { loadCatalog } from "../../../src/commands/acl/catalog.ts";
+import { commands } from "../../../src/commands/table.ts";
 import { REMEMBERED_REPLY_BYTES_MAX } from "../../../src/constants.ts";
 import type { Entry } from "../../../src/raft/types.ts";
 import { ErrorReply, NOT_INTEGER, type Reply } from "../../../src/resp/reply.ts";
@@ -19,6 +21,8 @@ import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
+
+await loadCatalog(commands);
 
 /** A node that applies entries. Node 1 has clients that wait for replies. */
 class TestMachine {

@@ -1,0 +1,24 @@
+import { afterAll, expect } from "bun:test";
+import { readFileSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { testWhere } from "../machine.ts";
+import { balsaCommand, cleanupAll, freePort, launch, scratchDirectory } from "../system/harness.ts";
+
+afterAll(cleanupAll);
+
+const onLinux = testWhere(process.platform === "linux", "Linux");
+
+onLinux("a server that replaces its process keeps its id, name and inherited files", async () => {
+  const directory = scratchDirectory();
+  const [bun, ...script] = balsaCommand("bun")!;
+  symlinkSync(bun, join(directory, "linked"));
+  const flags = ["--data", join(directory, "data"), "--port", String(await freePort())];
+  const words = [join(directory, "linked"), ...script, "serve", ...flags, "--http-port", "0"];
+  const shell = ["bash", "-c", 'exec "$@" --config <(echo daemonize yes)', "bash"];
+  const running = launch([...shell, ...words], "", {});
+  await running.waitFor(/daemonize yes has no effect/);
+  const read = (name: string) => readFileSync(`/proc/${running.server.pid}/${name}`, "utf8");
+  expect(read("environ")).toContain("MIMALLOC_PURGE_HOLES_MIN_INTERVAL=");
+  expect(read("comm")).toBe("linked\n");
+});
