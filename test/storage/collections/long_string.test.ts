@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Prng } from "../../../src/base/prng.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
+import { SettingsTable } from "../../../src/storage/metadata/settings.ts";
 import { StateView } from "../../../src/storage/snapshots/state_view.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { PART_BYTES } from "../../../src/storage/collections/long_string.ts";
@@ -33,7 +34,8 @@ class Store {
 
   #open(): SqlRedisOperations {
     const sql = driver.open(this.path, { synchronous: "normal" });
-    return new SqlRedisOperations(sql, { now: () => 0, cacheBytes: this.#cacheBytes });
+    const sideTables = [new SettingsTable()];
+    return new SqlRedisOperations(sql, { now: () => 0, cacheBytes: this.#cacheBytes, sideTables });
   }
 
   apply(version = 2): void {
