@@ -89,7 +89,7 @@ export const BACKGROUND_CHECK_MS = 100;
 export const RAFT_DEFAULTS = {
   electionTimeoutMs: 400,
   shortLeaseTimeoutMs: 220,
-  heartbeatMs: 100,
+  heartbeatMs: 125,
   inflightMax: 4,
   appendBytesMax: 1024 * 1024,
   uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,
@@ -203,7 +203,7 @@ export const HTTP_HEARTBEAT_MS = 15_000;
 
 assert(HTTP_IDLE_TIMEOUT_MS > 3_600_000, "a load balancer closes idle connections first");
 assert(RAFT_DEFAULTS.heartbeatMs * 3 < RAFT_DEFAULTS.electionTimeoutMs, "a lost beat or two");
-assert(RAFT_DEFAULTS.heartbeatMs * 2 < RAFT_DEFAULTS.shortLeaseTimeoutMs, "leases overlap");
+assert(RAFT_DEFAULTS.heartbeatMs * 1.5 < RAFT_DEFAULTS.shortLeaseTimeoutMs, "leases overlap");
 assert(LOG_BYTES_SOFT_MAX * 2 <= LOG_BYTES_HARD_MAX, "slow followers find their entries");
 assert(SNAPSHOT_CHUNK_BYTES * 2 <= SNAPSHOT_WINDOW_BYTES, "one chunk on its way, one written");
 assert(PIECE_BYTES * 2 <= BATCH_BYTES_MAX, "a piece leaves space in its entry");

@@ -218,5 +218,5 @@ test("the lag is the time of writes on another thread, without the pauses of thi
     driver.tick(nowMs += 5000);
     finish("durable");
   }
-  expect(driver.lag.ms).toBe(2100);
+  expect(driver.lag.ms).toBe(2125);
 });
