@@ -44,7 +44,9 @@ export function applyStartSettings(isServer: boolean): void {
 }
 
 function variablesFor(isServer: boolean): Variables {
-  if (RUNTIME_NAME === "bun") return isServer ? BUN_SERVER : {};
+  // A pending signal of Bun's profiler would end the new process.
+  const isProfiled = process.execArgv.some((flag) => flag.startsWith("--cpu-prof"));
+  if (RUNTIME_NAME === "bun") return isServer && !isProfiled ? BUN_SERVER : {};
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
   return RUNTIME_NAME === "deno" && isLimited ? DENO_LIMITED : {};
 }
