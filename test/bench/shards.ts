@@ -6,11 +6,13 @@ import { TestShards } from "../system/shards/sharded.ts";
 import { drive, request } from "./driver.ts";
 import { capture, median } from "./load.ts";
 import { makeGroup } from "./memory_group.ts";
+import { slowDisk } from "./overview/deployments.ts";
 import { table } from "./report.ts";
 
 const VALUE = "x".repeat(64);
 /** Each node gets 20 ms of processor time in 100 ms. */
 const [QUOTA_US, PERIOD_US] = [20_000, 100_000];
+const FSYNC_MS = 20;
 const ROUNDS = 5;
 
 /** The tables of `bench --shards`. */
@@ -35,10 +37,10 @@ function limitProcessor(pid: number): string {
 }
 
 /** SETs a second of all shards, each with 50 clients and 25,000 keys. */
-async function writeRate(all: TestShards, requests: number): Promise<number> {
+async function writeRate(all: TestShards, requests: number, depth: number): Promise<number> {
   const startMs = performance.now();
   await Promise.all(all.nodes.map(({ port }, shard) => {
-    const flags = ["-p", port, "-n", requests, "-r", 25_000, "-P", 16, "-q"].map(String);
+    const flags = ["-p", port, "-n", requests, "-r", 25_000, "-P", depth, "-q"].map(String);
     return capture("redis-benchmark", [
       ...flags,
       "SET",
@@ -49,21 +51,38 @@ async function writeRate(all: TestShards, requests: number): Promise<number> {
   return requests * all.shards.length / (performance.now() - startMs) * 1000;
 }
 
-async function benchWrites(scale: number): Promise<string> {
-  const sides = [await TestShards.start(1), await TestShards.start(4)];
-  for (const side of sides) await writeRate(side, 800_000 * scale);
-  const groups = sides.flatMap(({ nodes }) => nodes.map(({ pid }) => limitProcessor(pid)));
+/** The median rates of one shard and of four, and their ratio. Ends the nodes. */
+async function compare(sides: readonly TestShards[], requests: number, depth: number) {
   const samples: number[][] = [[], []];
   for (let round = 0; round < ROUNDS; round++) {
     for (const [at, side] of sides.entries()) {
-      samples[at].push(await writeRate(side, 200_000 * scale));
+      samples[at].push(await writeRate(side, requests, depth));
     }
   }
   for (const side of sides) await side.kill();
-  for (const path of groups) rmdirSync(path);
   const [one, four] = samples.map(median);
-  return table(["a fifth of a core for each node", "one shard/s", "four shards/s", "ratio"], [
-    ["SET", one.toFixed(0), four.toFixed(0), (four / one).toFixed(2)],
+  return [one.toFixed(0), four.toFixed(0), (four / one).toFixed(2)];
+}
+
+async function withLimitedProcessor(scale: number): Promise<string[]> {
+  const sides = [await TestShards.start(1), await TestShards.start(4)];
+  for (const side of sides) await writeRate(side, 800_000 * scale, 16);
+  const groups = sides.flatMap(({ nodes }) => nodes.map(({ pid }) => limitProcessor(pid)));
+  const cells = await compare(sides, 100_000 * scale, 16);
+  for (const path of groups) rmdirSync(path);
+  return ["a fifth of a core, pipelines of 16", ...cells];
+}
+
+async function withSlowDisk(scale: number): Promise<string[]> {
+  const env = await slowDisk(FSYNC_MS);
+  const sides = [await TestShards.start(1, { env }), await TestShards.start(4, { env })];
+  return [`fsyncs ${FSYNC_MS} ms longer`, ...await compare(sides, 5000 * scale, 1)];
+}
+
+async function benchWrites(scale: number): Promise<string> {
+  return table(["SET, limit of each node", "one shard/s", "four shards/s", "ratio"], [
+    await withSlowDisk(scale),
+    await withLimitedProcessor(scale),
   ]);
 }
 

@@ -72,7 +72,8 @@ export class ShardMembership {
   async probe(address: string): Promise<ShardReport | ErrorReply> {
     const reply = await this.#callAt("", address, ["report"]);
     if (!(reply instanceof ErrorReply)) return fromJson<ShardReport>(reply);
-    return err(`Cannot add the shard: ${reply.text.replace(/^[^(]*\((.*)\)$/, "$1")}`);
+    const reason = reply.text.replace(/^[^(]*\((.*)\)$/, "$1");
+    return err(`Cannot add the shard: ${reason}. Check that this is a running node's peer port`);
   }
 
   /** Has an empty cluster join, so that the version after `roster` may list it. */
