@@ -263,6 +263,8 @@ class Connection implements SqlDatabase {
   }
 
   #setPragma(name: string, value: string, sql: string): void {
+    // VACUUM is skipped, so this database cannot shrink and must not report that it can.
+    if (name === "auto_vacuum") return;
     if (["application_id", "user_version"].includes(name)) this.#database.raw.exec(sql);
     else this.#pragmas.set(name, /^-?\d+$/.test(value) ? Number(value) : value);
   }
