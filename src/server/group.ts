@@ -492,7 +492,7 @@ export class RaftGroup {
     const { nodeId, incarnation, knows } = peer;
     this.versions.connected(nodeId, knows);
     this.disk.connected(peer);
-    this.#digests.connected();
+    this.#digests.connected(nodeId);
     this.useReports.connected(peer);
     this.#drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();

@@ -66,8 +66,12 @@ export class DigestHistory {
   }
 
   /** A node that connects may have missed answers, or have replaced its data. */
-  connected(): void {
-    this.#comparisons.clear();
+  connected(peer: NodeId): void {
+    // The other nodes will not send theirs again.
+    for (const digests of this.#comparisons.values()) {
+      digests.delete(peer);
+      digests.delete(this.#raft.status().id);
+    }
   }
 
   /** Whether this node had another digest at that index; false if it no longer knows. */
