@@ -10,8 +10,6 @@ type Variables = Readonly<Record<string, string>>;
 const BUN_SERVER: Variables = {
   // By default a thread of the allocator wakes up after nearly every heartbeat.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
-  // With a few clients, the last tier of the compiler would take more time than its code saves.
-  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
 };
 /** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };
