@@ -263,6 +263,11 @@ export class RaftGroup {
     return this.#options.log.snapshot.index;
   }
 
+  /** Whether this node is in what Redis calls a full synchronization. */
+  get isReceivingSnapshot(): boolean {
+    return this.#options.snapshots?.isReceiving === true;
+  }
+
   monotonicMs(): number {
     return this.#options.clock.monotonicMs();
   }

@@ -14,10 +14,17 @@ import type { RaftGroup } from "../group.ts";
 export function roleOf(
   group: Pick<
     RaftGroup,
-    "clientPorts" | "identity" | "leadership" | "monotonicMs" | "raft" | "replicas" | "source"
+    | "clientPorts"
+    | "identity"
+    | "isReceivingSnapshot"
+    | "leadership"
+    | "monotonicMs"
+    | "raft"
+    | "replicas"
+    | "source"
   >,
 ): RoleView {
-  const { configuration, peers, applied, commit } = group.raft.status();
+  const { configuration, peers, applied } = group.raft.status();
   const { isLeader, leader } = group.leadership;
   const { table: source } = group.source;
   if (source.isFollowing) {
@@ -60,6 +67,6 @@ export function roleOf(
     return { role: "master", offset: applied, replicas: [] };
   }
   const { host, port } = addressOf(leader);
-  const state = leader === 0 ? "connect" : applied < commit ? "sync" : "connected";
+  const state = leader === 0 ? "connect" : group.isReceivingSnapshot ? "sync" : "connected";
   return { role: "slave", leaderHost: host, leaderPort: port, state, offset: applied };
 }

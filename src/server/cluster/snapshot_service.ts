@@ -10,6 +10,8 @@ export interface MissingSpace {
 export interface SnapshotService {
   /** Set while this node cannot catch up, because a snapshot does not fit on its disk. */
   readonly missingSpace: MissingSpace | undefined;
+  /** Whether a snapshot is being received or installed. */
+  readonly isReceiving: boolean;
   /** These peers of this leader need a snapshot. `RaftGroup.snapshotSent` is called for each. */
   needed(peers: readonly NodeId[]): void;
   /** Whether a received snapshot at this position is ready. */

@@ -331,12 +331,12 @@ function linkLines(group: InfoSources["group"]): [string, string | number][] {
 }
 
 function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
-  const { leader, applied, commit, contactMs } = group.raft.status();
+  const { leader, contactMs } = group.raft.status();
   const silentSeconds = Math.max(0, Math.floor((group.monotonicMs() - contactMs) / 1000));
   const known = Number.isFinite(silentSeconds) ? silentSeconds : -1;
   return [
     ["master_last_io_seconds_ago", leader === 0 ? -1 : known],
-    ["master_sync_in_progress", leader !== 0 && applied < commit ? 1 : 0],
+    ["master_sync_in_progress", group.isReceivingSnapshot ? 1 : 0],
     ...(leader === 0 ? [["master_link_down_since_seconds", known] as [string, number]] : []),
   ];
 }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { TestCluster } from "../cluster/cluster.ts";
+import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, type Server, startBalsa, startRedis, until } from "../harness.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 
@@ -125,6 +125,7 @@ test(
   async () => {
     const cluster = await TestCluster.start();
     const leader = await cluster.leader();
+    for (const node of cluster.nodes) await untilServing(node);
     for (let i = 0; i < 100; i++) await leader.command("SET", `k${i}`, "v");
     const led = await leader.info("replication");
     const lags = [led?.slave0, led?.slave1].map((line) => Number(/lag=(\d+)/.exec(line!)?.[1]));
@@ -145,3 +146,22 @@ test(
   },
   120_000,
 );
+
+test("the link of a follower stays up while its disk is behind the leader's", async () => {
+  const cluster = await TestCluster.start({ args: ["--log-writer", "worker"] });
+  const leader = await cluster.leader();
+  const [follower] = await cluster.followers();
+  await untilServing(follower);
+  const states = new Set();
+  for (let i = 0; i < 200; i++) {
+    await leader.command("SET", "k", "v".repeat(10_000));
+    const info = await follower.info("replication");
+    states.add(`${info?.master_link_status} ${info?.master_sync_in_progress}`);
+  }
+  expect([...states]).toEqual(["up 0"]);
+  await cluster.kill();
+});
+
+function untilServing(node: ClusterNode) {
+  return until(async () => Number((await node.info())?.raft_applied) > 0, "a node that serves");
+}
