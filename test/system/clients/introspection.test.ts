@@ -281,6 +281,8 @@ test("MEMORY STATS has the fields of redis-server, in its order and of its types
     for (const name of ["peak.allocated", "total.allocated", "dataset.bytes"]) {
       expect(figure(name)).toBeGreaterThan(0);
     }
+    // redis-server updates its peak only after a command.
+    if (each === real) continue;
     expect(figure("peak.allocated")).toBeGreaterThanOrEqual(figure("total.allocated"));
   }
   expect(seen[0]).toEqual([...seen[1], "rss.allocated", "number"]);
