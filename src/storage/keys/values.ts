@@ -33,13 +33,13 @@ export function valueOf(host: ValueHost, key: Bytes, type: KeyType): PagedValue 
 
 /** A key as it was at a lookup. Only the value of a long string is read later. */
 export class FoundKey implements KeyRecord {
-  readonly type: KeyType;
-  readonly expireAtMs: number;
-  readonly version: number;
-  readonly encoding: Bytes | undefined;
-  readonly size: number;
-  readonly dataBytes: number;
-  readonly long: PagedString | undefined;
+  declare readonly type: KeyType;
+  declare readonly expireAtMs: number;
+  declare readonly version: number;
+  declare readonly encoding: Bytes | undefined;
+  declare readonly size: number;
+  declare readonly dataBytes: number;
+  declare readonly long: PagedString | undefined;
   #value: Bytes | undefined;
 
   constructor(host: ValueHost, key: Bytes, record: CacheRecord) {

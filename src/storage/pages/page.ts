@@ -257,8 +257,8 @@ export class PackedPage {
 
   #write(at: number, tag: number, value: EntryValue): void {
     const sizeClass = tagClass(tag);
-    if (sizeClass === 1) this.#view.setUint16(at, tag);
-    else if (sizeClass === 2) this.#view.setUint32(at, tag);
+    if (sizeClass === 1) this.#view.setUint16(at, tag | 0);
+    else if (sizeClass === 2) this.#view.setInt32(at, tag | 0);
     else if (sizeClass === 3) this.#view.setFloat64(at, tag);
     at += tagBytes(sizeClass);
     if (typeof value === "string") writeBytes(this.#bytes, value, at);
@@ -304,7 +304,7 @@ export class PackedPage {
     const view = this.#view;
     const end = this.#slots + this.count * SLOT_BYTES;
     for (let at = this.#slots + from * SLOT_BYTES + 9; at < end; at += SLOT_BYTES) {
-      view.setUint32(at, view.getUint32(at) + by);
+      view.setInt32(at, (view.getInt32(at) + by) | 0);
     }
   }
 

@@ -62,10 +62,11 @@ export abstract class PagedValue {
   abstract readonly type: KeyType;
   /** The encoding of a new key. */
   protected abstract readonly firstEncoding: Bytes;
-  readonly context: ValueContext;
-  readonly cursor: TreeCursor;
-  protected readonly host: ValueHost;
-  protected readonly key: Bytes;
+  // Each command makes a handle. For `declare`, see CacheRecord.
+  declare readonly context: ValueContext;
+  declare readonly cursor: TreeCursor;
+  declare protected readonly host: ValueHost;
+  declare protected readonly key: Bytes;
 
   constructor(host: ValueHost, key: Bytes) {
     this.host = host;

@@ -92,7 +92,8 @@ export class TreeCursor {
     }
     this.#depth = depth;
     this.leaf = page;
-    this.index = rank;
+    // Counts are stored as f64. An index of that type would slow down all code of pages on Bun.
+    this.index = rank | 0;
     this.#soughtAt = -1;
     return rank >= 0 && rank < page.count;
   }
@@ -176,7 +177,7 @@ export class TreeCursor {
     this.changes++;
     const { leaf } = this;
     this.#cache.change(leaf.record);
-    leaf.remove(this.index, this.index + count);
+    leaf.remove(this.index, (this.index + count) | 0);
     this.#addToCounts(-count);
     if (this.#depth === 0 || leaf.length >= SMALL_BYTES) return;
     if (leaf.count === 0) this.#unlink(this.#depth);
