@@ -1,3 +1,4 @@
+import { parseInt64 } from "../base/int64.ts";
 import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
@@ -107,7 +108,7 @@ const TIMEOUT_OUT_OF_RANGE = err("timeout is out of range");
  * Converts a timeout from seconds to milliseconds, rounded up; Redis's error for an invalid one.
  */
 export function parseTimeout(text: Bytes): number | ErrorReply {
-  if (parseLongDouble(text) === undefined) return TIMEOUT_NOT_A_FLOAT;
+  if ((parseInt64(text) ?? parseLongDouble(text)) === undefined) return TIMEOUT_NOT_A_FLOAT;
   const timeoutMs = Math.ceil(Number(text) * 1000);
   if (Number.isNaN(timeoutMs)) return TIMEOUT_NOT_A_FLOAT;
   if (timeoutMs >= 2 ** 63) return TIMEOUT_OUT_OF_RANGE;

@@ -90,9 +90,10 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
     const known = produced && knownEntry(stream, produced, context.wallMs);
     if (known !== undefined) return idText(known);
   }
-  if (isMaxId(stream.lastId)) return IDS_EXHAUSTED;
-  const id = newId(wanted, stream.lastId, context.wallMs);
-  if (id === undefined || compareIds(id, stream.lastId) <= 0) return ID_TOO_SMALL;
+  const { lastId } = stream;
+  if (isMaxId(lastId)) return IDS_EXHAUSTED;
+  const id = newId(wanted, lastId, context.wallMs);
+  if (id === undefined || compareIds(id, lastId) <= 0) return ID_TOO_SMALL;
   const isCreated = stream.length === 0 && context.findSilently(key) === undefined;
   stream.append({ ms: id.ms, seq: id.seq, words }, options.limits);
   if (isCreated) setInitialLimits(context, stream);
