@@ -9,8 +9,8 @@ const CHECK_MS = 25;
 /** While the process uses less than this share of a core, the interval grows to at least this. */
 const IDLE_CHECK_MS = 250;
 const IDLE_SHARE = 0.05;
-/** The young generation is collected after this much processor time, in microseconds. */
-const YOUNG_CPU_US = 50_000;
+/** The heap is measured after this much processor time, in microseconds. */
+const BUSY_CPU_US = 50_000;
 /** The same for an idle process, whose time goes to wake-ups, which allocate little. */
 const IDLE_CPU_US = 500_000;
 /** The garbage that may gather in the old generation, as a share of the cache and at least. */
@@ -37,8 +37,6 @@ interface Heap {
   /** The size in bytes, with buffers and with the garbage of the old generation. */
   size(): number;
   collectAll(): void;
-  /** Absent if the young generation stays small by itself. */
-  collectYoung?(): void;
 }
 
 /**
@@ -58,9 +56,8 @@ function bunHeap(): Heap {
   const { Bun } = globalThis as unknown as { Bun: { gc(isSync: boolean): void } };
   const jsc = process.getBuiltinModule("bun:jsc") as unknown as {
     heapSize(): number;
-    edenGC(): void;
   };
-  return { size: jsc.heapSize, collectAll: () => Bun.gc(true), collectYoung: jsc.edenGC };
+  return { size: jsc.heapSize, collectAll: () => Bun.gc(true) };
 }
 
 function v8Heap(): Heap {
@@ -96,9 +93,8 @@ function collectRegularly(heap: Heap, garbageBytesMax: number): void {
     const isIdle = delayMs === IDLE_CHECK_MS;
     idleCheck = isIdle ? { dueMs: nowMs + delayMs, run: check } : undefined;
     if (!isIdle) setTimeout(check, delayMs).unref();
-    if (usedUs - checkedAtUs < (isIdle ? IDLE_CPU_US : YOUNG_CPU_US)) return;
+    if (usedUs - checkedAtUs < (isIdle ? IDLE_CPU_US : BUSY_CPU_US)) return;
     checkedAtUs = usedUs;
-    heap.collectYoung?.();
     const bytes = heap.size();
     liveBytes = Math.min(liveBytes, bytes);
     const startMs = performance.now();

@@ -10,6 +10,8 @@ type Variables = Readonly<Record<string, string>>;
 const BUN_SERVER: Variables = {
   // By default a thread of the allocator wakes up after nearly every heartbeat.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
+  // Despite its name, the size of the young generation. By default it grows with the cache.
+  BUN_JSC_gcMaxHeapSize: "6000000",
 };
 /** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };

@@ -20,5 +20,6 @@ onLinux("a server that replaces its process keeps its id, name and inherited fil
   await running.waitFor(/daemonize yes has no effect/);
   const read = (name: string) => readFileSync(`/proc/${running.server.pid}/${name}`, "utf8");
   expect(read("environ")).toContain("MIMALLOC_PURGE_HOLES_MIN_INTERVAL=");
+  expect(read("environ")).toContain("BUN_JSC_gcMaxHeapSize=");
   expect(read("comm")).toBe("linked\n");
 });
