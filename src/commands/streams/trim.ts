@@ -118,9 +118,10 @@ export function parseAddOrTrim(
   if (isFromSource && version >= SINCE.redis88Replication && !isApproximate) limit = undefined;
   if (limit !== undefined && !isApproximate) return LIMIT_EXACT;
   limit ??= isApproximate ? limitOf((limits ?? NODE_LIMITS).entries) : 0;
-  const trim = strategy && ("minId" in strategy
-    ? { minId: strategy.minId, isApproximate, limit }
-    : { lengthMax: strategy.lengthMax, isApproximate, limit });
+  const trim = strategy &&
+    ("minId" in strategy
+      ? { minId: strategy.minId, isApproximate, limit }
+      : { lengthMax: strategy.lengthMax, isApproximate, limit });
   return { trim, references, limits: limits ?? NODE_LIMITS, noMakeStream, produced, id, idAt: i };
 }
 

@@ -87,7 +87,7 @@ function damageRow(
   const read = sql.prepare(`SELECT * FROM ${table} ${where}`);
   const [row, other] = [read.get(id), read.get(pick(ids, random))] as SqlRow[];
   const columns = Object.keys(row).filter((name) => !PLACES.has(name));
-  for (const name of fault === "changed bit" ? [pick(columns, random)] : columns) {
+  for (const name of fault === "changed bit" ? [pickBySize(row, columns, random)] : columns) {
     const value = fault === "misdirected write"
       ? other[name]
       : fault === "zeroed block"
@@ -109,6 +109,16 @@ function withBitChanged(value: SqlValue, random: Prng): SqlValue {
 function zeroed(value: SqlValue): SqlValue {
   if (value instanceof Uint8Array) return new Uint8Array(value.length);
   return typeof value === "string" ? "" : value && 0;
+}
+
+/** The column with a random byte of a row. */
+function pickBySize(row: SqlRow, columns: readonly string[], random: Prng): string {
+  const sizes = columns.map((name) => {
+    const value = row[name];
+    return 1 + (typeof value === "string" || value instanceof Uint8Array ? value.length : 4);
+  });
+  let at = random.below(sizes.reduce((sum, size) => sum + size));
+  return columns[sizes.findIndex((size) => (at -= size) < 0)];
 }
 
 function pick<T>(items: readonly T[], random: Prng): T {
