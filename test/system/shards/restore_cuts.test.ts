@@ -166,7 +166,7 @@ test("a chain of moves through a shard that is removed", async () => {
   }
 }, 120_000);
 
-test("a shard that is lost in a move leaves its slots to whoever has their keys", () => {
+test("a shard that is lost in a move leaves its slots to the shard that has their keys", () => {
   const complete = b.find(hasAllKeys)!;
   const cases: [
     live: Point,
