@@ -329,7 +329,8 @@ export class SimNode {
       (this.isDamaged && damageOf(error) !== undefined);
     if (!isExpected) {
       const detail = error instanceof Error ? error.stack ?? error.message : String(error);
-      world.oracle.violate("no unexpected error", `${this.name}: ${detail}`);
+      const invariant = damageOf(error) ? "an intact disk shows no damage" : "no unexpected error";
+      world.oracle.violate(invariant, `${this.name}: ${detail}`);
     }
     const message = error instanceof Error ? error.message : String(error);
     this.#damage = damageOf(error);
