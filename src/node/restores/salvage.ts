@@ -111,7 +111,9 @@ async function fill(
     const time = new Date(logTimeMs + wall.offsetMs).toISOString();
     if (log.lastIndex > index) {
       losses.others.push(`entries ${index + 1} to ${log.lastIndex}: all writes after ${time}`);
-    } else if (log.mayLackEnd) losses.others.push(`any writes after ${time} (entry ${index})`);
+    } else if (log.mayLackEnd) {
+      losses.others.push(`any writes after ${time} (entry ${index}), if there were some`);
+    }
     const lostKeys = losses.keys.map((lost) => ({
       ...lost,
       isRewritten: ops.find(lost.db, lost.key) !== undefined,

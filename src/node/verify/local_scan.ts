@@ -1,6 +1,9 @@
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { damageOf } from "../../storage/errors.ts";
+import { damageOf, LogCorruptError } from "../../storage/errors.ts";
+import { readingFile } from "../../storage/log/database.ts";
+import { databasePath, DATABASES_MAX } from "../../storage/log/rotation.ts";
+import { findOpenWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { ScanControl } from "../../storage/verify/task.ts";
 import type { Report } from "./messages.ts";
 
@@ -84,7 +87,8 @@ export class LocalScan {
   }
 
   async #scanLog(): Promise<void> {
-    const { storage: { log }, clock, index, bytesPerSecond = Infinity } = this.#options;
+    const { storage, clock, index, bytesPerSecond = Infinity } = this.#options;
+    const { log, disk, directory } = storage;
     for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
       if (this.#control.isStopped) throw new Error("the scan was stopped");
       const { last, dataBytes } = log.verifyRow(next);
@@ -92,6 +96,18 @@ export class LocalScan {
       if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
       await sleep(clock, 1000 * bytes / bytesPerSecond);
       bytes = 0;
+    }
+    // A start needs every frame of a -wal file, also those that SQLite no longer reads.
+    for (let number = 0; number < DATABASES_MAX; number++) {
+      const path = databasePath(directory.logPath, number);
+      const bytes = disk.size(`${path}-wal`);
+      if (!bytes) continue;
+      await sleep(clock, 1000 * bytes / bytesPerSecond);
+      if (this.#control.isStopped) throw new Error("the scan was stopped");
+      log.settle();
+      const offset = readingFile(path, () => findOpenWalDamage(disk, path));
+      if (offset === undefined) continue;
+      throw new LogCorruptError(`${path}-wal`, `offset ${offset}`, "it is damaged");
     }
   }
 }

@@ -68,7 +68,8 @@ export class LogRotation {
       const file = databasePath(path, number);
       const offset = readingFile(file, () => findWalDamage(disk, file, "full"));
       if (offset === undefined) continue;
-      throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, "it is damaged");
+      const what = "it is damaged (use sqlite3 only on a copy: it would drop the later writes)";
+      throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, what);
     }
     try {
       const isNew = disk.size(path) === undefined;

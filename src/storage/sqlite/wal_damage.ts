@@ -42,7 +42,23 @@ export function findWalDamage(
 ): number | undefined {
   const isSynced = synchronous === "full";
   const durable = reading(disk, `${databasePath}-shm`, (fill) => durableFrames(fill, isSynced));
-  if (!isSynced && !durable?.count) return undefined;
+  return isSynced || durable?.count ? findDamage(disk, databasePath, isSynced, durable) : undefined;
+}
+
+/**
+ * As `findWalDamage`, between two synced commits of an open database. It does not read the -shm
+ * file: closing that would release the locks of this process.
+ */
+export function findOpenWalDamage(disk: Disk, databasePath: string): number | undefined {
+  return findDamage(disk, databasePath, true, undefined);
+}
+
+function findDamage(
+  disk: Disk,
+  databasePath: string,
+  isSynced: boolean,
+  durable: ReturnType<typeof durableFrames>,
+): number | undefined {
   return reading(disk, `${databasePath}-wal`, (fill) => {
     const view = new DataView(new ArrayBuffer(HEADER_BYTES));
     if (!fill(view, 0)) return undefined;

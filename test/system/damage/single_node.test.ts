@@ -1,7 +1,16 @@
 import { afterEach, expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { decodeCopyHeader, encodeCopyHeader } from "../../../src/node/backups/copy_file.ts";
 import { TestCluster } from "../cluster/cluster.ts";
@@ -95,6 +104,21 @@ test.each([["-wal"], ["-wal -shm"]])("the loss of the log's %s stops the start",
   await until(() => !node.isRunning, "the refusal");
   expect(node.output).toMatch(/log\.db.*balsa salvage/);
   expect((await salvage(node.data)).output).toMatch(/^lost: .*any writes after/m);
+});
+
+test("verify finds damage in a -wal file that would stop the next start", async () => {
+  const node = await start();
+  await node.command("SET", "a", "an early write");
+  for (let n = 0; n < 5; n++) await node.command("INCR", "b");
+  expect(await balsa("verify", "-p", node.port)).toMatchObject({ code: 0 });
+  // SQLite reads only the last version of the page.
+  const wal = join(node.data, "log.db-wal");
+  const file = openSync(wal, "r+");
+  writeSync(file, "X", readFileSync(wal).indexOf("an early write"));
+  closeSync(file);
+  const { code, output } = await balsa("verify", "-p", node.port);
+  expect([code, output]).toEqual([1, expect.stringContaining("log.db-wal")]);
+  expect(await node.command("GET", "a")).toBe("an early write");
 });
 
 test("a killed node starts after verify has checked its files", async () => {
