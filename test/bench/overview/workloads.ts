@@ -27,7 +27,7 @@ export interface Clients extends Omit<Sending, "requests"> {
 const ROUND_S = 0.5;
 const JOBS = 1500;
 const JOB_CONCURRENCY = 10;
-const IDLE_S = 20;
+const IDLE_S = 50;
 /** At ten a second, these take longer than changes stay unflushed. */
 const LIGHT_WRITES = 320;
 
@@ -102,7 +102,7 @@ export async function measureJobs(deployment: Deployment, { scale }: Effort): Pr
 export async function measureIdle(deployment: Deployment, { scale }: Effort): Promise<number> {
   const seconds = IDLE_S * scale;
   // The work that follows a start is not counted.
-  await sleep(seconds * 1000 / 2);
+  await sleep(seconds * 1000);
   const before = processorSeconds(deployment);
   await sleep(seconds * 1000);
   return (processorSeconds(deployment) - before) / seconds / deployment.pids.length * 100;
