@@ -67,7 +67,11 @@ export class BackgroundAppends {
       this.#commits.guard(finish);
     } catch (error) {
       this.#pending = undefined;
-      if (!isDiskFull(error)) throw error;
+      if (!isDiskFull(error)) {
+        // The node must stop, even if a caller of `settle` catches the error.
+        this.#report = () => this.#commits.check();
+        throw error;
+      }
       this.#commits.isFull = true;
       this.#report = () => written("full");
     }
