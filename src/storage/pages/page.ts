@@ -185,6 +185,12 @@ export class PackedPage {
     return ~low;
   }
 
+  /** Whether the page is a leaf with this entry at `index`. */
+  hasAt(index: number, section: number, key: number, name: Bytes): boolean {
+    return this.level === 0 && index < this.count && this.section(index) === section &&
+      this.key(index) === key && this.#compareName(index, name) === 0;
+  }
+
   /**
    * Loads the slots into the processor's cache all at once; a search would wait for one line after
    * another.

@@ -40,6 +40,14 @@ export class PageStore {
     return page;
   }
 
+  /** Like `find`, but undefined unless the page is in memory and still belongs to the tree. */
+  inMemory(root: CacheRecord, id: number): CacheRecord | undefined {
+    const page = this.cache.findById(hashOfId(id), root.space, id, PAGE);
+    if (page === undefined || page.has(SPILLED) || page.pageOwner !== root.owner) return undefined;
+    page.usedAtS = 1;
+    return page;
+  }
+
   /** Adds a dirty page without a value to a tree, with space for at least `bytes`. */
   create(root: CacheRecord, bytes: number): CacheRecord {
     const page = this.#add(root, ++this.#lastId, PAGE, Math.max(bytes, PAGE_BYTES));

@@ -165,6 +165,30 @@ export class TreeCursor {
     this.leaf.insert(this.index, this.#section, this.#key, this.#name, tag, value);
   }
 
+  /**
+   * Sets an entry without a tag, in a dirty root. It needs no seek if the entry is still at `hint`
+   * and keeps its size. Otherwise `hint` is updated. The cursor has no position afterwards.
+   */
+  putAt(
+    hint: SeekHint,
+    root: CacheRecord,
+    section: number,
+    key: number,
+    name: Bytes,
+    value: EntryValue,
+  ): void {
+    const record = this.onEdit === undefined ? this.#store.inMemory(root, hint.pageId) : undefined;
+    if (record !== undefined && this.#other.open(record).hasAt(hint.index, section, key, name)) {
+      this.changes++;
+      this.#cache.change(record);
+      if (this.#other.overwrite(hint.index, 0, value)) return;
+    }
+    this.seek(root, section, key, name);
+    this.put(0, value);
+    hint.pageId = this.#depth === 0 ? 0 : this.leaf.record.id;
+    hint.index = this.index;
+  }
+
   /** A leaf other than the root may exceed the size of a page with a single entry. */
   #isFull(size: number): boolean {
     const { length, count } = this.leaf;
@@ -325,6 +349,12 @@ export class TreeCursor {
 
 /** Where an entry is in its tree. */
 export type Position = readonly [section: number, key: number, name: Bytes];
+
+/** The leaf and the index at which an entry was last seen. The page 0 does not exist. */
+export interface SeekHint {
+  pageId: number;
+  index: number;
+}
 
 /** The number of leaf entries in a page and below it. */
 export function countOf(page: PackedPage): number {

@@ -48,7 +48,14 @@ export function idOf({ ms, seq }: StreamId): StreamId {
   return { ms, seq };
 }
 
+/** The time that was formatted last: consecutive entries often share it. */
+const formatted = { ms: 0 as Uint64, prefix: "0-" };
+
 /** The id in the form that clients see. */
 export function idText({ ms, seq }: StreamId): string {
-  return `${ms}-${seq}`;
+  if (ms !== formatted.ms) {
+    formatted.ms = ms;
+    formatted.prefix = `${ms}-`;
+  }
+  return formatted.prefix + seq;
 }

@@ -4,7 +4,7 @@ import { assertStored } from "../errors.ts";
 import { type NumberRow, packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { StreamId } from "./id.ts";
 import type { StreamNode } from "./nodes.ts";
-import type { PendingEntry } from "./types.ts";
+import type { PendingEntry, StreamCounters } from "./types.ts";
 
 /*
  * The sections of a stream. Groups and consumers have numbers, which are the keys of what belongs
@@ -129,6 +129,11 @@ export function unpackWords(text: Bytes): readonly Bytes[] {
     at = end + '","'.length;
   }
   return words;
+}
+
+export function packCounters({ lastId, maxDeletedId, entriesAdded }: StreamCounters): NumberRow {
+  const numbers = [lastId.ms, lastId.seq, maxDeletedId.ms, maxDeletedId.seq, entriesAdded];
+  return { numbers, rest: "" };
 }
 
 /** The fields that were packed last: all entries of a node repeat them. */

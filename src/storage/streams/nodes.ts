@@ -69,7 +69,9 @@ function emptyNode(id: StreamId, words: readonly Bytes[]): StreamNode {
 /** Whether an entry has the same fields as the first entry of its node. */
 export function hasNodeFields(node: StreamNode, words: readonly Bytes[]): boolean {
   const { fields } = node;
-  return words.length === fields.length * 2 && fields.every((field, i) => words[i * 2] === field);
+  if (words.length !== fields.length * 2) return false;
+  for (let i = 0; i < fields.length; i++) if (words[i * 2] !== fields[i]) return false;
+  return true;
 }
 
 /** The size of an entry in the listpack of a node, in bytes. */

@@ -4,6 +4,7 @@ import { addUint64, type Uint64 } from "../../base/uint64.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
+import type { SeekHint } from "../pages/tree.ts";
 import type { Walk } from "../pages/walk.ts";
 import { PagedGroup } from "./group.ts";
 import { compareIds, ID_MAX, ID_ZERO, idOf, type StreamId } from "./id.ts";
@@ -15,6 +16,7 @@ import {
   idKey,
   idRest,
   NODES,
+  packCounters,
   packNode,
   packWords,
   unpackNode,
@@ -38,6 +40,8 @@ interface Decoded {
   lastNode?: StreamNode;
   /** The number of entries in the first node. */
   firstLive?: number;
+  readonly countersHint: SeekHint;
+  readonly nodeHint: SeekHint;
 }
 
 /** The approximate memory of Decoded without the fields of its node, in bytes. */
@@ -69,9 +73,15 @@ export class PagedStream extends PagedValue implements StreamOperations {
   get #decoded(): Decoded {
     const { record } = this;
     const known = record?.attachment?.value as Decoded | undefined;
-    if (known !== undefined || record === undefined) return known ?? {};
-    const value: Decoded = { counters: undefined, lastNode: undefined, firstLive: undefined };
-    this.context.cache.attach(record, { value, bytes: DECODED_BYTES });
+    if (known !== undefined) return known;
+    const value: Decoded = {
+      counters: undefined,
+      lastNode: undefined,
+      firstLive: undefined,
+      countersHint: { pageId: 0, index: 0 },
+      nodeHint: { pageId: 0, index: 0 },
+    };
+    if (record !== undefined) this.context.cache.attach(record, { value, bytes: DECODED_BYTES });
     return value;
   }
 
@@ -85,9 +95,9 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return decoded.counters = { lastId: { ms, seq }, maxDeletedId, entriesAdded };
   }
 
-  #putCounters({ lastId, maxDeletedId: deleted, entriesAdded }: StreamCounters): void {
-    const numbers = [lastId.ms, lastId.seq, deleted.ms, deleted.seq, entriesAdded];
-    this.put(COUNTERS, 0, "", 0, { numbers, rest: "" });
+  #putCounters(counters: StreamCounters): void {
+    const { lastId, maxDeletedId: deleted, entriesAdded } = counters;
+    this.put(COUNTERS, 0, "", 0, packCounters(counters));
     this.#decoded.counters = { lastId: idOf(lastId), maxDeletedId: idOf(deleted), entriesAdded };
   }
 
@@ -135,14 +145,18 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   append(entry: StreamEntry, limits: NodeLimits): void {
-    const { maxDeletedId, entriesAdded } = this.#counters;
-    this.#putCounters({ lastId: entry, maxDeletedId, entriesAdded: addUint64(entriesAdded, 1) });
+    const { maxDeletedId, entriesAdded: added } = this.#counters;
     const node = withEntry(this.#lastNode, entry, limits);
-    this.put(NODES, idKey(node), idRest(node), 0, packNode(node));
+    const counters = { lastId: node.lastId, maxDeletedId, entriesAdded: addUint64(added, 1) };
+    const root = this.edit();
+    const { cursor } = this;
     const decoded = this.#decoded;
+    cursor.putAt(decoded.countersHint, root, COUNTERS, 0, "", packCounters(counters));
+    cursor.putAt(decoded.nodeHint, root, NODES, idKey(node), idRest(node), packNode(node));
+    decoded.counters = counters;
     decoded.lastNode = node.bytes <= DECODED_NODE_BYTES_MAX ? node : undefined;
     // The first node is unchanged unless it has all entries.
-    if (node.live > this.size) decoded.firstLive = undefined;
+    if (node.live > root.size) decoded.firstLive = undefined;
     this.changed(1, this.#putEntry(entry));
   }
 

@@ -114,6 +114,41 @@ test.each(SEEDS)("a tree has the entries of a sorted array, seed %d", (seed) => 
   void ops.close();
 });
 
+test.each([30_000, 1e9])("a hint that is outdated changes no other entry (cache: %d)", (bytes) => {
+  const { ops, applied, stored } = open(bytes);
+  const prng = new Prng(1);
+  const tree = ops.edit(0, "k", "ReJSON-RL") as unknown as PagedValue;
+  // Its pages have the same entries at the same indexes.
+  const twin = ops.edit(0, "twin", "ReJSON-RL") as unknown as PagedValue;
+  // Stored trees are in the order of their creation.
+  tree.edit();
+  const hint = { pageId: 0, index: 0 };
+  const models = new Map([tree, twin].map((each) => [each, new Map<number, string>()]));
+  let key = 0;
+  for (let step = 0; step < 20_000; step++) {
+    if (prng.below(10) === 0) key = prng.below(300);
+    const value = `${step}`.padEnd(prng.below(10) === 0 ? 300 : 100);
+    const [target, model] = [...models][prng.below(2)];
+    target.cursor.putAt(hint, target.edit(), 1, key, "", value);
+    model.set(key, value);
+    const other = prng.below(300);
+    const isDeleted = step % 4000 > 2500;
+    for (const [each, entries] of models) {
+      if (isDeleted) each.delete(1, other, "");
+      else each.put(1, other, "", 0, value);
+      if (isDeleted) entries.delete(other);
+      else entries.set(other, value);
+      expect(each.valueAt(1, key, "")).toBe(entries.get(key));
+    }
+    if (prng.below(30) > 0) continue;
+    applied();
+    ops.flushStep(prng.below(3));
+  }
+  expect(stored().map((entries) => new Map(entries.map(({ key, value }) => [key, value]))))
+    .toEqual([...models.values()]);
+  void ops.close();
+});
+
 test("an iteration continues after its last entry when the tree changes", () => {
   const { ops, applied } = open(0);
   const tree = ops.edit(0, "k", "ReJSON-RL") as unknown as PagedValue;
