@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { LatinBuffer } from "../base/bytes.ts";
+import { connectWithNode } from "./node.ts";
 import type { ListenOptions, SocketListener, StreamSocket } from "./types.ts";
 
 /** The parts of Bun's API that this file uses. */
@@ -27,6 +28,11 @@ interface BunListener {
 
 interface BunApi {
   listen(options: object): BunListener;
+  connect(options: object): Promise<BunSocket>;
+}
+
+function bun(): BunApi {
+  return (globalThis as unknown as { Bun: BunApi }).Bun;
 }
 
 /** Memory for short output, which a socket takes at once, or copies. */
@@ -37,7 +43,8 @@ type Listener = (value?: unknown) => void;
 
 /** A connection, like a net.Socket, but without a stream around it. */
 class BunConnection implements StreamSocket {
-  readonly #socket: BunSocket;
+  /** Undefined until it is connected. */
+  #socket: BunSocket | undefined;
   /** What the socket has not taken yet. */
   #waiting: Uint8Array[] = [];
   writableLength = 0;
@@ -48,25 +55,31 @@ class BunConnection implements StreamSocket {
   #hasEnded = false;
   #isClosed = false;
 
-  constructor(socket: BunSocket) {
+  /** Takes its socket, and sends what was written before. */
+  opened(socket: BunSocket): this {
+    socket.data = this;
     this.#socket = socket;
+    if (this.#isClosed) socket.close();
+    else if (this.writableLength > 0) this.drained();
+    else if (this.#isEnding) this.#endSide();
+    return this;
   }
 
   setKeepAlive(isOn: boolean, delayMs: number): void {
-    this.#socket.setKeepAlive(isOn, delayMs);
+    this.#socket?.setKeepAlive(isOn, delayMs);
   }
 
-  get remoteAddress(): string {
-    return this.#socket.remoteAddress;
+  get remoteAddress(): string | undefined {
+    return this.#socket?.remoteAddress;
   }
-  get remotePort(): number {
-    return this.#socket.remotePort;
+  get remotePort(): number | undefined {
+    return this.#socket?.remotePort;
   }
-  get localAddress(): string {
-    return this.#socket.localAddress;
+  get localAddress(): string | undefined {
+    return this.#socket?.localAddress;
   }
-  get localPort(): number {
-    return this.#socket.localPort;
+  get localPort(): number | undefined {
+    return this.#socket?.localPort;
   }
 
   get writableNeedDrain(): boolean {
@@ -91,15 +104,19 @@ class BunConnection implements StreamSocket {
 
   writeCopy(buffer: Buffer, start: number, end: number): void {
     if (this.#isEnding || this.#isClosed) return;
-    const taken = this.writableLength > 0 ? 0 : this.#socket.write(buffer, start, end - start);
-    const from = start + Math.max(0, taken);
+    const from = start + (this.writableLength > 0 ? 0 : this.#send(buffer, start, end - start));
     if (from < end) this.#keep(Buffer.from(buffer.subarray(from, end)));
   }
 
   #write(bytes: Uint8Array, length: number): void {
     if (this.writableLength > 0) return this.#keep(bytes);
-    const taken = Math.max(0, this.#socket.write(bytes, 0, length));
+    const taken = this.#send(bytes, 0, length);
     if (taken < length) this.#keep(bytes.subarray(taken));
+  }
+
+  /** Returns how many bytes the socket has taken. */
+  #send(bytes: Uint8Array, start: number, length: number): number {
+    return Math.max(0, this.#socket?.write(bytes, start, length) ?? 0);
   }
 
   #keep(bytes: Uint8Array): void {
@@ -112,7 +129,7 @@ class BunConnection implements StreamSocket {
     if (this.writableLength === 0) return;
     while (this.#waiting.length > 0) {
       const [bytes] = this.#waiting;
-      const taken = Math.max(0, this.#socket.write(bytes, 0, bytes.length));
+      const taken = this.#send(bytes, 0, bytes.length);
       this.writableLength -= taken;
       if (taken < bytes.length) {
         this.#waiting[0] = bytes.subarray(taken);
@@ -131,6 +148,7 @@ class BunConnection implements StreamSocket {
   }
 
   #endSide(): void {
+    if (this.#socket === undefined) return;
     if (this.#hasEnded) this.#socket.close();
     else this.#socket.shutdown();
     this.#emit("finish");
@@ -157,20 +175,57 @@ class BunConnection implements StreamSocket {
   }
 
   destroy(): void {
-    if (!this.#isClosed) this.#socket.close();
+    if (this.#socket === undefined) this.closed();
+    else if (!this.#isClosed) this.#socket.close();
   }
 
   pause(): void {
-    if (!this.#isClosed) this.#socket.pause();
+    if (!this.#isClosed) this.#socket?.pause();
   }
 
   resume(): void {
-    if (!this.#isClosed) this.#socket.resume();
+    if (!this.#isClosed) this.#socket?.resume();
   }
 
   #emit(event: string, value?: unknown): void {
     for (const listener of this.#listeners[event] ?? []) listener(value);
   }
+}
+
+const HANDLERS = {
+  data: ({ data }: BunSocket, chunk: Buffer) => data.onData(chunk),
+  drain: ({ data }: BunSocket) => data.drained(),
+  end: ({ data }: BunSocket) => data.ended(),
+};
+
+function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
+  socket.setNoDelay(true);
+  socket.setKeepAlive(true, keepAliveMs);
+}
+
+/**
+ * Opens a connection with a socket of Bun. `Bun.connect` cannot be cancelled, and caches the
+ * addresses of names. So node:net first finds an address that answers.
+ */
+export function connectWithBun(host: string, port: number, keepAliveMs: number): StreamSocket {
+  const connection = new BunConnection();
+  const fail = (error: unknown): void => {
+    connection.failed(error);
+    connection.closed();
+  };
+  const probe = connectWithNode(host, port, keepAliveMs).on("error", fail);
+  connection.on("close", () => probe.destroy());
+  probe.on("connect", () => {
+    const hostname = probe.remoteAddress ?? host;
+    probe.destroy();
+    const open = (socket: BunSocket): void => {
+      setTcpOptions(socket, keepAliveMs);
+      connection.opened(socket);
+    };
+    const socket = { ...HANDLERS, open, close: () => connection.closed() };
+    bun().connect({ hostname, port, socket }).catch(fail);
+  });
+  return connection;
 }
 
 /** Listens with Bun's own sockets. Rejects with the system's error if it cannot. */
@@ -190,21 +245,16 @@ class BunServer implements SocketListener {
   constructor(options: ListenOptions, accept: (socket: StreamSocket) => void) {
     const { host, port, path, keepAliveMs, allowHalfOpen, catchesExceptions } = options;
     const caught = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
-    this.#listener = (globalThis as unknown as { Bun: BunApi }).Bun.listen({
+    this.#listener = bun().listen({
       ...(path === undefined ? { hostname: host, port } : { unix: path }),
       allowHalfOpen,
       socket: {
+        ...HANDLERS,
         open: (socket: BunSocket) => {
-          if (path === undefined) {
-            socket.setNoDelay(true);
-            socket.setKeepAlive(true, keepAliveMs);
-          }
+          if (path === undefined) setTcpOptions(socket, keepAliveMs);
           this.#connections++;
-          accept(socket.data = new BunConnection(socket));
+          accept(new BunConnection().opened(socket));
         },
-        data: ({ data }: BunSocket, chunk: Buffer) => data.onData(chunk),
-        drain: ({ data }: BunSocket) => data.drained(),
-        end: ({ data }: BunSocket) => data.ended(),
         error: catchesExceptions ? caught : undefined,
         close: ({ data }: BunSocket) => this.#closed(data),
       },

@@ -1,4 +1,4 @@
-import { createServer, type Server, type ServerOpts, type Socket } from "node:net";
+import { connect, createServer, type Server, type ServerOpts, type Socket } from "node:net";
 import { listenBacklog } from "../runtime/descriptors.ts";
 import type { ListenOptions, SocketListener } from "./types.ts";
 
@@ -10,6 +10,11 @@ export function listenWithNode(
   const { keepAliveMs, allowHalfOpen } = options;
   const server = createServer({ ...tcpOptions(keepAliveMs), allowHalfOpen }, accept);
   return bind(server, options);
+}
+
+/** Opens a connection with node:net. */
+export function connectWithNode(host: string, port: number, keepAliveMs: number): Socket {
+  return connect({ host, port, ...tcpOptions(keepAliveMs) }).setNoDelay(true);
 }
 
 /** The options of every TCP connection. With keepalive, TCP detects a dead end while it is idle. */

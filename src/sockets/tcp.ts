@@ -1,8 +1,7 @@
-import { connect } from "node:net";
 import { SYSTEM_CLOCK, type Timer } from "../base/clock.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
-import { listenWithBun } from "./bun.ts";
-import { listenWithNode, tcpOptions } from "./node.ts";
+import { connectWithBun, listenWithBun } from "./bun.ts";
+import { connectWithNode, listenWithNode } from "./node.ts";
 import type { ListenOptions, SocketListener, StreamSocket } from "./types.ts";
 
 /** Listens with the fastest sockets of the runtime. Rejects with the system's error if it cannot. */
@@ -15,7 +14,7 @@ export function listenTcp(
 
 /** Opens a connection. Writes wait until it is established; a failure is an `error` event. */
 export function connectTcp(host: string, port: number, keepAliveMs: number): StreamSocket {
-  return connect({ host, port, ...tcpOptions(keepAliveMs) }).setNoDelay(true);
+  return (RUNTIME_NAME === "bun" ? connectWithBun : connectWithNode)(host, port, keepAliveMs);
 }
 
 /** Closes a connection after `timeoutMs`, unless the returned timer is cancelled. */
