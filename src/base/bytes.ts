@@ -35,6 +35,8 @@ export function uninitializedBuffer(size: number): Buffer {
 
 /** A buffer of the same memory. */
 export function asBuffer(array: Uint8Array): Buffer {
+  // On Bun, the first use of a small array's `buffer` moves its bytes to memory of their own.
+  if (Buffer.isBuffer(array)) return array;
   return Buffer.from(array.buffer, array.byteOffset, array.byteLength);
 }
 

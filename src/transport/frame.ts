@@ -73,9 +73,15 @@ const HEADER_BYTES = 5;
 /** Encodes `length u32` (of all that follows), `type u8` and the payload, big-endian. */
 export function encodeFrame(type: number, payload: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(HEADER_BYTES + payload.length);
-  writeHeader(frame, type, payload);
-  frame.set(payload, HEADER_BYTES);
+  writeFrame(frame, type, payload);
   return frame;
+}
+
+/** Puts the same bytes at the start of a buffer. Returns their end. */
+export function writeFrame(buffer: Buffer, type: number, payload: Uint8Array): number {
+  writeHeader(buffer, type, payload);
+  buffer.set(payload, HEADER_BYTES);
+  return HEADER_BYTES + payload.length;
 }
 
 /** The same bytes for a large payload, in two parts: it is not copied. */

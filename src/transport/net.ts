@@ -26,6 +26,8 @@ export interface PeerSocket {
   on(event: "error", listener: (error: Error) => void): unknown;
   on(event: "close", listener: () => void): unknown;
   write(bytes: Uint8Array): unknown;
+  /** Only on Bun: writes the bytes [start, end) of a buffer, which may change afterwards. */
+  writeCopy?(buffer: Buffer, start: number, end: number): void;
   end(): unknown;
   destroy(): unknown;
 }

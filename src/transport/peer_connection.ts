@@ -2,7 +2,15 @@ import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
 import { type Entropy, randomHex } from "../base/entropy.ts";
 import { originOf } from "./address.ts";
-import { encodeFrame, FRAME, type Frame, FrameError, frameInParts, FrameReader } from "./frame.ts";
+import {
+  encodeFrame,
+  FRAME,
+  type Frame,
+  FrameError,
+  frameInParts,
+  FrameReader,
+  writeFrame,
+} from "./frame.ts";
 import {
   type Challenge,
   encodeIntroduction,
@@ -47,6 +55,8 @@ const HANDSHAKE_BYTES_MAX = 4096;
 export const HANDSHAKE_TIMEOUT_MS = 5000;
 /** A larger payload is written by itself instead of being copied after its header. */
 const COPIED_BYTES_MAX = 32 * 1024;
+/** Memory for the frames that a socket copies: allocating takes longer than filling it. */
+const frameMemory = Buffer.allocUnsafeSlow(2 * COPIED_BYTES_MAX);
 /** A peer is disconnected when more than this many bytes wait to be sent to it. */
 const OUTBOX_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -177,8 +187,11 @@ export class PeerConnection {
   }
 
   #write(type: number, payload: Uint8Array): void {
-    if (payload.length <= COPIED_BYTES_MAX) this.#socket.write(encodeFrame(type, payload));
-    else for (const part of frameInParts(type, payload)) this.#socket.write(part);
+    const socket = this.#socket;
+    if (payload.length > COPIED_BYTES_MAX) {
+      for (const part of frameInParts(type, payload)) socket.write(part);
+    } else if (socket.writeCopy === undefined) socket.write(encodeFrame(type, payload));
+    else socket.writeCopy(frameMemory, 0, writeFrame(frameMemory, type, payload));
   }
 
   #receive(chunk: Buffer): void {
