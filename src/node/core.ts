@@ -288,6 +288,7 @@ export class NodeCore {
       consolePorts,
       shardProblems: () => shards.problems(),
       whyNotJoined: () => this.cluster.whyNotJoined,
+      isRefusedAsRemoved: () => this.cluster.isRefusedAsRemoved,
     });
   }
 

@@ -66,6 +66,7 @@ export interface HealthMonitorOptions {
   readonly consolePorts?: () => ConsolePorts | undefined;
   readonly shardProblems?: () => HealthFacts["shardProblems"];
   readonly whyNotJoined: () => string | undefined;
+  readonly isRefusedAsRemoved: () => boolean;
 }
 
 /** Exchanges health reports with the other nodes, and gathers the facts for `problemsOf`. */
@@ -253,6 +254,7 @@ export class HealthMonitor {
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,
       whyNotJoined: whyNotJoined(),
+      isRefusedAsRemoved: this.#options.isRefusedAsRemoved(),
       shardProblems: this.#options.shardProblems?.(),
     };
   }

@@ -72,6 +72,8 @@ export interface HealthFacts {
   readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
   /** Why the node is alone although it was started with --join. */
   readonly whyNotJoined?: string;
+  /** A member has refused this node as removed, and none has accepted it since. */
+  readonly isRefusedAsRemoved?: boolean;
   /** Those between this shard and the others. */
   readonly shardProblems?: readonly Problem[];
 }
@@ -107,11 +109,17 @@ function problem(
   return { code, severity, ...(node === undefined ? {} : { node }), message, remedy };
 }
 
+/** A removed node may never receive the entry that completes its removal. */
+function isRemoved({ status, isRefusedAsRemoved = false }: HealthFacts): boolean {
+  return !status.members.some(({ id }) => id === status.nodeId) ||
+    (isRefusedAsRemoved && status.leader === 0);
+}
+
 function* quorum(facts: HealthFacts): Problems {
   const { leader, nodeId, members } = facts.status;
   const voters = members.filter(({ role }) => role === "voter");
   const down = voters.filter((member) => isDown(member, facts));
-  if (!members.some(({ id }) => id === nodeId)) {
+  if (isRemoved(facts)) {
     yield problem(
       "not_a_member",
       `node ${nodeId} is not a member of the cluster`,
@@ -144,6 +152,8 @@ function* quorum(facts: HealthFacts): Problems {
 }
 
 function* members(facts: HealthFacts): Problems {
+  // The members refuse such a node, so to it they all seem to be down.
+  if (isRemoved(facts)) return;
   for (const member of facts.status.members) {
     const { id, isConnected } = member;
     const { isLagging, divergedAt } = facts.members.get(id) ?? {};

@@ -99,6 +99,8 @@ export class ClusterNode {
   readonly #restartToJoin: ClusterNodeOptions["restartToJoin"];
   readonly #stateVersion: number;
   #isPeerLost = false;
+  /** A member has refused this node as removed, and none has accepted it since. */
+  isRefusedAsRemoved = false;
   #notJoinedLoggedMs = -Infinity;
   readonly #times: PeerTimes;
   readonly #feed: Feed;
@@ -349,13 +351,17 @@ export class ClusterNode {
       mayBeNew: (nodeId) => this.#mayBeNew(nodeId),
       connected: (peer) => {
         // A peer may have refused this node for a removal that was never committed.
+        this.isRefusedAsRemoved = false;
         if (this.#configuration?.addresses[this.#identity().nodeId]) {
           this.#config.onMembership?.(true);
         }
         this.router.connected(peer);
       },
       disconnected: (nodeId) => this.router.disconnected(nodeId),
-      removed: () => this.#config.onMembership?.(false),
+      removed: () => {
+        this.isRefusedAsRemoved = true;
+        this.#config.onMembership?.(false);
+      },
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
       message: (from, frame) => this.router.receive(from, frame),

@@ -128,3 +128,15 @@ test("every node shows one node's certificate, stopped service and wrong data", 
   expect(node.output).toContain("differ from those of a majority");
   expect(nodes.every(({ isRunning }) => isRunning)).toBe(true);
 }, TIMEOUT_MS);
+
+test("a removed node says so, and gives no advice against the members", async () => {
+  const cluster = await TestCluster.start({ args: HTTP });
+  const removed = await cluster.add(HTTP);
+  const leader = await cluster.leader();
+  await until(async () => (await leader.info())?.raft_voters === "4", "four voters");
+  const id = (await removed.info())!.raft_node_id;
+  expect(await leader.command("RAFT.NODE", "REMOVE", id)).toBe("OK");
+  await shown([removed], "not_a_member", "no_leader", "health_unknown");
+  expect((await status(removed, "--check")).stdout).not.toMatch(/balsa (recover|remove)/);
+  await cluster.stop();
+}, TIMEOUT_MS);
