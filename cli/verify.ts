@@ -20,7 +20,7 @@ const POLL_MS = 100;
 const ABSENT_MS = 20_000;
 const SUMMARIES = {
   ok: "all members are intact and equal",
-  failed: "damage was found. A member repairs itself if a good copy is known: see balsa status",
+  failed: "damage was found: balsa status shows the repair, or the remedy",
   incomplete: "not all members were verified",
   running: "it has not ended",
 } as const;
