@@ -38,7 +38,7 @@ import {
   selectedBy,
   type Transaction,
 } from "./clients/transaction.ts";
-import { shardRefusal } from "./shards/request_route.ts";
+import { queueRefusal, shardRefusal } from "./shards/request_route.ts";
 import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 
@@ -189,14 +189,17 @@ export class Transactions {
     }
     const writes = queue.filter((each) => each.command.path === "write");
     const path = writes.length > 0 || run.hasLocal ? "write" : "read";
+    const { slot } = transaction;
+    // Without a slot it has passed no check, and the cluster may get a second shard before it runs.
+    const isUnrouted = path === "read" && slot === undefined;
     const exec = inOneShape<DataCommand>({
       name: "exec",
       arity: 1,
       path,
       refusedOnReplica: false,
-      run: (context) => run.run(context),
+      run: (context) =>
+        (isUnrouted ? queueRefusal(context.ops.shards, queue) : undefined) ?? run.run(context),
     });
-    const { slot } = transaction;
     const conditions = slot === undefined
       ? watched
       : [...watched, { db: SLOT, key: `${slot}`, version: 0 }];

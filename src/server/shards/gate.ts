@@ -4,20 +4,14 @@ import { hasSlot, keySlot, SLOTS } from "../../base/slots.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { endpointsOf } from "../../commands/discovery/endpoints.ts";
 import { endpointsOfShard, movedReply } from "../../commands/discovery/topology.ts";
-import {
-  joinRoutes,
-  Moved,
-  type Route,
-  routeRefusal,
-  TAKING_OVER,
-} from "../../commands/sharding/rules.ts";
+import { Moved, type Route, routeRefusal, TAKING_OVER } from "../../commands/sharding/rules.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { runIndexOf, type ShardState } from "../../storage/metadata/shard_state.ts";
 import type { Session } from "../clients/session.ts";
 import type { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
-import { routeOfRequest } from "./request_route.ts";
+import { routeOfQueue, routeOfRequest } from "./request_route.ts";
 
 /** Throttled writers run in the last fifth of each period. */
 const THROTTLE_PERIOD_MS = 50;
@@ -52,8 +46,7 @@ export class ShardGate {
     const { transaction } = session;
     const isExec = command.name === "exec" && transaction !== undefined;
     const route = isExec
-      ? (transaction.isBroken ? [] : transaction.commands)
-        .reduce((all: Route, each) => joinRoutes(all, routeOfRequest(shards, each.argv)), undefined)
+      ? routeOfQueue(shards, transaction.isBroken ? [] : transaction.commands)
       : routeOfRequest(shards, argv);
     if (this.#mustWait(route, isExec || command.path === "write")) {
       const sinceMs = this.#held.get(session) ?? deadlines.nowMs;

@@ -16,6 +16,8 @@ export const SHARD_ADDED: ErrorReply = new ErrorReply(
   "TRYAGAIN A shard was added: the command was not carried out",
 );
 
+type Queue = readonly { readonly argv: readonly Bytes[] }[];
+
 /** The route of a request, as a client sends it or as the log has it. */
 export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Route {
   const argv = withoutUser(words);
@@ -42,10 +44,7 @@ export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Rou
 function routeOfTransaction(shards: ShardTable, argv: readonly Bytes[]): Route {
   const { watched, writes } = decodeTransaction(argv);
   const slot = watched.find(({ db }) => db === SLOT)?.key;
-  return writes.reduce(
-    (route: Route, write) => joinRoutes(route, routeOfRequest(shards, write.argv)),
-    slot === undefined ? undefined : Number(slot),
-  );
+  return routeOfQueue(shards, writes, slot === undefined ? undefined : Number(slot));
 }
 
 /**
@@ -54,4 +53,14 @@ function routeOfTransaction(shards: ShardTable, argv: readonly Bytes[]): Route {
  */
 export function shardRefusal(shards: ShardTable, argv: readonly Bytes[]): ErrorReply | undefined {
   return shards.isSharded ? routeRefusal(shards, routeOfRequest(shards, argv)) : undefined;
+}
+
+/** The route of the commands that a transaction has queued. */
+export function routeOfQueue(shards: ShardTable, queue: Queue, first?: Route): Route {
+  return queue.reduce((route, { argv }) => joinRoutes(route, routeOfRequest(shards, argv)), first);
+}
+
+/** As `shardRefusal`, for those commands together. */
+export function queueRefusal(shards: ShardTable, queue: Queue): ErrorReply | undefined {
+  return shards.isSharded ? routeRefusal(shards, routeOfQueue(shards, queue)) : undefined;
 }
