@@ -208,6 +208,11 @@ export class TermWriter {
     const { objects, source, clock, logger, logEveryMs, snapshotEveryMs } = this.#options;
     const opened = await source.snapshot();
     if (this.#isEnded) return opened.reader.close();
+    // A long log, or a nearly full disk, is compacted whatever the backup needs.
+    if (opened.copy.index < source.log.firstIndex - 1) {
+      opened.reader.close();
+      throw new Error(COMPACTED);
+    }
     const chain = { cluster: source.cluster(), number: (number ?? 0) + 1 };
     // The log begins shortly before the snapshot, so that the next leader has entries to compare.
     const index = Math.max(source.log.firstIndex - 1, opened.copy.index - COMPARED_ENTRIES);

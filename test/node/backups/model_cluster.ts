@@ -80,6 +80,8 @@ export class ModelCluster {
   readonly abandoned: Entry[][] = [];
   term = 0;
   key = 1;
+  /** Called after a snapshot is taken, before the backup gets it. */
+  onSnapshot: (() => void) | undefined;
   readonly nodes: ModelNode[] = [];
   #leader = 0;
 
@@ -203,6 +205,7 @@ export class ModelCluster {
         const content = Buffer.from(stateOf(this.log));
         const file = { bytes: content.length, sha256: "0".repeat(64), configuration: "" };
         const times = { logTimeMs, timeMs: logTimeMs || this.site.clock.wallMs() };
+        this.onSnapshot?.();
         return Promise.resolve({
           copy: { cluster: this.id, index, term, version, ...times, ...file },
           reader: {
