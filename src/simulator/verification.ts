@@ -17,6 +17,10 @@ export async function verifyUntilSound(options: Options): Promise<boolean> {
   const { world, within, isConverged, stuck } = options;
   let last: Verification | undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    // A repair whose request is lost waits for its timeout, which is longer than all attempts.
+    if (attempt === ATTEMPTS_MAX - 1) {
+      await within(LIMIT_MS, () => world.nodes.every(({ isDamaged, core }) => !isDamaged || core));
+    }
     await within(LIMIT_MS, () => isConverged() && leaderOf(options) !== undefined);
     const damaged = world.nodes.filter(({ isDamaged }) => isDamaged).map(({ id }) => id);
     last = await verify(options);
