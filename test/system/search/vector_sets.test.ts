@@ -37,7 +37,8 @@ function lines(option: string): string[][] {
     "VSETATTR k a {",
     ..."VCARD k,VDIM k,TYPE k,VEMB k b,VEMB k b RAW,VEMB k z,VGETATTR k b,VGETATTR k d".split(","),
     ..."VRANGE k - +,VRANGE k (a [c,VRANGE k [b + 2,VRANGE k a b,VISMEMBER k a".split(","),
-    "VSIM k ELE b WITHSCORES WITHATTRIBS COUNT 2",
+    // As bits, a and c are equally near to b, and Redis returns either.
+    `VSIM k ELE b WITHSCORES WITHATTRIBS COUNT 2 ${option === "BIN" ? "FILTER .y>1" : ""}`,
     "VSIM k VALUES 3 1 2 4 COUNT 1",
     "VSIM k ELE a EPSILON 0.01",
     "VSIM k ELE z",
