@@ -102,6 +102,9 @@ export function freeMemory(array: Uint8Array): void {
   if (array.length === buffer.byteLength && buffer instanceof ArrayBuffer) buffer.transfer(0);
 }
 
+// The first transfer in a thread discards all compiled code that uses typed arrays. None exists yet.
+freeMemory(new Uint8Array(FREED_BYTES_MIN));
+
 /** A fresh buffer that holds `bytes`. */
 export function toBuffer(bytes: Bytes): Buffer {
   if (!IS_LATIN1_SLOW) return Buffer.from(bytes, "latin1");
