@@ -8,6 +8,7 @@ interface KeyedCommand {
 
 /** A longer word is rarely a key, and takes long to hash. */
 const KEY_BYTES_MAX = 256;
+const SHA1_LENGTH = 40;
 
 /**
  * Call it before each command of a series; `at` is the command's index. It has the cache load the
@@ -20,9 +21,17 @@ export function prefetchKeys(
 ): void {
   if (at % PREFETCH_MAX !== 0 || commands.length - at < 2) return;
   const keys: Bytes[] = [];
-  for (const { argv } of commands.slice(at, at + PREFETCH_MAX)) {
-    // The second word is the key of nearly all commands, and a wrong guess changes nothing.
-    if (argv.length > 1 && argv[1].length <= KEY_BYTES_MAX) keys.push(argv[1]);
+  const end = Math.min(at + PREFETCH_MAX, commands.length);
+  let previous: Bytes = "";
+  for (let i = at; i < end; i++) {
+    const key = likelyKey(commands[i].argv);
+    if (key.length <= KEY_BYTES_MAX && key !== previous) keys.push(previous = key);
   }
   ops.prefetch(commands[at].db, keys);
+}
+
+/** The first key of EVALSHA, and of nearly all other commands. A wrong guess changes nothing. */
+function likelyKey(argv: readonly Bytes[]): Bytes {
+  if (argv.length > 3 && argv[1].length === SHA1_LENGTH && argv[2].length === 1) return argv[3];
+  return argv.length > 1 ? argv[1] : "";
 }
