@@ -18,7 +18,7 @@ const DEPTH_MAX = 40;
  * `Cache.trim`.
  */
 export class TreeCursor {
-  /** Increases with each change of a tree. */
+  /** Increases with each change of a tree that may move an entry. */
   changes = 0;
   /** The leaf and the index of the position. */
   leaf: PackedPage;
@@ -41,6 +41,8 @@ export class TreeCursor {
   /** Its result, and the sum of changes and moves at that time. -1 after `seekRank`. */
   #soughtIndex = 0;
   #soughtAt = -1;
+  /** The same sum after a `put` at the end of the tree, while the path still leads there. */
+  #appendedAt = -1;
 
   constructor(store: PageStore) {
     this.#store = store;
@@ -51,6 +53,19 @@ export class TreeCursor {
   /** Moves to an entry, or to where it would be inserted. Returns whether it exists. */
   seek(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
     if (this.#isAt(root, section, key, name)) return this.isFound;
+    const found = this.#isAppend(root, section, key, name)
+      ? ~this.leaf.count
+      : this.#search(root, section, key, name);
+    this.#section = section;
+    this.#key = key;
+    this.#name = name;
+    this.index = this.#soughtIndex = found < 0 ? ~found : found;
+    this.#soughtAt = this.changes + this.#cache.moves;
+    return this.isFound = found >= 0;
+  }
+
+  /** Moves to the leaf of an entry. Returns the result of its `search`. */
+  #search(root: CacheRecord, section: number, key: number, name: Bytes): number {
     let page = this.#path[0].open(root);
     let depth = 0;
     while (page.level > 0) {
@@ -59,15 +74,17 @@ export class TreeCursor {
       page = this.#descend(depth++, found < 0 ? ~found - 1 : found);
     }
     page.prefetch();
-    const found = page.search(section, key, name, 0);
-    this.#section = section;
-    this.#key = key;
-    this.#name = name;
     this.#depth = depth;
     this.leaf = page;
-    this.index = this.#soughtIndex = found < 0 ? ~found : found;
-    this.#soughtAt = this.changes + this.#cache.moves;
-    return this.isFound = found >= 0;
+    this.#appendedAt = -1;
+    return page.search(section, key, name, 0);
+  }
+
+  /** Whether the last `put` added the last entry of this tree, and this position is after it. */
+  #isAppend(root: CacheRecord, section: number, key: number, name: Bytes): boolean {
+    const { leaf } = this;
+    return this.#appendedAt === this.changes + this.#cache.moves && root === this.root &&
+      leaf.search(section, key, name, leaf.count - 1) === ~leaf.count;
   }
 
   /** Whether the last seek had this result: commands often read an entry and then change it. */
@@ -94,7 +111,7 @@ export class TreeCursor {
     this.leaf = page;
     // Counts are stored as f64. An index of that type would slow down all code of pages on Bun.
     this.index = rank | 0;
-    this.#soughtAt = -1;
+    this.#soughtAt = this.#appendedAt = -1;
     return rank >= 0 && rank < page.count;
   }
 
@@ -163,6 +180,15 @@ export class TreeCursor {
     this.changes++;
     this.#reserve(this.leaf, size);
     this.leaf.insert(this.index, this.#section, this.#key, this.#name, tag, value);
+    if (this.#isAtLastEntry) this.#appendedAt = this.changes + this.#cache.moves;
+  }
+
+  get #isAtLastEntry(): boolean {
+    let isLast = this.index === this.leaf.count - 1;
+    for (let depth = 0; isLast && depth < this.#depth; depth++) {
+      isLast = this.#children[depth] === this.#path[depth].count - 1;
+    }
+    return isLast;
   }
 
   /**
@@ -179,7 +205,6 @@ export class TreeCursor {
   ): void {
     const record = this.onEdit === undefined ? this.#store.inMemory(root, hint.pageId) : undefined;
     if (record !== undefined && this.#other.open(record).hasAt(hint.index, section, key, name)) {
-      this.changes++;
       this.#cache.change(record);
       if (this.#other.overwrite(hint.index, 0, value)) return;
     }

@@ -210,3 +210,37 @@ test("changed pages stay in memory when the disk has no space for them", () => {
   expect(stored()[0].length).toBe(10_000);
   void ops.close();
 });
+
+test.each([30_000, 1e9])(
+  "appends are in order, whatever comes between them (cache: %d)",
+  (bytes) => {
+    const { ops, applied, stored } = open(bytes);
+    const prng = new Prng(2);
+    const trees = ["a", "b"].map((key) => ops.edit(0, key, "ReJSON-RL") as unknown as PagedValue);
+    for (const tree of trees) tree.put(0, 0, "", 0, "first");
+    const models = trees.map(() => [0]);
+    let at = 0;
+    for (let step = 1; step < 30_000; step++) {
+      if (prng.below(20) === 0) at = prng.below(2);
+      const [tree, model] = [trees[at], models[at]];
+      const rank = prng.below(model.length);
+      const dice = prng.below(40);
+      if (dice === 0) expect(tree.rankOf(0, model[rank])).toBe(rank);
+      else if (dice === 1) expect(tree.seekRank(rank)).toBe(true);
+      else if (dice === 2) expect(tree.put(0, model.at(-1)!, "", 0, "again")).toBe(false);
+      else if (dice === 3 && rank > 0) tree.deleteRanks(rank, model.splice(rank, 5).length);
+      else if (dice === 4) {
+        applied();
+        ops.flushStep(prng.below(3));
+      } else if (dice === 5 && rank > 0 && model[rank] - model[rank - 1] >= 1) {
+        model.splice(rank, 0, model[rank] - 0.25);
+        expect(tree.put(0, model[rank], "", 0, "between")).toBe(true);
+      } else {
+        expect(tree.put(0, step, "", 0, "v".repeat(prng.below(200)))).toBe(true);
+        model.push(step);
+      }
+    }
+    expect(stored().map((entries) => entries.map(({ key }) => key))).toEqual(models);
+    void ops.close();
+  },
+);
