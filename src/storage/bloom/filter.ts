@@ -65,8 +65,13 @@ const ENTRY_UNITS = 16;
 
 /** A scalable Bloom filter. The key counts as one element, with the size of all bit arrays. */
 export class PagedBloom extends PagedValue implements BloomOperations {
-  readonly type = "MBbloom--";
-  protected readonly firstEncoding = "raw";
+  get type(): "MBbloom--" {
+    return "MBbloom--";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
 
   header(): BloomHeader {
     const [flags, expansion] = numbersOf(this.valueAt(SETTINGS, 0, "") as Bytes, 2);

@@ -12,8 +12,13 @@ export const BY_EXPIRY = 2;
 
 /** A hash. */
 export class PagedHash extends NamedCollection implements HashOperations {
-  readonly type = "hash";
-  protected readonly firstEncoding = "listpack";
+  get type(): "hash" {
+    return "hash";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "listpack";
+  }
 
   get nextExpiryMs(): number {
     return this.record?.nextExpiryMs ?? NO_EXPIRY;

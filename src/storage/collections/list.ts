@@ -22,8 +22,13 @@ const PASSED_PER_UNIT = 2048;
 
 /** A list. */
 export class PagedList extends PagedValue implements ListOperations {
-  readonly type = "list";
-  protected readonly firstEncoding = "quicklist";
+  get type(): "list" {
+    return "list";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "quicklist";
+  }
 
   get length(): number {
     return this.size;

@@ -25,8 +25,13 @@ export function storedPart(part: Bytes): Bytes {
  * The size of the key is the length, and maxmemory counts the stored parts.
  */
 export class PagedString extends PagedValue implements LongString {
-  readonly type = "string";
-  protected readonly firstEncoding = "raw";
+  get type(): "string" {
+    return "string";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
 
   get length(): number {
     return this.size;

@@ -6,8 +6,13 @@ import type { CombinedElement, SetOperations } from "./types.ts";
 
 /** A set. */
 export class PagedSet extends NamedCollection implements SetOperations {
-  readonly type = "set";
-  protected readonly firstEncoding = "intset";
+  get type(): "set" {
+    return "set";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "intset";
+  }
 
   has(name: Bytes): boolean {
     return this.seekName(name);

@@ -15,8 +15,13 @@ const LONG_RANGE = 1000;
 
 /** A sorted set. The rank of a member in its tree is its rank by score plus the size. */
 export class PagedSortedSet extends NamedCollection implements SortedSetOperations {
-  readonly type = "zset";
-  protected readonly firstEncoding = "listpack";
+  get type(): "zset" {
+    return "zset";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "listpack";
+  }
 
   score(name: Bytes): number | undefined {
     return this.seekName(name) ? this.cursor.leaf.number(this.cursor.index) : undefined;

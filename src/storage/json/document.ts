@@ -49,8 +49,14 @@ interface Parsed {
  * as the text, the text is written again.
  */
 export class PagedJson extends PagedValue implements JsonOperations {
-  readonly type = "ReJSON-RL";
-  protected readonly firstEncoding = "raw";
+  get type(): "ReJSON-RL" {
+    return "ReJSON-RL";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
+
   /** The document as of a version of the key, even if the cache has evicted it since. */
   #parsed: Parsed | undefined;
   #version = 0;

@@ -23,8 +23,13 @@ export interface KeyObserver {
  */
 export class IndexTree extends PagedValue {
   /** No client sees this value, so the type only has to be one that may have no elements. */
-  readonly type = "stream";
-  protected readonly firstEncoding = "raw";
+  get type(): "stream" {
+    return "stream";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
 }
 
 /** The parts of an open state.db that indexes use. */

@@ -59,10 +59,10 @@ export interface TreeChange {
  * key's record, so the cache may evict anything between two calls. A missing key is an empty value.
  */
 export abstract class PagedValue {
-  abstract readonly type: KeyType;
+  // Each command makes a handle, so constants are getters. For `declare`, see CacheRecord.
+  abstract get type(): KeyType;
   /** The encoding of a new key. */
-  protected abstract readonly firstEncoding: Bytes;
-  // Each command makes a handle. For `declare`, see CacheRecord.
+  protected abstract get firstEncoding(): Bytes;
   declare readonly context: ValueContext;
   declare readonly cursor: TreeCursor;
   declare protected readonly host: ValueHost;

@@ -51,8 +51,14 @@ const DECODED_NODE_BYTES_MAX = 8192;
 
 /** A stream. layout.ts describes its sections. */
 export class PagedStream extends PagedValue implements StreamOperations {
-  readonly type = "stream";
-  protected readonly firstEncoding = "stream";
+  get type(): "stream" {
+    return "stream";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "stream";
+  }
+
   get length(): number {
     return this.size;
   }

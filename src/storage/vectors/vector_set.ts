@@ -50,8 +50,13 @@ const ELEMENT_UNITS = 64;
 
 /** A vector set. An element keeps its id while it exists. */
 export class PagedVectorSet extends PagedValue {
-  readonly type = "vectorset";
-  protected readonly firstEncoding = "raw";
+  get type(): "vectorset" {
+    return "vectorset";
+  }
+
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
 
   /** The header, and the number of elements with an attribute. The key must exist. */
   header(): VectorSetHeader & { readonly attributes: number } {
