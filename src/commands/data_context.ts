@@ -26,7 +26,12 @@ import type { SettingsTable } from "../storage/metadata/settings.ts";
 import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
 import type { User, UsersTable } from "../storage/metadata/users.ts";
-import type { AppliedState, KeyRecord, RedisOperations } from "../storage/redis_operations.ts";
+import {
+  type AppliedState,
+  type KeyRecord,
+  NO_EXPIRY,
+  type RedisOperations,
+} from "../storage/redis_operations.ts";
 import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 import { TENANT_REMOVED } from "./tenants/limits.ts";
 import { TenantWork } from "./tenants/work.ts";
@@ -151,6 +156,8 @@ export class DataContext {
    * yet.
    */
   hasSeenExpired = false;
+  /** The expiry of the key or field that was accessed last. */
+  seenExpireAtMs: number = NO_EXPIRY;
   /** The changed key that woke the blocked command; undefined at the command's first run. */
   wokenBy: Bytes | undefined;
   /**
@@ -262,6 +269,7 @@ export class DataContext {
     this.deepestFirst = client !== undefined && client.deepestFirst;
     this.callObserver = callObserver;
     this.replyBytesLeft = Infinity;
+    this.seenExpireAtMs = NO_EXPIRY;
     this.dueSeen =
       this.hasSeenExpired =
       this.isFromSource =
@@ -444,6 +452,7 @@ export class DataContext {
 
   /** Whether a key, or a field of a hash, has not expired. May set `dueSeen`. */
   isLiving({ expireAtMs }: { readonly expireAtMs: number }): boolean {
+    this.seenExpireAtMs = expireAtMs;
     const atMs = dueMs(this.wall, expireAtMs);
     if (atMs > this.nowMs || this.isFromSource) return true;
     this.hasSeenExpired = true;

@@ -5,7 +5,7 @@ import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
-import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Look, Session } from "../clients/session.ts";
 import { commandBytes } from "../entries/batch.ts";
@@ -73,8 +73,7 @@ export class Noops {
       const reply = this.#answer(command, context, argv);
       if (reply === CHANGES || commandBytes(argv) > TRIED_BYTES_MAX) return false;
       if (LOOKED_ONCE.has(command.name)) {
-        const expireAtMs = context.findSilently(argv[1])?.expireAtMs ?? NO_EXPIRY;
-        this.look = { reply, index: applied.index, expireAtMs };
+        this.look = { reply, index: applied.index, expireAtMs: context.seenExpireAtMs };
       }
       return true;
     } catch {

@@ -213,9 +213,9 @@ export class Reads {
     const asked = this.#rounds.get(id);
     if (asked === undefined) return;
     if (index < 0) return this.#askAgain(id);
-    const reads: Pending[] = [];
+    let reads: Pending[] = [];
     for (const [earlier, round] of this.#rounds) {
-      for (const pending of round.reads) reads.push(pending);
+      reads = reads.length === 0 ? round.reads : reads.concat(round.reads);
       this.#rounds.delete(earlier);
       if (earlier === id) break;
     }
