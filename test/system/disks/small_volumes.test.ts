@@ -100,11 +100,13 @@ test("with all disks full the leader stays, and clients can make space", async (
   const volumes = await startOnVolumes();
   const { cluster, clients, diskOf, term } = volumes;
   for (let i = 0; i < 30; i++) await clients[i % 3].command("SET", `key:${i % 10}`, VALUE);
-  const fillers: string[] = [];
+  const fillers = cluster.nodes.map((node) => takeAll(diskOf(node)));
+  // It may be accepted before the disks are measured. The reserve covers one such value, not three.
+  await clients[0].command("SET", "a", VALUE);
   const isFull = async () => {
     // Nodes free space that they do not need, so fill the disks again.
     for (const node of cluster.nodes) fillers.push(takeAll(diskOf(node)));
-    const refusals = await Promise.all(clients.map((client) => client.command("SET", "a", VALUE)));
+    const refusals = await Promise.all(clients.map((client) => client.command("SET", "a", "1")));
     return refusals.every((reply) => reply instanceof RespError && reply.text.startsWith("MISC"));
   };
   await until(isFull, "refusals everywhere");
