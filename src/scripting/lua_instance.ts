@@ -66,9 +66,6 @@ const IS_DOUBLE = 0xffff_ffff;
 /** The page size of WebAssembly memory. */
 const PAGE_BYTES = 65_536;
 
-/** The size of the module's read-only data, which follow its stack. */
-export const CONSTANT_BYTES = 28_400;
-
 type LuaFunction = (state: number, argument: number) => void;
 
 /** A Lua interpreter with its own memory. */
@@ -77,8 +74,8 @@ export class LuaInstance {
   host: ScriptHost | undefined;
   readonly lua: LuaExports;
   readonly #functions: (LuaFunction | undefined)[] = [];
-  /** The start of the variables and the heap. Below are the stack and the read-only data. */
-  readonly #imageAt: number;
+  /** The start of the stack, which grows downwards. All other data is above it. */
+  readonly #stackTop: number;
   #view: Buffer;
 
   constructor() {
@@ -89,7 +86,7 @@ export class LuaInstance {
     this.lua = instance.exports as unknown as LuaExports;
     this.#view = Buffer.from(this.lua.memory.buffer);
     this.lua._initialize();
-    this.#imageAt = this.lua.__stack_pointer.value + CONSTANT_BYTES;
+    this.#stackTop = this.lua.__stack_pointer.value;
   }
 
   /** The size of the memory in bytes. WebAssembly memory never shrinks. */
@@ -99,13 +96,14 @@ export class LuaInstance {
 
   /** Copies the memory, so that `restore` can continue from this state. */
   image(): Uint8Array {
-    return Uint8Array.prototype.slice.call(this.#memory(), this.#imageAt, this.lua.heap_end());
+    return Uint8Array.prototype.slice.call(this.#memory(), this.#stackTop, this.lua.heap_end());
   }
 
-  /** Restores the state of an image, from this or another instance. No call may have thrown. */
+  /** Restores the state of an image, from this or another instance. */
   restore(image: Uint8Array): void {
-    this.#growTo(this.#imageAt + image.length);
-    this.#memory().set(image, this.#imageAt);
+    this.#growTo(this.#stackTop + image.length);
+    this.#memory().set(image, this.#stackTop);
+    this.lua.__stack_pointer.value = this.#stackTop;
   }
 
   /** Writes bytes to the exchange buffer. Returns false when there is not enough memory. */
