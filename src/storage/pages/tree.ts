@@ -66,7 +66,7 @@ export class TreeCursor {
 
   /** Moves to the leaf of an entry. Returns the result of its `search`. */
   #search(root: CacheRecord, section: number, key: number, name: Bytes): number {
-    let page = this.#path[0].open(root);
+    let page = this.#begin(root);
     let depth = 0;
     while (page.level > 0) {
       // The first child has no lower bound.
@@ -76,7 +76,6 @@ export class TreeCursor {
     page.prefetch();
     this.#depth = depth;
     this.leaf = page;
-    this.#appendedAt = -1;
     return page.search(section, key, name, 0);
   }
 
@@ -96,7 +95,7 @@ export class TreeCursor {
 
   /** Moves to the entry that has `rank` others before it. Returns false if there is none. */
   seekRank(root: CacheRecord, rank: number): boolean {
-    let page = this.#path[0].open(root);
+    let page = this.#begin(root);
     let depth = 0;
     while (page.level > 0) {
       let child = 0;
@@ -111,7 +110,6 @@ export class TreeCursor {
     this.leaf = page;
     // Counts are stored as f64. An index of that type would slow down all code of pages on Bun.
     this.index = rank | 0;
-    this.#soughtAt = this.#appendedAt = -1;
     return rank >= 0 && rank < page.count;
   }
 
@@ -126,6 +124,12 @@ export class TreeCursor {
     this.index = 0;
     this.#soughtAt = -1;
     return true;
+  }
+
+  /** Opens the root of a new path. The old one is forgotten first, as reading a page may throw. */
+  #begin(root: CacheRecord): PackedPage {
+    this.#soughtAt = this.#appendedAt = -1;
+    return this.#path[0].open(root);
   }
 
   #descend(depth: number, child: number): PackedPage {

@@ -1,4 +1,4 @@
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -244,3 +244,27 @@ test.each([30_000, 1e9])(
     void ops.close();
   },
 );
+
+test.each(["seek", "seekRank"])("a %s that cannot read a page leaves no position", (method) => {
+  const { ops, stored } = open(1e9);
+  const [a, b] = ["a", "b"].map((key) => ops.edit(0, key, "ReJSON-RL") as unknown as PagedValue);
+  for (let key = 0; key < 100; key++) b.put(0, key, "", 0, "v".repeat(200));
+  const root = b.edit();
+  const failing = () => {
+    const find = spyOn(b.context.pages, "find").mockImplementation(() => {
+      throw new Error("I/O error");
+    });
+    const { cursor } = b;
+    expect(() => method === "seek" ? cursor.seek(root, 0, 3, "") : cursor.seekRank(root, 3))
+      .toThrow("I/O error");
+    find.mockRestore();
+  };
+  a.put(0, 0, "", 0, "appended");
+  failing();
+  expect(b.cursor.seek(root, 0, 50, "")).toBe(true);
+  expect(a.seek(0, 60, "")).toBe(false);
+  failing();
+  expect(b.cursor.seek(root, 0, 60, "")).toBe(true);
+  expect(stored().map(({ length }) => length)).toEqual([100, 1]);
+  void ops.close();
+});
