@@ -11,7 +11,7 @@
 /** The version of release 0.1.0. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. All changes of one release share a version. */
-export const STATE_VERSION_NEWEST: number = 7;
+export const STATE_VERSION_NEWEST: number = 8;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -149,4 +149,9 @@ export const SINCE = {
   tenants: 7,
   /** Shards. A remembered reply has the hash slot of its command. */
   shards: 7,
+
+  // Version 8, in release 0.4.0.
+
+  /** Entries may be committed before they are on disk, and the log records lost writes. */
+  memoryDurability: 8,
 } as const;
