@@ -160,7 +160,7 @@ export const SCRIPT_UNITS_MAX_BEFORE = 100_000_000;
  */
 export const SCRIPT_HEAP_BYTES_MAX = 1536 * 1024 * 1024;
 export const SCRIPT_HEAP_BYTES_MAX_BEFORE = 128 * 1024 * 1024;
-/** Limits for the script cache of EVALSHA. Above them, the oldest scripts are evicted. */
+/** Limit for the scripts of SCRIPT LOAD, and for those of EVAL. Above it, the oldest are evicted. */
 export const SCRIPT_TEXTS_BYTES_MAX = 32 * 1024 * 1024;
 /** Limit for function libraries. Above it, new ones are refused. */
 export const LIBRARIES_BYTES_MAX = 16 * 1024 * 1024;

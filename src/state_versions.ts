@@ -154,4 +154,14 @@ export const SINCE = {
 
   /** Entries may be committed before they are on disk, and the log records lost writes. */
   memoryDurability: 8,
+  /** Lua's `long` and `size_t` have 64 bits where a script can tell. */
+  wideLuaIntegers: 8,
+  /** Cursors have at most 14 digits. */
+  shortCursors: 8,
+  /** The scripts of EVAL are evicted by their last use, and never displace loaded ones. */
+  keptScripts: 8,
+  /** Scripts that may write can call INFO, PUBSUB and CLUSTER KEYSLOT. */
+  introspectionInScripts: 8,
+  /** The script flags no-cluster and allow-cross-slot-keys, and Redis's errors about slots. */
+  scriptSlotFlags: 8,
 } as const;

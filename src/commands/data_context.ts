@@ -35,6 +35,7 @@ import {
 import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 import { TENANT_REMOVED } from "./tenants/limits.ts";
 import { TenantWork } from "./tenants/work.ts";
+import type { LoggedCounts } from "./pubsub/logged_counts.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -177,6 +178,8 @@ export class DataContext {
     readonly user: User;
     readonly refused?: (denial: Denial) => void;
   } | undefined;
+  /** What PUBSUB answers in the running script, if that is in the log. */
+  subscribers: LoggedCounts | undefined;
   /** Receives the reads of the running script, if its client tracks keys. */
   onScriptRead: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
 
@@ -276,7 +279,11 @@ export class DataContext {
       this.isInScript =
       this.isFull =
         false;
-    this.wokenBy = this.scriptUser = this.onScriptRead = undefined;
+    this.wokenBy =
+      this.scriptUser =
+      this.subscribers =
+      this.onScriptRead =
+        undefined;
   }
 
   /**

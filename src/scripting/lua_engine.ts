@@ -29,10 +29,10 @@ export interface LuaSource {
   readonly kind: "script" | "library";
   readonly text: Bytes;
   /**
-   * Whether it sees only the API of Redis 7.0, as before version 6 of the state machine: without
-   * `server`, `os` and the later options of cjson.
+   * The Lua of earlier versions of the state machine. "32-bit": `long` and `size_t` have 32 bits.
+   * "Redis 7.0": it also lacks `server`, `os` and the later options of cjson.
    */
-  readonly hasOldApi?: boolean;
+  readonly legacy?: "32-bit" | "Redis 7.0";
 }
 
 /**
@@ -133,13 +133,15 @@ export class LuaEngine {
     if (known !== undefined) return known;
     const instance = new LuaInstance();
     instance.lua.set_budget(this.#unitsMax, 0);
-    const version = source.hasOldApi ? REDIS_VERSION_BEFORE : REDIS_VERSION;
+    const hasOldApi = source.legacy === "Redis 7.0";
+    const version = hasOldApi ? REDIS_VERSION_BEFORE : REDIS_VERSION;
     const [major, minor, patch] = version.split(".").map(Number);
     instance.write(version + "\0");
     const status = instance.lua.boot(
       Number(source.kind === "library"),
       (major << 16) | (minor << 8) | patch,
-      Number(source.hasOldApi !== true),
+      Number(!hasOldApi),
+      Number(source.legacy === undefined),
     );
     assert(status === 0, "Lua starts");
     const image = instance.image();
@@ -179,8 +181,8 @@ export class LuaEngine {
   }
 }
 
-function imageName(name: string, { hasOldApi }: LuaSource): string {
-  return hasOldApi ? `${name} old` : name;
+function imageName(name: string, { legacy }: LuaSource): string {
+  return legacy === undefined ? name : `${name} ${legacy}`;
 }
 
 function outcomeOf(instance: LuaInstance, status: number, unitsMax: number): ScriptOutcome {

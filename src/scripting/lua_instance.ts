@@ -40,7 +40,7 @@ interface LuaExports {
   set_budget(units: number, countsAll: number): void;
   budget_left(): number;
   is_exhausted(): number;
-  boot(isForFunctions: number, versionNumber: number, hasApi8: number): number;
+  boot(isForFunctions: number, versionNumber: number, hasApi8: number, isWide: number): number;
   load(length: number): number;
   load_library(length: number): number;
   run(keys: number, args: number): number;

@@ -1,7 +1,7 @@
 import type { Notifier } from "../commands/data_context.ts";
 import type { ShardsView } from "../commands/shards_view.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
-import { Status } from "../resp/reply.ts";
+import { type Reply, Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
 import { Blocking } from "./blocked_clients/blocking.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
@@ -26,6 +26,7 @@ import { Monitors } from "./monitoring/monitors.ts";
 import { ObservedCalls } from "./monitoring/observed_calls.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
+import { ScriptCounts } from "./clients/script_counts.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -80,6 +81,7 @@ export class Connections {
   readonly blocking: Blocking;
   readonly tracking: Tracking;
   readonly channels: Channels;
+  readonly scriptCounts: ScriptCounts;
   readonly events: KeyspaceEvents;
   readonly notifications: ClientNotifications;
   readonly monitors: Monitors;
@@ -155,8 +157,13 @@ export class Connections {
       ops,
       setNotifier,
     });
-    const calls = new ObservedCalls(answers, this.monitors);
-    scripting.outlets = new Outlets(notifications, logger, calls);
+    this.scriptCounts = new ScriptCounts(channels, scripting);
+    scripting.outlets = new Outlets(notifications, logger, {
+      calls: new ObservedCalls(answers, this.monitors),
+      runLocal: (client, command, argv) =>
+        command.run({ client, node: node(client as Session) }, argv) as Reply,
+      askedForCount: (tenant, name) => this.scriptCounts.asked(tenant, name),
+    });
     options.deadlines.add((nowMs) => {
       answers.metrics.sample(nowMs);
       this.clientMemory.tick(nowMs);

@@ -13,7 +13,7 @@ import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Watchers } from "./clients/watches.ts";
 import type { Connections } from "./connections.ts";
-import { withUser } from "./entries/run_as.ts";
+import { runsScript, withoutUser, withUser } from "./entries/run_as.ts";
 import type { RaftGroup } from "./group.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
@@ -112,13 +112,29 @@ export class Server {
   /** Sends an admitted request on its path: transaction queue, read, log or local. */
   #dispatch(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     if (session.transaction !== undefined) {
-      return this.#connections.transactions.take(session, command, argv);
+      const queued = this.#withCounts(session, command, argv) ?? [command, argv] as const;
+      return this.#connections.transactions.take(session, ...queued);
     }
-    const read = asReadOfScript(this.#group.scripting, session.tenant, command, argv);
-    if (read !== undefined) return this.submit(session, ...read);
+    const script = asReadOfScript(this.#group.scripting, session.tenant, command, argv) ??
+      this.#withCounts(session, command, argv);
+    if (script !== undefined) return this.submit(session, ...script);
     if (command.path !== "local") return this.submit(session, asReader(command, argv), argv);
     if (command.name === "watch") return this.#connections.transactions.watch(session, argv);
     return this.answers.runLocal(session, command, argv);
+  }
+
+  /** A script that may call PUBSUB as it is logged; undefined for other requests. */
+  #withCounts(
+    { tenant }: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+  ): readonly [DataCommand, readonly Bytes[]] | undefined {
+    if (command.path !== "write" || (!command.runsScript && command.name !== "idempotent")) {
+      return undefined;
+    }
+    const isLogged = this.#group.versions.current >= SINCE.introspectionInScripts &&
+      runsScript(command, withoutUser(argv));
+    return isLogged ? this.#connections.scriptCounts.added(tenant, command, argv) : undefined;
   }
 
   /** As `execute`, for a data command that needs no admission checks. */

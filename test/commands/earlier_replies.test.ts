@@ -75,3 +75,27 @@ test("AGGREGATE COUNT is refused until all nodes know it", () => {
   expect(needed("ZUNIONSTORE d 2 a b AGGREGATE COUNT")).toBe(6);
   expect(needed("ZUNIONSTORE d 2 a count AGGREGATE MIN")).toBe(1);
 });
+
+const eval0 = (expression: string) => `EVAL "return tostring(${expression})" 0`;
+
+test.each([
+  [eval0("tonumber('100000000', 16)"), "4294967295", "4294967296"],
+  [eval0("string.find('abc', 'b', 2^32 + 1)"), "\n2\r", "\nnil\r"],
+  [eval0("string.byte('abc', 1, 2^32 + 1)"), "slice too long", "\n97\r"],
+  [eval0("struct.unpack('b', 'abc', 2^32 + 1)"), "\n97\r", "too short"],
+  [eval0("struct.unpack('i1c0', struct.pack('b', -1))"), "$0\r", "too short"],
+  [eval0("struct.size('c2147483647c2147483647c2147483647')"), "2147483645", "6442450941"],
+  [eval0("cmsgpack.unpack(string.char(207) .. string.char(255):rep(8))"), "e+19", "\n-1\r"],
+  [eval0("string.dump(function() end):byte(9)"), "\n4\r", "\n8\r"],
+  [eval0("redis.call('INFO', 'server')"), "not allowed", "redis_version:8.8.0"],
+  [eval0("redis.call('CLUSTER', 'KEYSLOT', 'a')"), "not allowed", "15495"],
+  ["MSET a 1 b 2 c 3; SCAN 0 COUNT 1", "*2\r\n$16\r\n", "*2\r\n$11\r\n"],
+])("at versions 7 and 8: %s", (commands, before, now) => {
+  expect(lastReply(7, commands)).toContain(before);
+  expect(lastReply(8, commands)).toContain(now);
+});
+
+test("a script sees the addresses and the memory that it saw at version 7", () => {
+  const script = "EVAL \"return tostring({}) .. ' ' .. collectgarbage('count')\" 0";
+  expect(lastReply(7, script)).toContain("table: 0x40f6a8 19.953125");
+});

@@ -75,13 +75,15 @@ interface Paged<T> {
 
 /** Returns the page of a cursor and the next cursor. */
 function pageAt<T>(
-  { isLocal, ops }: DataContext,
+  { isLocal, ops, version }: DataContext,
   cursor: number,
   count: number,
   elements: Paged<T>,
 ): { readonly cursor: Bytes; readonly found: readonly T[] } {
   const { lineage } = elements;
-  const position = positionOf(cursor, lineage);
+  const isLong = version < SINCE.shortCursors;
+  // A node that lags may get the cursor of one that has applied the new version.
+  const position = positionOf(cursor, lineage, isLong && !isLocal);
   if (position === undefined) return { cursor: "0", found: [] };
   const { before, restarts } = position;
   const { next, found } = elements.page({
@@ -91,7 +93,7 @@ function pageAt<T>(
     gapsMax: isLocal ? GAPS_MAX : Infinity,
   });
   ops.work.spend(found.length * PASSED_UNITS);
-  return { cursor: cursorOf(next, lineage, restarts), found };
+  return { cursor: cursorOf(next, lineage, restarts, isLong), found };
 }
 
 /** Returns a page of HSCAN, SSCAN or ZSCAN and the next cursor. */

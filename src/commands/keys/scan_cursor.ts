@@ -4,17 +4,29 @@ import type { Bytes } from "../../base/bytes.ts";
  * An iteration goes through descending positions: the numbers of keys, or the hashes of the names
  * of elements. So every iteration ends. The cursor holds all state and works on every node:
  *
- *   2^51 + restarts * 2^48 + lineage * 2^32 + position      3, 16 and 32 bits
- *   2^52 + restarts * 2^49 + lineage * 2^44 + position      3, 5 and 44 bits, for a larger position
+ *   first + (restarts * lineages + lineage) * positions + position
  *
- * A cursor is below 2^53, so clients that store it as a double keep it exact. `lineage` changes
- * when all elements are replaced at once (SWAPDB, RENAME over the key). Elements in both sets then
- * have other positions, so the iteration restarts. Cursors below 2^44 are from the first release,
- * which iterated upwards. Such an iteration restarts too.
+ * The first of FORMATS that has room for the position gives these numbers. A cursor has at most 14
+ * digits, which Lua's `tostring` keeps, until a database has created 2^38 keys. It is always exact
+ * as a double. `lineage` changes when all elements are replaced at once (SWAPDB, RENAME over the
+ * key). Elements in both sets then have other positions, so the iteration restarts. Smaller cursors
+ * are from the first release, which iterated upwards. Such an iteration restarts too.
  */
-const NARROW = 2 ** 51;
-const WIDE = 2 ** 52;
-const END = 2 ** 53;
+interface Format {
+  readonly first: number;
+  readonly positions: number;
+  readonly lineages: number;
+}
+
+const LONG_FORMATS: readonly Format[] = [
+  { first: 2 ** 51, positions: 2 ** 32, lineages: 2 ** 16 },
+  { first: 2 ** 52, positions: 2 ** 44, lineages: 2 ** 5 },
+];
+const FORMATS: readonly Format[] = [
+  { first: 2 ** 36, positions: 2 ** 32, lineages: 509 },
+  { first: 2 ** 44, positions: 2 ** 38, lineages: 37 },
+  ...LONG_FORMATS,
+];
 const OLD_END = 2 ** 44;
 const RESTARTS = 8;
 /**
@@ -35,42 +47,49 @@ export interface ScanPosition {
   readonly restarts: number;
 }
 
-/** The start of the page for a cursor; undefined for an invalid cursor. */
-export function positionOf(cursor: number, lineage: number): ScanPosition | undefined {
-  if (cursor < OLD_END) return { before: Infinity, restarts: 0 };
-  if (cursor < NARROW || cursor >= END) return undefined;
-  const isWide = cursor >= WIDE;
-  const [positions, lineages] = sizesOf(isWide);
-  const before = beforeOf(cursor);
-  const restarts = Math.floor(cursor / (positions * lineages)) % RESTARTS;
-  const isSame = Math.floor(cursor / positions) % lineages === lineage % lineages;
-  if (isSame || restarts === RESTARTS - 1) return { before, restarts };
+/**
+ * The start of the page for a cursor; undefined for an invalid cursor. `isLong`: only the formats
+ * from before version 8 are known.
+ */
+export function positionOf(
+  cursor: number,
+  lineage: number,
+  isLong = false,
+): ScanPosition | undefined {
+  const format = formatOf(cursor, isLong ? LONG_FORMATS : FORMATS);
+  if (format === undefined) return cursor < OLD_END ? { before: Infinity, restarts: 0 } : undefined;
+  const { first, positions, lineages } = format;
+  const high = Math.floor((cursor - first) / positions);
+  const restarts = Math.floor(high / lineages) % RESTARTS;
+  const isSame = high % lineages === lineage % lineages;
+  if (isSame || restarts === RESTARTS - 1) return { before: cursor % positions, restarts };
   return { before: Infinity, restarts: restarts + 1 };
+}
+
+function formatOf(cursor: number, formats: readonly Format[]): Format | undefined {
+  return formats.find(({ first, positions, lineages }) =>
+    cursor >= first && cursor < first + RESTARTS * lineages * positions
+  );
 }
 
 /** The position in a cursor of `cursorOf`. */
 export function beforeOf(cursor: number): number {
-  return cursor % sizesOf(cursor >= WIDE)[0];
+  return cursor % (formatOf(cursor, FORMATS)?.positions ?? 1);
 }
 
 /**
  * The cursor for the page that starts before this position; "0" when position 0, the end, is
  * reached.
  */
-export function cursorOf(before: number, lineage: number, restarts: number): Bytes {
+export function cursorOf(before: number, lineage: number, restarts: number, isLong = false): Bytes {
   if (before === 0) return "0";
-  const isWide = before >= sizesOf(false)[0];
-  const [positions, lineages] = sizesOf(isWide);
-  const high = restarts * lineages + lineage % lineages;
-  return String((isWide ? WIDE : NARROW) + high * positions + before);
+  const { first, positions, lineages } =
+    (isLong ? LONG_FORMATS : FORMATS).find(({ positions }) => before < positions) ??
+      LONG_FORMATS[1];
+  return String(first + (restarts * lineages + lineage % lineages) * positions + before);
 }
 
 /** The number of elements in a page. */
 export function pageCount(count: number, { restarts }: ScanPosition): number {
   return Math.min(COUNT_MAX, count * GROWTH ** restarts);
-}
-
-/** The number of positions and of lineages that a cursor can encode. */
-function sizesOf(isWide: boolean): readonly [positions: number, lineages: number] {
-  return isWide ? [2 ** 44, 2 ** 5] : [2 ** 32, 2 ** 16];
 }

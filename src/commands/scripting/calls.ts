@@ -20,11 +20,12 @@ import { errQuoting, quoted } from "../help.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
-import { callRefusal } from "../sharding/rules.ts";
+import { legacyCallRefusal, type ScriptSlots } from "../sharding/rules.ts";
 import { isUnknownAt } from "../since.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
 import { scriptUnitsMax } from "./work.ts";
+import { introspect, mayIntrospect } from "./introspection.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -76,6 +77,7 @@ export class ScriptCalls implements ScriptHost {
   readonly #surroundings: ScriptSurroundings;
   readonly #commands: CommandTable;
   readonly #isReadOnly: boolean;
+  readonly #slots: ScriptSlots | undefined;
   /** The version of the data. */
   readonly version: number;
   readonly unitsMax: number;
@@ -96,7 +98,9 @@ export class ScriptCalls implements ScriptHost {
     surroundings: ScriptSurroundings,
     commands: CommandTable,
     isReadOnly: boolean,
+    slots?: ScriptSlots,
   ) {
+    this.#slots = slots;
     this.#context = context;
     this.#surroundings = surroundings;
     this.#commands = commands;
@@ -240,7 +244,9 @@ export class ScriptCalls implements ScriptHost {
     if (command === undefined) return UNKNOWN;
     if (!this.#commands.arityFits(command.arity, argv.length)) return WRONG_ARITY;
     if (command.path === "container") return NOT_ALLOWED;
-    const isAllowed = command.path === "local" ? LOCAL_CALLS.has(command.name) : !command.noScript;
+    const isAllowed = command.path === "local"
+      ? LOCAL_CALLS.has(command.name) || mayIntrospect(this.#context, command)
+      : !command.noScript;
     if (!isAllowed || this.version < (command.inScriptsSince ?? 0)) return NOT_ALLOWED;
     const denial = this.#denial(command, argv);
     if (denial !== undefined) {
@@ -249,7 +255,9 @@ export class ScriptCalls implements ScriptHost {
     }
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
     const { isReplica, isFromSource, ops: { shards } } = this.#context;
-    const elsewhere = shards.isSharded ? callRefusal(shards, command, argv) : undefined;
+    const elsewhere = this.#slots === undefined && shards.isSharded
+      ? legacyCallRefusal(shards, command, argv)
+      : this.#slots?.refusal(shards, command, argv);
     if (elsewhere !== undefined) return elsewhere;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
     const addsData = command.denyOom &&
@@ -260,7 +268,11 @@ export class ScriptCalls implements ScriptHost {
 
   #runAllowed(command: RunnableCommand, argv: readonly Bytes[]): Reply {
     this.#context.ops.work.step();
-    if (command.path === "local") return LOCAL_CALLS.get(command.name)!(this, argv);
+    if (command.path === "local") {
+      const call = LOCAL_CALLS.get(command.name);
+      if (call !== undefined) return call(this, argv);
+      return introspect(this.#context, this.#surroundings.outlets, command, argv);
+    }
     if (
       this.version < SINCE.redis88Scripts && command.waiting?.type === "stream" &&
       command.waiting.mayWait(argv)

@@ -21,17 +21,20 @@ import { errQuoting, helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
-import { atVersion, parseHead, type ScriptHead } from "./source.ts";
+import { atVersion, parseHead, type ScriptHead, type SlotRule } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
 import { since } from "../since.ts";
 import { chargeRun } from "./work.ts";
+import { ScriptSlots } from "../sharding/rules.ts";
+import type { ScriptOrigin } from "../../storage/metadata/scripts.ts";
 
 const NO_SCRIPT = new ErrorReply("NOSCRIPT No matching script. Please use EVAL.");
 export const NOT_BUSY = new ErrorReply("NOTBUSY No scripts in execution right now.");
 const TOO_MANY_KEYS = err("Number of keys can't be greater than number of args");
 const NEGATIVE_KEYS = err("Number of keys can't be negative");
 export const WRITES = err("Can not execute a script with write flag using *_ro command.");
+const NO_CLUSTER = err("Can not run script on cluster, 'no-cluster' flag is set.");
 const NO_DEBUGGER = err("there is no debugger for scripts");
 
 /** Parses the number of keys in argv[2], or returns Redis's error. */
@@ -100,7 +103,12 @@ interface Found {
 /**
  * Returns the script with this text, and adds it if it is new. Returns an error if it is invalid.
  */
-function ofText(context: DataContext, text: Bytes, isRead: boolean): Found | ErrorReply {
+function ofText(
+  context: DataContext,
+  text: Bytes,
+  isRead: boolean,
+  origin: ScriptOrigin = "evaluated",
+): Found | ErrorReply {
   const surroundings = surroundingsOf(context);
   const sha1 = nameOfScript(text);
   const head = parseHead(text);
@@ -110,8 +118,11 @@ function ofText(context: DataContext, text: Bytes, isRead: boolean): Found | Err
     const error = compileError(surroundings, atVersion(source, context.version));
     if (error !== undefined) return error;
     if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);
-    else surroundings.table.add(context.tenantId, sha1, text);
-  }
+    else {
+      const isApart = context.version >= SINCE.keptScripts;
+      surroundings.table.add(context.tenantId, sha1, text, isApart ? origin : "loaded");
+    }
+  } else if (!isRead) surroundings.table.renew(context.tenantId, sha1, origin);
   return { sha1, source, head };
 }
 
@@ -125,6 +136,7 @@ function ofSha1(context: DataContext, name: Bytes, isRead: boolean): Found | Err
   const sha1 = name.toLowerCase();
   const text = textOf(context, sha1, isRead);
   if (text === undefined) return NO_SCRIPT;
+  if (!isRead) surroundingsOf(context).table.renew(context.tenantId, sha1, "evaluated");
   const head = parseHead(text);
   assert(!(head instanceof ErrorReply), "what is known was looked at");
   return { sha1, source: sourceOf(sha1, text, head), head };
@@ -135,6 +147,7 @@ export interface Runnable {
   readonly source: LuaSource;
   /** Whether it may not write. */
   readonly isReadOnly: boolean;
+  readonly slots: SlotRule;
   /** The name for error texts. */
   readonly name: Bytes;
   /** Whether it is a library function, with the name `name`. */
@@ -148,12 +161,15 @@ export function runLua(
   context: DataContext,
   argv: readonly Bytes[],
   keyCount: number,
-  { source, isReadOnly, name, isFunction }: Runnable,
+  { source, isReadOnly, slots, name, isFunction }: Runnable,
   commands: CommandTable,
 ): Reply {
   const surroundings = surroundingsOf(context);
-  const calls = new ScriptCalls(context, surroundings, commands, isReadOnly);
   const keys = argv.slice(3, 3 + keyCount);
+  const hasSlots = context.ops.shards.isSharded && context.version >= SINCE.scriptSlotFlags;
+  if (hasSlots && slots === "none") return NO_CLUSTER;
+  const scriptSlots = hasSlots ? new ScriptSlots(slots === "one", keys[0]) : undefined;
+  const calls = new ScriptCalls(context, surroundings, commands, isReadOnly, scriptSlots);
   const args = argv.slice(3 + keyCount);
   const { db } = context;
   context.isInScript = true;
@@ -186,7 +202,7 @@ function runScript(
     context,
     argv,
     keyCount,
-    { source, isReadOnly, name: sha1, isFunction: false },
+    { source, isReadOnly, slots: head.slots, name: sha1, isFunction: false },
     commands,
   );
 }
@@ -206,7 +222,7 @@ function evaluate(find: Find, isRead: boolean, commands: CommandTable): DataRun 
 
 /** SCRIPT LOAD script */
 function load(context: DataContext, argv: readonly Bytes[]): Reply {
-  const found = ofText(context, argv[2], false);
+  const found = ofText(context, argv[2], false, "loaded");
   return found instanceof ErrorReply ? found : found.sha1;
 }
 

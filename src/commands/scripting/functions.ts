@@ -16,6 +16,7 @@ import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts"
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
 import { chargeLoad } from "./work.ts";
+import { slotRuleOf } from "./source.ts";
 
 /** The marker before each library in the payload of FUNCTION DUMP. */
 const DUMPED_LIBRARY = 245;
@@ -157,7 +158,7 @@ function call(isRead: boolean, commands: CommandTable): DataRun {
       context,
       argv,
       keyCount,
-      { source, isReadOnly, name, isFunction: true },
+      { source, isReadOnly, slots: slotRuleOf(flags), name, isFunction: true },
       commands,
     );
   };

@@ -5,6 +5,14 @@ import { errQuoting } from "../help.ts";
 import type { LuaSource } from "../../scripting/lua_engine.ts";
 import { SINCE } from "../../state_versions.ts";
 
+/** The slots that a script may use with several shards. "none": it does not run there. */
+export type SlotRule = "none" | "one" | "any";
+
+export function slotRuleOf(flags: readonly Bytes[]): SlotRule {
+  if (flags.includes("no-cluster")) return "none";
+  return flags.includes("allow-cross-slot-keys") ? "any" : "one";
+}
+
 /** The options in the first line of a script. */
 export interface ScriptHead {
   /** Whether the first line begins with `#!`. */
@@ -13,6 +21,7 @@ export interface ScriptHead {
   readonly isReadOnly: boolean;
   /** The flag allow-oom: the script also runs when there is no space for more data. */
   readonly allowsFull: boolean;
+  readonly slots: SlotRule;
   /** The length of the first line in bytes, without its line end. */
   readonly length: number;
 }
@@ -31,13 +40,13 @@ const NO_SHEBANG: ScriptHead = {
   hasShebang: false,
   isReadOnly: false,
   allowsFull: false,
+  slots: "any",
   length: 0,
 };
 
 /**
  * Parses the first line of a script, `#!lua flags=no-writes,allow-stale`, or returns Redis's error.
- * Only no-writes and allow-oom have an effect. The other flags concern states that Balsa does not
- * have.
+ * The flags allow-stale and allow-key-locking concern states that Balsa does not have.
  */
 export function parseHead(text: Bytes): ScriptHead | ErrorReply {
   if (!text.startsWith("#!")) return NO_SHEBANG;
@@ -46,21 +55,26 @@ export function parseHead(text: Bytes): ScriptHead | ErrorReply {
   const [engine, ...options] = splitInline(text.slice(0, length)) ?? [];
   if (engine === undefined) return err("Invalid engine in script shebang");
   if (engine !== "#!lua") return errQuoting(`Unexpected engine in script shebang: ${engine}`);
-  let isReadOnly = false;
-  let allowsFull = false;
+  const given: Bytes[] = [];
   for (const option of options) {
     if (!option.startsWith("flags=")) return errQuoting(`Unknown lua shebang option: ${option}`);
     const flags = option.slice(6);
     for (const flag of flags === "" ? [] : flags.split(",")) {
       if (!FLAGS.has(flag)) return errQuoting(`Unexpected flag in script shebang: ${flag}`);
-      isReadOnly ||= flag === "no-writes";
-      allowsFull ||= flag === "allow-oom";
+      given.push(flag);
     }
   }
-  return { hasShebang: true, isReadOnly, allowsFull, length };
+  return {
+    hasShebang: true,
+    isReadOnly: given.includes("no-writes"),
+    allowsFull: given.includes("allow-oom"),
+    slots: slotRuleOf(given),
+    length,
+  };
 }
 
 /** Returns the code as it is compiled and run at this version of the state machine. */
 export function atVersion(source: LuaSource, version: number): LuaSource {
-  return version >= SINCE.redis88Scripts ? source : { ...source, hasOldApi: true };
+  if (version >= SINCE.wideLuaIntegers) return source;
+  return { ...source, legacy: version >= SINCE.redis88Scripts ? "32-bit" : "Redis 7.0" };
 }

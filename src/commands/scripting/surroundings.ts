@@ -6,7 +6,7 @@ import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { Libraries } from "./library.ts";
 import { LuaEngine } from "../../scripting/lua_engine.ts";
 import { ScriptsTable } from "../../storage/metadata/scripts.ts";
-import type { Command, RunnableCommand } from "../command.ts";
+import type { Command, LocalCommand, RunnableCommand } from "../command.ts";
 import type { ClientView } from "../client_view.ts";
 
 /** Receives the commands that scripts call for clients of this node. */
@@ -50,6 +50,10 @@ export interface ScriptOutlets {
   ): void;
   /** redis.log; `level` is Redis's, 0 (debug) to 3 (warning). */
   log(level: number, text: Bytes): void;
+  /** Runs a command that describes this node, for a script that runs as a read. */
+  runLocal?(client: ClientView, command: LocalCommand, argv: readonly Bytes[]): Reply;
+  /** A script in the log has asked for the subscribers of a channel. */
+  askedForCount?(tenant: TenantId, name: Bytes): void;
   /** Undefined when nobody observes the calls. */
   readonly calls?: CallOutlet;
 }

@@ -18,7 +18,10 @@ export const CROSS_SLOT: ErrorReply = new ErrorReply(
 export const TAKING_OVER: ErrorReply = new ErrorReply(
   "TRYAGAIN This shard is taking over slots: the command was not carried out",
 );
-const NON_LOCAL = err("Script attempted to access a non local key in a cluster node script");
+const NON_LOCAL = err("Script attempted to access a non local key in a cluster node");
+const LEGACY_NON_LOCAL = new ErrorReply(`${NON_LOCAL.text} script`);
+const SECOND_SLOT = err("Script attempted to access keys that do not hash to the same slot");
+const NO_FLUSH = err("Script attempted to flush while slots are taken over");
 const NO_SEARCH = err(
   "Search is not available with several shards, as an index would cover only one of them",
 );
@@ -136,13 +139,42 @@ export function routeRefusal(shards: ShardTable, route: Route): ErrorReply | und
   return shards.owns(route) ? undefined : new Moved(route);
 }
 
-/** The same for a call of a script, which may already have written and so cannot be redirected. */
-export function callRefusal(
+/** Checks the calls of a script, which may already have written and so cannot be redirected. */
+export class ScriptSlots {
+  readonly #isOneSlot: boolean;
+  /** The slot of its declared keys, or else of the first key that it uses. */
+  #slot: number | undefined;
+
+  constructor(isOneSlot: boolean, firstKey: Bytes | undefined) {
+    this.#isOneSlot = isOneSlot;
+    this.#slot = isOneSlot && firstKey !== undefined ? keySlot(firstKey) : undefined;
+  }
+
+  refusal(
+    shards: ShardTable,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+  ): ErrorReply | undefined {
+    const route = routeIn(shards, command, argv);
+    if (route === TAKING_OVER) return NO_FLUSH;
+    if (route === CROSS_SLOT) {
+      return err(
+        `Command '${command.name}' in script attempted to access keys that don't hash to the same slot`,
+      );
+    }
+    if (typeof route !== "number") return route;
+    if (!shards.owns(route)) return NON_LOCAL;
+    return this.#isOneSlot && (this.#slot ??= route) !== route ? SECOND_SLOT : undefined;
+  }
+}
+
+/** `ScriptSlots.refusal` before version 8. */
+export function legacyCallRefusal(
   shards: ShardTable,
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): ErrorReply | undefined {
   const refusal = routeRefusal(shards, routeIn(shards, command, argv));
-  if (refusal === TAKING_OVER) return err("Script attempted to flush while slots are taken over");
-  return refusal instanceof Moved ? NON_LOCAL : refusal;
+  if (refusal === TAKING_OVER) return NO_FLUSH;
+  return refusal instanceof Moved ? LEGACY_NON_LOCAL : refusal;
 }

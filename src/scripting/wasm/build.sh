@@ -108,6 +108,22 @@ patch lua_cjson.c '        len = lua_array_length(l, cfg, json);' \
         }\
 &'
 patch lua_cjson.c '    /\* Handle empty arrays \*/' '    mark_array(l);'
+# Since version 8 of the state machine: the other uses of `long` and `size_t` that a script can see.
+patch lbaselib.c 'unsigned long n;' 'unsigned long long n;'
+patch lbaselib.c 'n = strtoul(s1, &s2, base);' 'n = is_wide ? strtoull(s1, \&s2, base) : strtoul(s1, \&s2, base);'
+patch lstrlib.c '(size_t)pose > l' 'AS_SIZE(pose) > l'
+patch lstrlib.c '(size_t)(init) > l1' 'AS_SIZE(init) > l1'
+patch lua_struct.c 'size_t pos = luaL_optinteger(L, 3, 1);' 'uint64_t pos = AS_SIZE(luaL_optinteger(L, 3, 1));'
+patch lua_struct.c 'pos += gettoalign(pos, &h, opt, size);' 'pos = AS_SIZE(pos + gettoalign(pos, \&h, opt, size));'
+patch lua_struct.c '          size = lua_tonumber(L, -1);' \
+  '          size = is_wide ? wide_size(lua_tonumber(L, -1)) : (size_t)lua_tonumber(L, -1);'
+patch lua_struct.c '  size_t pos = 0;' '  uint64_t pos = 0;'
+patch lua_struct.c 'lua_pushinteger(L, pos);' 'lua_pushinteger(L, AS_SIZE(pos));'
+patch lua_cmsgpack.c '#define lua_pushunsigned(L, n) lua_pushnumber(L, n)' \
+  '#define lua_pushunsigned(L, n) (is_wide ? lua_pushinteger(L, n) : lua_pushnumber(L, n))'
+patch lundump.c '(char)sizeof(size_t);' '(char)SIZE_BYTES;'
+patch ldump.c '  size_t size=' '  uint64_t size='
+patch ldump.c 'DumpVar(size,D);' 'DumpBlock(\&size,SIZE_BYTES,D);'
 
 core=(lapi lcode ldebug ldo ldump lfunc lgc llex lmem lobject lopcodes lparser lstate lstring ltable
   ltm lundump lvm lzio strbuf fpconv lauxlib lbaselib lmathlib ltablib lstrlib lua_cjson lua_struct

@@ -43,6 +43,15 @@ extern char *exchange;
 char *exchange_room(size_t bytes);
 extern size_t exchange_used;
 
+/* main.c: whether `long` and `size_t` behave as with 64 bits. This module has 32. */
+extern int is_wide;
+#define SIZE_BYTES (is_wide ? 8 : 4)
+#define AS_SIZE(n) (is_wide ? (uint64_t)(n) : (uint64_t)(size_t)(n))
+/* A number as a size on x86-64, or SIZE_MAX where that exceeds every string. */
+static inline size_t wide_size(double n) {
+  return n >= 0x1p64 ? 0 : n > -1 && n < 0x1p32 ? (size_t)n : SIZE_MAX;
+}
+
 /* redis_api.c: marks the table on the top of the stack as an array, if the script asked for it. */
 void mark_array(struct lua_State *L);
 int is_marked_array(struct lua_State *L);

@@ -21,6 +21,7 @@
 #define GLOBALS "balsa.globals"
 #define LIBRARY_GLOBALS "balsa.library_globals"
 
+int is_wide;
 static lua_State *state;
 /* The run under way, or the last one, has used up its budget. */
 static int is_exhausted;
@@ -149,7 +150,8 @@ static int boot_protected(lua_State *L, void *argument) {
 }
 
 /* Makes the state; the version is a C string in the exchange buffer. 0, or -1 and an error. */
-EXPORT(boot) int boot(int is_for_functions, int version_number, int has_api_8) {
+EXPORT(boot) int boot(int is_for_functions, int version_number, int has_api_8, int wide) {
+  is_wide = wide;
   run.has_api_8 = has_api_8;
   Boot arguments = {is_for_functions, version_number};
   state = lua_newstate(allocate, NULL);

@@ -22,7 +22,15 @@ import type { Tenant, TenantsTable } from "../../storage/metadata/tenants.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
 import type { Limits } from "../limits.ts";
 import type { Answers } from "./answers.ts";
-import { asFull, asUser, FULL_NAME, runsScript, withoutUser } from "../entries/run_as.ts";
+import {
+  asFull,
+  asUser,
+  COUNTS_NAME,
+  FULL_NAME,
+  runsScript,
+  withCounts,
+  withoutUser,
+} from "../entries/run_as.ts";
 import type { Pending, Session, TenantLogin } from "./session.ts";
 
 export interface AccessControlOptions {
@@ -198,7 +206,9 @@ export class AccessControl {
     if (command.path === "local" || !runsScript(command, argv)) return [command, request];
     const plain = argv === request ? command : resolve(argv) as typeof command;
     const script = asUser(session, plain, argv, (denial) => this.note(session, denial, "lua"));
-    return request[0] === FULL_NAME ? asFull(...script) : script;
+    const hasCounts = request[0] === COUNTS_NAME;
+    const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asFull(...script) : script;
+    return hasCounts ? withCounts(request[1], ...marked) : marked;
   }
 
   /** The error for a command in progress that is no longer allowed; undefined if it still is. */

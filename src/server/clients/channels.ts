@@ -73,7 +73,9 @@ export class Channels {
       announce: (space, names) => this.#announce(tenant, space, names),
       publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
       count: (space, name) => remote(space).reduce((sum, each) => sum + (each.get(name) ?? 0), 0),
-      names: (space) => remote(space).flatMap((each) => [...each.keys()]),
+      *names(space) {
+        for (const each of remote(space)) yield* each.keys();
+      },
     };
   }
 

@@ -107,9 +107,13 @@ export class PubSub {
 
   /** The names with subscribers in the cluster, each once. */
   names(space: ChannelSpace): Set<Bytes> {
-    const names = new Set(this.#spaces[space].keys());
-    for (const name of this.relay.names(space)) names.add(name);
-    return names;
+    return new Set(this.eachName(space));
+  }
+
+  /** The same, once for each node that has subscribers. */
+  *eachName(space: ChannelSpace): Iterable<Bytes> {
+    yield* this.#spaces[space].keys();
+    yield* this.relay.names(space);
   }
 
   namesHere(space: ChannelSpace): Iterable<Bytes> {

@@ -10,9 +10,17 @@ export class Outlets implements ScriptOutlets {
   readonly #notifications: ClientNotifications;
   readonly #logger: Logger;
   readonly calls: CallOutlet;
+  readonly runLocal: ScriptOutlets["runLocal"];
+  readonly askedForCount: ScriptOutlets["askedForCount"];
 
-  constructor(notifications: ClientNotifications, logger: Logger, calls: CallOutlet) {
-    this.calls = calls;
+  constructor(
+    notifications: ClientNotifications,
+    logger: Logger,
+    others: Required<Pick<ScriptOutlets, "calls" | "runLocal" | "askedForCount">>,
+  ) {
+    this.calls = others.calls;
+    this.runLocal = others.runLocal;
+    this.askedForCount = others.askedForCount;
     this.#notifications = notifications;
     this.#logger = logger;
   }

@@ -15,6 +15,8 @@ import type { User } from "../../storage/metadata/users.ts";
 export const AS_NAME = "\0as";
 /** `FULL_NAME, word …`: a script, maybe with its user, from a node without space for more data. */
 export const FULL_NAME = "\0full";
+/** `COUNTS_NAME, counts, word …`: a script in any of these forms that may call PUBSUB. */
+export const COUNTS_NAME = "\0counts";
 
 /** Whether a request runs a script, whose effects its arguments do not show. */
 export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): boolean {
@@ -24,6 +26,7 @@ export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): bo
 
 /** The client's request alone, without the words that the log has before some scripts. */
 export function withoutUser(argv: readonly Bytes[]): readonly Bytes[] {
+  if (argv[0] === COUNTS_NAME) return withoutUser(argv.slice(2));
   if (argv[0] === FULL_NAME) return withoutUser(argv.slice(1));
   return argv[0] === AS_NAME ? argv.slice(2) : argv;
 }
@@ -56,11 +59,34 @@ function runningFull(command: DataCommand): DataCommand {
   return { ...command, run };
 }
 
+/** A script as it is queued and logged with the numbers of subscribers: LoggedCounts as JSON. */
+export function withCounts(
+  counts: Bytes,
+  command: DataCommand,
+  argv: readonly Bytes[],
+): readonly [DataCommand, readonly Bytes[]] {
+  return [runningWithCounts(command), [COUNTS_NAME, counts, ...argv]];
+}
+
+function runningWithCounts(command: DataCommand): DataCommand {
+  const run = (context: DataContext, words: readonly Bytes[]) => {
+    context.subscribers = JSON.parse(words[1]);
+    const reply = command.run(context, words.slice(2));
+    context.subscribers = undefined;
+    return reply;
+  };
+  return { ...command, run };
+}
+
 /**
  * Resolves the arguments of a logged command: a client's, or those that begin with a name above.
  */
 export function resolveScript(words: readonly Bytes[]): RunnableCommand | ErrorReply {
   if (words[0] === AS_NAME) return resolveAs(words);
+  if (words[0] === COUNTS_NAME) {
+    const command = resolveScript(words.slice(2));
+    return command instanceof ErrorReply ? command : runningWithCounts(command as DataCommand);
+  }
   if (words[0] !== FULL_NAME) return resolve(words);
   const command = resolveScript(words.slice(1));
   return command instanceof ErrorReply ? command : runningFull(command as DataCommand);

@@ -280,6 +280,7 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["client_query_buffer_limit_disconnections", metrics.largeRequests],
     ["client_output_buffer_limit_disconnections", metrics.largeOutputs],
     ["evicted_clients", connections.clientMemory.evicted],
+    ["evicted_scripts", group.scripting.table.evicted],
     ["keyspace_hits", keyMetrics.hits],
     ["keyspace_misses", keyMetrics.misses],
     ["migrate_cached_sockets", connections.migrations.connections.idleCount],

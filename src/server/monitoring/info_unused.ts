@@ -34,7 +34,6 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
     "module_fork_last_cow_size",
   ],
   stats: [
-    "evicted_scripts",
     "expired_stale_perc",
     "expired_time_cap_reached_count",
     "total_eviction_exceeded_time",

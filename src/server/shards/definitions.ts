@@ -6,9 +6,8 @@ import { userVersion } from "../clients/versions.ts";
 import type { ShardOptions } from "./options.ts";
 import type { Inheritance, SharedDefinitions } from "./roster_steps.ts";
 
-/** A new shard gets the newest cached scripts up to this size. Clients load the others again. */
+/** A new shard gets the newest scripts up to this size, loaded ones first. Clients load the rest. */
 const SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
-const SHA1_LENGTH = 40;
 
 /** Equal on shards that have the same definitions. */
 export interface DefinitionDigests {
@@ -57,13 +56,11 @@ export function inheritedDefaults(
   const isShared = (name: Bytes) =>
     name[0] !== "\0" || name === DATABASES_IN_EFFECT || name === TOKEN_KEY_NAME;
   let bytes = 0;
-  const newest = scripts.rows.toReversed().filter(([, data]) =>
-    (bytes += data.length) <= SCRIPT_BYTES_MAX
-  );
+  const newest = scripts.scripts.toReversed()
+    .sort((a, b) => Number(b.origin === "loaded") - Number(a.origin === "loaded"))
+    .filter(({ sha1, text }) => (bytes += sha1.length + text.length) <= SCRIPT_BYTES_MAX);
   return {
     settings: [...settings.names].filter(isShared).map((name) => [name, settings.find(name)!]),
-    scripts: newest.toReversed().map((
-      [, data, tenant],
-    ) => [tenant, data.slice(0, SHA1_LENGTH), data.slice(SHA1_LENGTH)]),
+    scripts: newest.toReversed().map(({ tenant, sha1, text }) => [tenant, sha1, text]),
   };
 }

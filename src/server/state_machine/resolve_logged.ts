@@ -12,7 +12,7 @@ import { STREAM, STREAM_NAME } from "../replication/stream_command.ts";
 import { SHARD_NAME, SHARD_STEP } from "../shards/shard_command.ts";
 import { RETIME, RETIME_NAME } from "../writes/late_keys.ts";
 import { DELETE_MOVED, MOVED_NAME } from "../writes/moved_key.ts";
-import { AS_NAME, FULL_NAME, resolveScript } from "../entries/run_as.ts";
+import { AS_NAME, COUNTS_NAME, FULL_NAME, resolveScript } from "../entries/run_as.ts";
 import { EXEC_NAME, resolveTransaction } from "../writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
@@ -32,7 +32,7 @@ export function resolveLogged(argv: readonly string[]): DataCommand | ErrorReply
     if (argv[0] === SHARD_NAME) return SHARD_STEP;
     if (argv[0] === SOURCE_NAME) return SOURCE;
     if (argv[0] === STREAM_NAME) return STREAM;
-    if (argv[0] !== AS_NAME && argv[0] !== FULL_NAME) {
+    if (argv[0] !== AS_NAME && argv[0] !== FULL_NAME && argv[0] !== COUNTS_NAME) {
       return resolveWaiting(argv[0]) ?? NOT_A_DATA_COMMAND;
     }
   }

@@ -1,27 +1,46 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { TenantId } from "../databases.ts";
-import { RowsTable } from "./rows_table.ts";
+import { type Row, RowsTable } from "./rows_table.ts";
 
 /** The estimated size of a row without its text, in bytes. */
 const ROW_BYTES = 200;
 const SHA1_LENGTH = 40;
+/** The row of a script that only EVAL has brought begins with this. */
+const EVALUATED = "~";
+
+/** How a script became known. Those from before version 8 count as loaded. */
+export type ScriptOrigin = "loaded" | "evaluated";
+
+export interface StoredScript {
+  readonly tenant: TenantId;
+  readonly sha1: Bytes;
+  readonly text: Bytes;
+  readonly origin: ScriptOrigin;
+}
 
 interface TenantScripts {
   readonly tenant: TenantId;
-  /** By SHA-1, oldest first. */
+  /** By SHA-1, the next to be evicted first. */
   readonly scripts: Map<Bytes, { readonly position: number; readonly text: Bytes }>;
   bytes: number;
 }
 
+/** The scripts of one origin. */
+class Pool {
+  readonly tenants = new Map<TenantId, TenantScripts>();
+  bytes = 0;
+}
+
 /**
  * The scripts that each tenant knows by their SHA-1. They are part of the state, so EVALSHA works
- * on every node and after a restart. Together they take at most `bytesMax` bytes: new scripts
- * replace the oldest ones of the tenant that has most, in an order that is the same on every node.
+ * on every node and after a restart. Those of each origin take at most `bytesMax` bytes: new ones
+ * replace the oldest of the tenant that has most, in an order that is the same on every node.
  */
 export class ScriptsTable extends RowsTable {
+  /** The number of scripts that were evicted since the start. */
+  evicted = 0;
   readonly #bytesMax: number;
-  #tenants = new Map<TenantId, TenantScripts>();
-  #bytes = 0;
+  #pools = { loaded: new Pool(), evaluated: new Pool() };
 
   constructor(bytesMax: number) {
     super("script");
@@ -29,57 +48,95 @@ export class ScriptsTable extends RowsTable {
     this.loaded = () => this.#take();
   }
 
+  /** All scripts, oldest first. */
+  get scripts(): readonly StoredScript[] {
+    return this.rows.map(scriptOf);
+  }
+
   /** The number of a tenant's scripts, and their approximate memory in bytes. */
   usage(tenant: TenantId): { readonly count: number; readonly bytes: number } {
-    const own = this.#tenants.get(tenant);
-    return { count: own?.scripts.size ?? 0, bytes: own?.bytes ?? 0 };
+    const [a, b] = Object.values(this.#pools).map(({ tenants }) => tenants.get(tenant));
+    return {
+      count: (a?.scripts.size ?? 0) + (b?.scripts.size ?? 0),
+      bytes: (a?.bytes ?? 0) + (b?.bytes ?? 0),
+    };
   }
 
   /** The text of the script with this lower-case SHA-1. */
   find(tenant: TenantId, sha1: Bytes): Bytes | undefined {
-    return this.#tenants.get(tenant)?.scripts.get(sha1)?.text;
+    const { loaded, evaluated } = this.#pools;
+    const script = loaded.tenants.get(tenant)?.scripts.get(sha1) ??
+      evaluated.tenants.get(tenant)?.scripts.get(sha1);
+    return script?.text;
   }
 
   /** Adds a script that the tenant does not have yet. */
-  add(tenant: TenantId, sha1: Bytes, text: Bytes): void {
-    this.#hold(tenant, sha1, this.append(sha1 + text, tenant), text);
-    while (this.#bytes > this.#bytesMax) {
-      const largest = [...this.#tenants.values()]
+  add(tenant: TenantId, sha1: Bytes, text: Bytes, origin: ScriptOrigin = "loaded"): void {
+    const position = this.append((origin === "loaded" ? "" : EVALUATED) + sha1 + text, tenant);
+    this.#hold({ tenant, sha1, text, origin }, position);
+    const pool = this.#pools[origin];
+    while (pool.bytes > this.#bytesMax) {
+      const largest = [...pool.tenants.values()]
         .reduce((a, b) => (b.bytes - a.bytes || a.tenant - b.tenant) > 0 ? b : a);
       const [oldest] = largest.scripts.keys();
       if (oldest === sha1 && largest.tenant === tenant) break;
-      this.#remove(largest, oldest);
+      this.#remove(pool, largest, oldest);
+      this.evicted++;
     }
+  }
+
+  /**
+   * A known script is loaded or has run. If EVAL has brought it, it becomes the newest of that
+   * origin. A run changes no row while half of the space is free.
+   */
+  renew(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): void {
+    const pool = this.#pools.evaluated;
+    if (origin === "evaluated" && pool.bytes <= this.#bytesMax / 2) return;
+    const own = pool.tenants.get(tenant);
+    const text = own?.scripts.get(sha1)?.text;
+    if (text === undefined) return;
+    this.#remove(pool, own!, sha1);
+    this.add(tenant, sha1, text, origin);
   }
 
   /** Deletes all scripts of a tenant. */
   clear(tenant: TenantId): void {
-    const own = this.#tenants.get(tenant);
-    for (const sha1 of own?.scripts.keys() ?? []) this.#remove(own!, sha1);
-    this.#tenants.delete(tenant);
+    for (const pool of Object.values(this.#pools)) {
+      const own = pool.tenants.get(tenant);
+      for (const sha1 of own?.scripts.keys() ?? []) this.#remove(pool, own!, sha1);
+      pool.tenants.delete(tenant);
+    }
   }
 
-  #hold(tenant: TenantId, sha1: Bytes, position: number, text: Bytes): void {
-    const own = this.#tenants.get(tenant) ?? { tenant, scripts: new Map(), bytes: 0 };
-    this.#tenants.set(tenant, own);
+  #hold({ tenant, sha1, text, origin }: StoredScript, position: number): void {
+    const pool = this.#pools[origin];
+    const own = pool.tenants.get(tenant) ?? { tenant, scripts: new Map(), bytes: 0 };
+    pool.tenants.set(tenant, own);
     own.scripts.set(sha1, { position, text });
     own.bytes += ROW_BYTES + text.length;
-    this.#bytes += ROW_BYTES + text.length;
+    pool.bytes += ROW_BYTES + text.length;
   }
 
-  #remove(own: TenantScripts, sha1: Bytes): void {
+  #remove(pool: Pool, own: TenantScripts, sha1: Bytes): void {
     const { position, text } = own.scripts.get(sha1)!;
     own.scripts.delete(sha1);
     own.bytes -= ROW_BYTES + text.length;
-    this.#bytes -= ROW_BYTES + text.length;
+    pool.bytes -= ROW_BYTES + text.length;
     this.delete(position);
   }
 
   #take(): void {
-    this.#tenants = new Map();
-    this.#bytes = 0;
-    for (const [position, data, tenant] of this.rows) {
-      this.#hold(tenant, data.slice(0, SHA1_LENGTH), position, data.slice(SHA1_LENGTH));
-    }
+    this.#pools = { loaded: new Pool(), evaluated: new Pool() };
+    for (const row of this.rows) this.#hold(scriptOf(row), row[0]);
   }
+}
+
+function scriptOf([, data, tenant]: Row): StoredScript {
+  const start = data.startsWith(EVALUATED) ? EVALUATED.length : 0;
+  return {
+    tenant,
+    sha1: data.slice(start, start + SHA1_LENGTH),
+    text: data.slice(start + SHA1_LENGTH),
+    origin: start === 0 ? "loaded" : "evaluated",
+  };
 }

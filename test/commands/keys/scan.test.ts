@@ -6,7 +6,7 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { DataCommand } from "../../../src/commands/command.ts";
 import { DataContext } from "../../../src/commands/data_context.ts";
-import { cursorOf, positionOf } from "../../../src/commands/keys/scan_cursor.ts";
+import { beforeOf, cursorOf, positionOf } from "../../../src/commands/keys/scan_cursor.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
@@ -221,11 +221,14 @@ test("a cursor of the first release goes on, once the data have the next version
 });
 
 test("cursors have any position, and stay below 2^53", () => {
-  const places = [1, 2 ** 32 - 1, 2 ** 32, 2 ** 44 - 1];
+  const places = [1, 2 ** 32 - 1, 2 ** 32, 2 ** 38 - 1, 2 ** 38, 2 ** 44 - 1];
   for (const before of places) {
     for (const restarts of [0, 3, 7]) {
       const cursor = Number(cursorOf(before, 70_000, restarts));
-      expect(cursor).toBeLessThan(2 ** 53);
+      expect(cursor).toBeLessThan(before < 2 ** 38 ? 1e14 : 2 ** 53);
+      expect(beforeOf(cursor)).toBe(before);
+      const long = Number(cursorOf(before, 70_000, restarts, true));
+      expect(positionOf(long, 70_000)).toEqual({ before, restarts });
       expect(positionOf(cursor, 70_000)).toEqual({ before, restarts });
       const other = restarts === 7
         ? { before, restarts }
@@ -233,7 +236,7 @@ test("cursors have any position, and stay below 2^53", () => {
       expect(positionOf(cursor, 70_001)).toEqual(other);
     }
   }
-  for (const odd of [2 ** 44, 2 ** 51 - 1, 2 ** 53, 1.8e19]) {
+  for (const odd of [1e14, 2 ** 47, 2 ** 51 - 1, 2 ** 53, 1.8e19]) {
     expect(positionOf(odd, 0)).toBeUndefined();
   }
 });

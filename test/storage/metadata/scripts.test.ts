@@ -19,3 +19,21 @@ test("ScriptsTable forgets the oldest when it is full, and never the newest", ()
   table.clear(0);
   expect([table.usage(0).count, table.usage(0).bytes, table.rows]).toEqual([0, 0, []]);
 });
+
+test("the scripts of EVAL displace only each other, the least recently used first", () => {
+  const table = new ScriptsTable(1000);
+  table.add(0, sha1(100), "loaded");
+  table.add(0, sha1(101), "loaded later", "evaluated");
+  table.renew(0, sha1(101), "loaded");
+  table.add(0, sha1(102), "in use", "evaluated");
+  for (let i = 0; i < 10; i++) {
+    table.add(0, sha1(i), "once", "evaluated");
+    table.renew(0, sha1(102), "evaluated");
+    // As after a restart.
+    if (i === 5) table.loaded();
+  }
+  expect(table.scripts.map((script) => Number(script.sha1))).toEqual([100, 101, 7, 8, 9, 102]);
+  expect(table.evicted).toBe(7);
+  table.clear(0);
+  expect(table.rows).toEqual([]);
+});

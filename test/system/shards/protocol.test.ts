@@ -150,3 +150,29 @@ test("clients of a slot are redirected or invalidated when it moves", async () =
   expect(await watching.command("EXEC")).toBeNull();
   expect(await events.command("PING")).toEqual(["pong", ""]);
 });
+
+test("the flags of scripts and functions limit their slots", async () => {
+  const run = async (...argv: string[]) => textOf(await all.node(0).command(...argv));
+  const two = "\nredis.call('GET', 'b') redis.call('GET', 'c') return 'ran'";
+  const SECOND = "keys that do not hash to the same slot";
+  for (const name of ["EVAL", "EVAL_RO"]) {
+    const script = (flags: string, body: string, ...keys: string[]) =>
+      run(name, `#!lua flags=no-writes${flags}${body}`, `${keys.length}`, ...keys);
+    expect(await script(",no-cluster", two)).toContain("'no-cluster' flag is set");
+    expect(await script("", two)).toContain(SECOND);
+    expect(await script("", "\nreturn redis.call('GET', 'c')", "b")).toContain(SECOND);
+    expect(await script(",allow-cross-slot-keys", two, "b")).toBe("ran");
+    expect(await run(name, two, "0")).toBe("ran");
+    expect(await run(name, "return redis.call('MGET', 'b', 'c')", "0"))
+      .toContain("Command 'mget' in script attempted to access keys that don't hash");
+  }
+  const register = (name: string, flags: string) =>
+    `redis.register_function{function_name='${name}', flags={${flags}}, ` +
+    `callback=function() ${two} end}\n`;
+  const code = register("one", "") + register("any", "'allow-cross-slot-keys'") +
+    register("none", "'no-cluster'");
+  await run("FUNCTION", "LOAD", `#!lua name=slots\n${code}`);
+  expect(await run("FCALL", "one", "0")).toContain(SECOND);
+  expect(await run("FCALL", "any", "0")).toBe("ran");
+  expect(await run("FCALL", "none", "0")).toContain("'no-cluster' flag is set");
+});

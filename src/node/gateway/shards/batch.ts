@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { cursorOf } from "../../../commands/keys/scan_cursor.ts";
+import { beforeOf, cursorOf } from "../../../commands/keys/scan_cursor.ts";
 import { Moved } from "../../../commands/sharding/rules.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../../constants.ts";
 import type { ExecuteOptions } from "../../../listeners/http/types.ts";
@@ -46,6 +46,12 @@ export interface Answer {
   readonly keys: number;
 }
 
+/** A page of SCAN with a cursor that the nodes of every release can read. */
+function withLongCursor(reply: Reply): Reply {
+  if (!Array.isArray(reply)) return reply;
+  return [cursorOf(beforeOf(Number(reply[0])), 0, 0, true), reply[1]];
+}
+
 /** Runs a batch on this node. */
 export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
   const { options, wantsRuns, scanBefore } = batch;
@@ -58,7 +64,7 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
   const { replies } = await executeOn(core)(commands, { ...options, takesRedirects: true });
   const { runs } = ops.shards.state;
   return {
-    replies,
+    replies: scanBefore === undefined ? replies : replies.map(withLongCursor),
     runs: wantsRuns || replies.some((reply) => reply instanceof Moved) ? runs : [],
     isSteady: runs === before,
     keys: wantsRuns && core.server !== undefined ? ops.size(db) : 0,

@@ -12,12 +12,12 @@ import { type ShardedRequest, STILL_MOVING } from "./request.ts";
  * An iteration goes through the shards in order, under one slot table. A key that moves could pass
  * it, so it restarts when the table changes, with larger pages. The cursor works on every node:
  *
- *   2^44 + ((position * shards + shard) * 8 + restarts) * 65521 + the table's version
+ *   2^47 + ((position * shards + shard) * 8 + restarts) * 65521 + the table's version
  *
  * It skips the cursors of one shard (commands/keys/scan_cursor.ts), so it is exact as a double only
  * while position * shards is below 4 billion.
  */
-const FIRST = 2n ** 44n;
+const FIRST = 2n ** 47n;
 const [SKIPPED_FROM, SKIPPED_TO] = [2n ** 51n, 2n ** 53n];
 /** A prime above the number of slots, so that a move changes the remainder. */
 const VERSIONS = 65_521;

@@ -1,0 +1,54 @@
+/**
+ * Subscriptions are not replicated. So a script that may call PUBSUB takes their numbers into the
+ * log, as its client's node knew them, and every node answers from those.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { err, type Reply } from "../../resp/reply.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+import { globMatches } from "../glob.ts";
+import { unknownSubcommandOrArity } from "../help.ts";
+
+export type CountedSpace = "channel" | "shard";
+
+/** It is logged as JSON. */
+export interface LoggedCounts {
+  /** Whether a name that is not listed has no subscribers. */
+  readonly isComplete: boolean;
+  readonly channel: readonly (readonly [name: Bytes, count: number])[];
+  readonly shard: LoggedCounts["channel"];
+  readonly patterns: number;
+}
+
+const NOT_LOGGED = err(
+  'A script that may write can call PUBSUB only if its text has "PUBSUB" in quotes, or that is its first argument',
+);
+const NOT_LISTED = err(
+  "Too many channels to list in a script that may write: use EVAL_RO or the flag no-writes",
+);
+const NOT_COUNTED = err(
+  "The subscribers of this channel were not counted for the script: pass it as an argument, or try again",
+);
+
+/** Answers the subcommand `name` of PUBSUB. `asked` gets each channel that is counted. */
+export function answerFromCounts(
+  counts: LoggedCounts | undefined,
+  name: string,
+  argv: readonly Bytes[],
+  { work, asked }: { work: WorkMeter; asked: (name: Bytes) => void },
+): Reply {
+  if (counts === undefined) return NOT_LOGGED;
+  if (name === "pubsub|numpat") return counts.patterns;
+  const space = name.startsWith("pubsub|shard") ? "shard" : "channel";
+  work.spend(counts[space].length + argv.length);
+  const known = new Map(counts[space]);
+  if (name.endsWith("channels")) {
+    if (argv.length > 3) return unknownSubcommandOrArity("pubsub", argv[1]);
+    if (!counts.isComplete) return NOT_LISTED;
+    return [...known.keys()].filter((each) => globMatches(argv[2] ?? "*", each, work));
+  }
+  const names = argv.slice(2);
+  for (const each of names) asked(each);
+  if (!counts.isComplete && names.some((each) => !known.has(each))) return NOT_COUNTED;
+  return names.flatMap((each) => [each, known.get(each) ?? 0]);
+}

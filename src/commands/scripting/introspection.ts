@@ -1,0 +1,79 @@
+/**
+ * The commands that describe the server, as scripts call them. A script that runs as a read gets
+ * the answers of its node. One in the log gets only what is the same on every node.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
+import { REDIS_VERSION } from "../../constants.ts";
+import { type Reply, VerbatimReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import { databaseNumber } from "../../storage/databases.ts";
+import type { LocalCommand } from "../command.ts";
+import type { DataContext } from "../data_context.ts";
+import { optionName } from "../parse.ts";
+import { answerFromCounts } from "../pubsub/logged_counts.ts";
+import type { ScriptOutlets } from "./surroundings.ts";
+
+const IN_LOG = /^(info|cluster\|keyslot|pubsub\|(?!help).*)$/;
+/** Every tenant may run these, and they answer at once. */
+const IN_READS =
+  /^(lastsave|lolwut|command(\|(?!help).*)?|cluster\|(info|myid|myshardid|nodes|shards|slots))$/;
+
+/** The units of work for a call, and for one that collects the node's state. */
+const CALL_UNITS = 200;
+const NODE_CALL_UNITS = 5000;
+
+export function mayIntrospect({ isLocal, version }: DataContext, { name }: LocalCommand): boolean {
+  if (isLocal) return IN_LOG.test(name) || IN_READS.test(name);
+  return version >= SINCE.introspectionInScripts && IN_LOG.test(name);
+}
+
+/** Runs a command that `mayIntrospect` allows. */
+export function introspect(
+  context: DataContext,
+  outlets: ScriptOutlets,
+  command: LocalCommand,
+  argv: readonly Bytes[],
+): Reply {
+  const { ops: { work }, callObserver, isLocal } = context;
+  if (command.name === "cluster|keyslot") return keySlot(argv[2]);
+  const caller = isLocal ? callObserver?.caller : undefined;
+  if (caller !== undefined && outlets.runLocal !== undefined) {
+    work.spend(command.name === "pubsub|numsub" ? CALL_UNITS : NODE_CALL_UNITS);
+    return outlets.runLocal(caller, command, argv);
+  }
+  work.spend(CALL_UNITS);
+  if (command.name === "info") return replicatedInfo(context, argv.slice(1).map(optionName));
+  return answerFromCounts(context.subscribers, command.name, argv, {
+    work,
+    asked: (name) => outlets.askedForCount?.(context.tenantId, name),
+  });
+}
+
+/** The fields of INFO that follow from the replicated state. */
+function replicatedInfo(context: DataContext, asked: readonly string[]): Reply {
+  const { ops, tenantId, isReplica } = context;
+  const { isSharded } = ops.shards;
+  const sections: Record<string, () => string[]> = {
+    Server: () => [
+      `redis_version:${REDIS_VERSION}`,
+      `redis_mode:${isSharded ? "cluster" : "standalone"}`,
+      "arch_bits:64",
+      `server_time_usec:${Math.floor(context.wallUs)}`,
+    ],
+    Persistence: () => ["loading:0", "aof_enabled:1"],
+    Replication: () => [`role:${isReplica ? "slave" : "master"}`],
+    Cluster: () => [`cluster_enabled:${Number(isSharded)}`],
+    Keyspace: () =>
+      ops.databases(tenantId).filter((db) => ops.size(db) > 0).sort((a, b) => a - b).map((db) =>
+        `db${databaseNumber(db)}:keys=${ops.size(db)},expires=${ops.sizeWithExpiry(db)},avg_ttl=0`
+      ),
+  };
+  const isAll = asked.length === 0 || asked.some((name) => /^(default|all|everything)$/.test(name));
+  const text = Object.entries(sections)
+    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .map(([title, lines]) => [`# ${title}`, ...lines(), ""].join("\r\n"))
+    .join("\r\n");
+  return new VerbatimReply("txt", text);
+}

@@ -1,0 +1,102 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { CountedSpace, LoggedCounts } from "../../commands/pubsub/logged_counts.ts";
+import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import { withCounts, withoutUser } from "../entries/run_as.ts";
+import type { Channels } from "./channels.ts";
+
+/** The most bytes of names that a script takes into the log from each source. */
+const NAMES_BYTES_MAX = 8 * 1024;
+/** What a name takes besides its bytes. */
+const NAME_BYTES = 8;
+const SCRIPTS_MAX = 4096;
+const CALLS_PUBSUB = /["']pubsub["']/i;
+
+/**
+ * Adds the numbers of subscribers to the scripts that may call PUBSUB. Of few channels it adds all.
+ * Otherwise it adds those that the request names, and those that scripts have asked for lately.
+ */
+export class ScriptCounts {
+  readonly #channels: Channels;
+  readonly #scripting: ScriptSurroundings;
+  /** Whether a script calls PUBSUB, by its SHA-1 or the id of its library. */
+  readonly #calls = new Map<Bytes, boolean>();
+  /** The channels that scripts have asked for, the latest last. */
+  readonly #asked = new Map<TenantId, { readonly names: Set<Bytes>; bytes: number }>();
+
+  constructor(channels: Channels, scripting: ScriptSurroundings) {
+    this.#channels = channels;
+    this.#scripting = scripting;
+  }
+
+  /** A write that runs a script as it must be logged; undefined if it needs no counts. */
+  added(
+    tenant: TenantId,
+    command: DataCommand,
+    request: readonly Bytes[],
+  ): readonly [DataCommand, readonly Bytes[]] | undefined {
+    const words = withoutUser(request);
+    const argv = command.name === "idempotent" ? words.slice(3) : words;
+    if (argv.length < 3 || !this.#mayCall(tenant, argv)) return undefined;
+    return withCounts(JSON.stringify(this.#count(tenant, argv.slice(3))), command, request);
+  }
+
+  asked(tenant: TenantId, name: Bytes): void {
+    const asked = this.#asked.get(tenant) ?? { names: new Set(), bytes: 0 };
+    this.#asked.set(tenant, asked);
+    if (!asked.names.delete(name)) asked.bytes += NAME_BYTES + name.length;
+    asked.names.add(name);
+    for (const oldest of asked.names) {
+      if (asked.bytes <= NAMES_BYTES_MAX) break;
+      asked.names.delete(oldest);
+      asked.bytes -= NAME_BYTES + oldest.length;
+    }
+  }
+
+  #mayCall(tenant: TenantId, argv: readonly Bytes[]): boolean {
+    const first = argv[3 + Number(argv[2])];
+    if (first?.length === 6 && first.toLowerCase() === "pubsub") return true;
+    const [name, script] = [argv[0].toLowerCase(), argv[1]];
+    if (name === "eval") return CALLS_PUBSUB.test(script);
+    const library = name === "fcall"
+      ? this.#scripting.librariesOf(tenant).find(script)?.[0]
+      : undefined;
+    const id = library?.source.id ?? script;
+    const known = this.#calls.get(id);
+    if (known !== undefined) return known;
+    const text = library?.code ?? this.#scripting.table.find(tenant, script.toLowerCase());
+    // An earlier command of the pipeline may load it.
+    if (text === undefined) return true;
+    if (this.#calls.size === SCRIPTS_MAX) this.#calls.clear();
+    return this.#calls.set(id, CALLS_PUBSUB.test(text)).get(id)!;
+  }
+
+  #count(tenant: TenantId, args: readonly Bytes[]): LoggedCounts {
+    const hub = this.#channels.of(tenant);
+    const all = [firstNames(hub.eachName("channel")), firstNames(hub.eachName("shard"))];
+    const isComplete = all.every(({ isAll }) => isAll);
+    const some = isComplete
+      ? []
+      : [...firstNames(args).names, ...this.#asked.get(tenant)?.names ?? []];
+    const counts = (space: CountedSpace, names: Iterable<Bytes>) =>
+      [...isComplete ? names : some].map((name) => [name, hub.count(space, name)] as const);
+    return {
+      isComplete,
+      channel: counts("channel", all[0].names),
+      shard: counts("shard", all[1].names),
+      patterns: hub.names("pattern").size,
+    };
+  }
+}
+
+function firstNames(source: Iterable<Bytes>): { names: Set<Bytes>; isAll: boolean } {
+  const names = new Set<Bytes>();
+  let bytes = 0;
+  for (const name of source) {
+    if (!names.has(name)) bytes += NAME_BYTES + name.length;
+    if (bytes > NAMES_BYTES_MAX) return { names, isAll: false };
+    names.add(name);
+  }
+  return { names, isAll: true };
+}
