@@ -164,4 +164,6 @@ export const SINCE = {
   introspectionInScripts: 8,
   /** The script flags no-cluster and allow-cross-slot-keys, and Redis's errors about slots. */
   scriptSlotFlags: 8,
+  /** `max-work` counts indexing and more loops, and neither removals nor one listing of keys. */
+  calibratedWork: 8,
 } as const;

@@ -36,6 +36,7 @@ import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 import { TENANT_REMOVED } from "./tenants/limits.ts";
 import { TenantWork } from "./tenants/work.ts";
 import type { LoggedCounts } from "./pubsub/logged_counts.ts";
+import { runMetered } from "./tenants/metered.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -236,7 +237,7 @@ export class DataContext {
     if (this.tenantId === DEFAULT_TENANT) return command.run(this, argv);
     const { tenant } = this;
     if (tenant === undefined) return TENANT_REMOVED;
-    return this.#readWork.read(tenant, this.ops.work, () => command.run(this, argv));
+    return this.#readWork.read(tenant, this.ops.work, () => runMetered(this, command, argv));
   }
 
   /** Random numbers. Other nodes leave out reads, so these do not draw from those of the entry. */

@@ -4,6 +4,7 @@ import type { StreamId } from "../storage/streams/id.ts";
 import type { DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import type { Waiting } from "./waiting_part.ts";
+import { runMetered } from "./tenants/metered.ts";
 
 /** The fields of a command's entry that decide what Redis replicas receive. */
 export type Replicated = Pick<DataCommand, "rewrite" | "changesExpiryOnly" | "changesFunctions">;
@@ -36,8 +37,13 @@ export function runNoted(
   command: DataCommand,
   argv: readonly Bytes[],
 ): Reply {
-  if (context.effects === undefined) return command.run(context, argv);
-  return noted(context, command, argv, () => command.run(context, argv));
+  if (context.effects === undefined) return run(context, command, argv);
+  return noted(context, command, argv, () => run(context, command, argv));
+}
+
+function run(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+  const isMetered = context.ops.work.isCalibrated;
+  return isMetered ? runMetered(context, command, argv) : command.run(context, argv);
 }
 
 /** Like `runNoted`, for any way to run the command. */

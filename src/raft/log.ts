@@ -37,6 +37,8 @@ export class RaftLog {
   /** The last index handed out to be applied. */
   handed: number;
   applied: number;
+  /** While set, no entries are handed out to be applied. */
+  isPaused = false;
   /** Entries with `local` that were replaced by other committed entries, since the last take. */
   dropped: Entry[] = [];
   /**
@@ -248,7 +250,7 @@ export class RaftLog {
   }
 
   get hasCommitted(): boolean {
-    return this.handed < this.commit && this.handed < this.persisted;
+    return !this.isPaused && this.handed < this.commit && this.handed < this.persisted;
   }
 
   /**
@@ -257,7 +259,7 @@ export class RaftLog {
    */
   takeCommitted(bytesMax: number): readonly Entry[] {
     const to = Math.min(this.commit, this.persisted);
-    if (this.handed >= to) return NO_ENTRIES;
+    if (this.handed >= to || this.isPaused) return NO_ENTRIES;
     const entries = this.slice(this.handed + 1, to + 1, bytesMax);
     assert(entries !== undefined && entries.length > 0, `entry ${this.handed + 1} is not stored`);
     assert(entries[0].index === this.handed + 1, `the log returned entry ${entries[0].index}`);

@@ -284,6 +284,16 @@ export class Raft implements RaftCore {
     this.#state.log.appliedTo(index);
   }
 
+  pauseApplying(): void {
+    const { log } = this.#state;
+    log.handed = log.applied;
+    log.isPaused = true;
+  }
+
+  resumeApplying(): void {
+    this.#state.log.isPaused = false;
+  }
+
   snapshotInstalled(index: number): void {
     const state = this.#state;
     const { install } = state;

@@ -346,6 +346,9 @@ export interface RaftCore {
   persisted(token: PersistToken): void;
   /** Informs the core that the state machine has applied all entries up to `index`. */
   applied(index: number): void;
+  /** Takes back the entries that are not applied, and hands out none until `resumeApplying`. */
+  pauseApplying(): void;
+  resumeApplying(): void;
   snapshotInstalled(index: number): void;
   reportSnapshot(to: NodeId, ok: boolean): void;
   /**

@@ -9,6 +9,12 @@ import { luaModule, sha1Hex } from "./lua_module.ts";
 export interface ScriptHost {
   /** The limit for the run, see SCRIPT_UNITS_MAX. */
   readonly unitsMax: number;
+  /** The units that the run may spend besides. It may grow in a call. */
+  readonly credit?: number;
+  /** Whether the host's work for errors, hashes and the log counts too. */
+  readonly countsHost?: boolean;
+  /** Called about every millisecond of the run. */
+  working?(): void;
   /** Whether all work counts, as since version 2 of the state machine: see `wasm/build.sh`. */
   readonly countsAll: boolean;
   /**
@@ -63,6 +69,8 @@ export class CallError extends Error {
 const NO_MEMORY = "Cannot give a script more memory: the machine is out of memory";
 /** Stands for the length of an argument that is a double: IS_DOUBLE of `wasm/redis_api.c`. */
 const IS_DOUBLE = 0xffff_ffff;
+/** The units for what the host does. An error leaves WebAssembly as an exception. */
+const HOST_UNITS = { raise: 1500, log: 2000, sha1: 250 } as const;
 /** The page size of WebAssembly memory. */
 const PAGE_BYTES = 65_536;
 
@@ -176,7 +184,9 @@ export class LuaInstance {
   #imports(): Record<string, (...numbers: number[]) => number | void> {
     return {
       attempt: (f, state, argument) => this.#attempt(f, state, argument),
+      working: () => this.host?.working?.(),
       raise: () => {
+        this.#spend(HOST_UNITS.raise);
         throw RAISED;
       },
       no_memory: () => {
@@ -184,7 +194,10 @@ export class LuaInstance {
       },
       may_grow: (bytes) => Number(this.#mayGrow(bytes >>> 0)),
       call: (at, count, protocol) => {
+        const host = this.host!;
+        const { credit } = host;
         const reply = this.#call(this.#arguments(at, count), protocol as 2 | 3);
+        if (host.credit !== credit) this.#addBudget(host.credit! - credit!);
         // If there is no space for the reply, return an error instead.
         if (!this.write(reply)) this.write("-\x15\0\0\0ERR not enough memory");
       },
@@ -193,12 +206,25 @@ export class LuaInstance {
         return may === undefined ? -1 : may === "wrong arity" ? -2 : Number(may);
       },
       // A library does not log while it is loaded, because it is loaded again when needed.
-      log: (level, at, length) => this.host?.log(level, this.#text(at, length)),
+      log: (level, at, length) => {
+        this.#spend(HOST_UNITS.log);
+        this.host?.log(level, this.#text(at, length));
+      },
       sha1: (at, length, out) => {
+        this.#spend(HOST_UNITS.sha1);
         writeBytes(this.#memory(), sha1Hex(this.#text(at, length)), out);
       },
       seed: () => this.host!.seed() | 0,
     };
+  }
+
+  /** Lua notices an exhausted budget at its next check. */
+  #spend(units: number): void {
+    if (this.host?.countsHost && this.lua.budget_left() > 0) this.#addBudget(-units);
+  }
+
+  #addBudget(units: number): void {
+    this.lua.set_budget(this.lua.budget_left() + units, Number(this.host!.countsAll));
   }
 
   #call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {

@@ -27,6 +27,7 @@ import { ObservedCalls } from "./monitoring/observed_calls.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
 import { ScriptCounts } from "./clients/script_counts.ts";
+import { Deliveries } from "./clients/deliveries.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -81,6 +82,7 @@ export class Connections {
   readonly blocking: Blocking;
   readonly tracking: Tracking;
   readonly channels: Channels;
+  readonly deliveries: Deliveries;
   readonly scriptCounts: ScriptCounts;
   readonly events: KeyspaceEvents;
   readonly notifications: ClientNotifications;
@@ -99,8 +101,13 @@ export class Connections {
     this.clientMemory.maxBytes = limits.clientBytesMax;
     config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     this.migrations = new Migrations({ clock, submit });
-    this.monitors = new Monitors(() => clock.wallUs(), (isUsed) => this.#feedMonitors(isUsed));
-    const channels = this.channels = new Channels(peers, clock);
+    const deliveries = this.deliveries = new Deliveries(schedule);
+    this.monitors = new Monitors(
+      () => clock.wallUs(),
+      (isUsed) => this.#feedMonitors(isUsed),
+      deliveries,
+    );
+    const channels = this.channels = new Channels(peers, clock, deliveries);
 
     const access = this.access = new AccessControl({
       users,
@@ -138,7 +145,14 @@ export class Connections {
       enqueue: options.enqueue,
     });
 
-    const tracking = this.tracking = new Tracking({ config, answers, touches, sessions, schedule });
+    const tracking = this.tracking = new Tracking({
+      config,
+      answers,
+      touches,
+      sessions,
+      schedule,
+      deliveries,
+    });
     const notifications = new ClientNotifications({
       channels,
       touches,

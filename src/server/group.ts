@@ -50,6 +50,7 @@ import type { TurnScheduler } from "./turn_scheduler.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
+import { ApplySlices } from "./state_machine/apply_slices.ts";
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -96,6 +97,7 @@ export class RaftGroup {
   readonly #evictor: Evictor;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
+  readonly #slices: ApplySlices;
   readonly #deadlines: Deadlines;
   readonly #raftTask: Task;
   readonly #digests: DigestHistory;
@@ -122,6 +124,7 @@ export class RaftGroup {
     this.waiters = waiters;
     this.runStep = runStep;
     this.#scheduler = scheduler;
+    this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
     this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
     this.#digests = new DigestHistory(raft, link);
     this.#digests.applied(ops.applied);
@@ -208,7 +211,10 @@ export class RaftGroup {
       undo: () => machine.undo,
     });
     const events: RaftEvents = {
-      committed: (entries) => ops.readTogether(() => this.#apply(entries)),
+      committed: (entries) => {
+        ops.readTogether(() => this.#apply(entries));
+        return this.#slices.isOver ? ops.applied.index : undefined;
+      },
       send: (messages) => link.send(messages),
       readable: (id, index) => reads.confirmed(id, index),
       unreadable: (id) => reads.failed(id),
@@ -369,6 +375,8 @@ export class RaftGroup {
 
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
   endTurn(nowMs: number): void {
+    if (this.#slices.isOver) this.raft.resumeApplying();
+    this.#slices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.start();
@@ -393,12 +401,14 @@ export class RaftGroup {
     this.#deadlines.noteActivity();
     this.#options.clients.entriesBegin();
     let bytes = 0;
+    this.#slices.begin();
     for (const entry of entries) {
       bytes += entry.data.length;
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
       if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
+      if (this.#slices.endsAfter(entry.index)) break;
     }
     this.#options.clients.entriesApplied(bytes);
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();

@@ -80,6 +80,8 @@ export class Loop {
     const startMs = this.#clock.monotonicMs();
     this.group.endTurn(startMs);
     tracking.flush();
+    this.connections.deliveries.endTurn();
+    this.server.admission.pacing.endTurn();
     this.tenants.endTurn();
     answers.flush();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);

@@ -224,6 +224,9 @@ function conflictIn(
   return any && count === 0 ? ANY_WITHOUT_COUNT : undefined;
 }
 
+/** A tenant's units of work for the position and distance of a member. */
+const POINT_UNITS = 8;
+
 /** A member inside the search area. */
 interface Point {
   readonly name: Bytes;
@@ -249,6 +252,7 @@ function pointsInside(
   for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
     const members = zset.range(zset.countBelow(from, false), zset.countBelow(to, false) - 1);
     for (const { name, score } of members) {
+      ops.work.charge(POINT_UNITS);
       const position = positionOf(score);
       const meters = metersTo(position);
       if (meters !== undefined) points.push({ name, score, position, meters });

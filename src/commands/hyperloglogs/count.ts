@@ -56,6 +56,8 @@ function store(context: DataContext, key: Bytes, log: HyperLogLog): void {
 
 /** PFADD key [element ...] */
 function pfadd(context: DataContext, argv: readonly Bytes[]): Reply {
+  // The hash is slow, and a sparse value is searched from its start.
+  context.ops.work.charge(argv.reduce((units, { length }) => units + 40 + length / 2, 0));
   if (pfaddNoop(context, argv) !== undefined) return 0;
   const found = findLog(context, argv[1]);
   if (found instanceof ErrorReply) return found;

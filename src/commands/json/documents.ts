@@ -93,6 +93,7 @@ export function newDocument(context: DataContext, key: Bytes): JsonOperations {
 /** Parses a JSON value in an argument. */
 export function valueOf(context: DataContext, text: Bytes): JsonValue {
   if (text.length > SMALL_BYTES) context.ops.work.memory.need(parsedBytes(text));
+  context.ops.work.charge(text.length / 4);
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
   try {
     return parseJson(text);

@@ -56,11 +56,17 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   const values = parsed.map((path) => valueAt(context, root, path, isLegacy));
   if (values.includes(undefined)) return NO_PATH;
   const isCompact = layout.indent + layout.newline + layout.space === "";
-  const write = (value: JsonValue) => isCompact ? writeJson(value) : layOut(value, layout);
+  const write = (value: JsonValue) =>
+    charged(context, isCompact ? writeJson(value) : layOut(value, layout));
   if (paths.length === 1) return write(values[0] as JsonValue);
   const byPath = new JsonObject();
   for (const [at, path] of paths.entries()) byPath.set(path, values[at] as JsonValue);
   return write(byPath);
+}
+
+function charged(context: DataContext, text: Bytes): Bytes {
+  context.ops.work.charge(text.length / 4);
+  return text;
 }
 
 /** The values at a path as an array; for a legacy path the first one, or undefined. */
@@ -82,7 +88,7 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
     if (found === undefined || found instanceof ErrorReply) return null;
     const value = valueAt(context, found.root as JsonValue, path, path.isLegacy);
     if (value === undefined) return null;
-    const text = writeJson(value);
+    const text = charged(context, writeJson(value));
     context.take(text.length);
     return text;
   });

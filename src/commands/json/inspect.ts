@@ -100,7 +100,11 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(argv[3]);
   const root = readDocument(context, argv[2])?.root;
   if (root === undefined) return path.isLegacy ? 0 : [];
-  return eachReply(selectIn(context, root, path), path, NO_PATH, heldBytesOf);
+  return eachReply(selectIn(context, root, path), path, NO_PATH, (value) => {
+    const bytes = heldBytesOf(value);
+    context.ops.work.charge(bytes / 256);
+    return bytes;
+  });
 }
 
 const debugCommand: DataCommand = readCommand("json.debug", -2, answering(debug), {

@@ -232,5 +232,7 @@ export const dumpCommands: readonly Command[] = [
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */
 function needWhole({ ops, db }: DataContext, key: Bytes, record: KeyRecord): void {
   const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
-  ops.work.memory.need(stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0);
+  const bytes = stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0;
+  ops.work.memory.need(bytes);
+  ops.work.charge(bytes / 8);
 }

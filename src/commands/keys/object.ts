@@ -94,6 +94,7 @@ function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
   if (type === "string") return keyBytes + stringMemoryBytes(record.value);
   const collection = context.ops.collection(context.db, argv[2], type);
   assert(collection !== undefined, "a key that exists has a value");
+  context.ops.work.charge(Math.min(samples || Infinity, record.size) * 3);
   const estimate = memoryEstimate(context, argv[2], record, samples);
   return keyBytes + dataType(type).memoryBytes(collection, estimate);
 }

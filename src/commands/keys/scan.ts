@@ -14,6 +14,7 @@ import { SINCE } from "../../state_versions.ts";
 import { legacyElementsAt, legacyScan } from "./legacy.ts";
 
 const COUNT_DEFAULT = 10;
+const KEYS_PER_PAGE = 1000;
 /**
  * The most rows of deleted elements that a read skips for one page, which takes some milliseconds.
  */
@@ -28,6 +29,7 @@ const INVALID_CURSOR = err("invalid cursor");
 function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   const pattern = argv[1];
   const all = matchesAll(pattern);
+  if (context.ops.work.isCalibrated) return tenantKeys(context, all ? undefined : pattern);
   const matching: Bytes[] = [];
   for (const key of context.ops.keys(context.db)) {
     context.ops.work.spend(PASSED_UNITS);
@@ -38,6 +40,23 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.ops.sizeWithExpiry(context.db) === 0) return matching;
   // Storage may load records for this check, which it must not do during the iteration above.
   return matching.filter((key) => context.findSilently(key) !== undefined);
+}
+
+/** KEYS from the pages of SCAN, which have the expiries, so that it needs no lookups. */
+function tenantKeys(context: DataContext, pattern: Bytes | undefined): Reply {
+  const { ops, db } = context;
+  const matching: Bytes[] = [];
+  for (let before = Infinity; before !== 0;) {
+    const { next, found } = ops.page(db, { before, count: KEYS_PER_PAGE, gapsMax: Infinity });
+    for (const key of found) {
+      if (pattern !== undefined && !globMatches(pattern, key.key, ops.work)) continue;
+      if (!context.isLiving(key)) continue;
+      context.take(key.key.length);
+      matching.push(key.key);
+    }
+    before = next;
+  }
+  return matching.reverse();
 }
 
 /**
@@ -55,6 +74,8 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
   const { pattern, type, withTypes } = options;
   const page = pageAt(context, cursor, options.count, {
     lineage: ops.lineage(db),
+    // The page counts its keys.
+    units: ops.work.isCalibrated ? 0 : undefined,
     page: (request) => ops.page(db, request),
   });
   const found: Bytes[] = [];
@@ -70,6 +91,8 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
 /** A database or collection to iterate over. */
 interface Paged<T> {
   readonly lineage: number;
+  /** The work for each element, if not the usual. */
+  readonly units?: number;
   page(request: PageRequest): Page<T>;
 }
 
@@ -92,7 +115,7 @@ function pageAt<T>(
     // A script may store the result, so it must be the same on every node.
     gapsMax: isLocal ? GAPS_MAX : Infinity,
   });
-  ops.work.spend(found.length * PASSED_UNITS);
+  ops.work.spend(found.length * (elements.units ?? PASSED_UNITS));
   return { cursor: cursorOf(next, lineage, restarts, isLong), found };
 }
 

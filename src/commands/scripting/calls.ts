@@ -1,6 +1,10 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { SCRIPT_HEAP_BYTES_MAX, SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../../constants.ts";
+import {
+  SCRIPT_HEAP_BYTES_MAX,
+  SCRIPT_HEAP_BYTES_MAX_BEFORE,
+  SCRIPT_UNITS_MAX,
+} from "../../constants.ts";
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -26,6 +30,7 @@ import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
 import { scriptUnitsMax } from "./work.ts";
 import { introspect, mayIntrospect } from "./introspection.ts";
+import { onlyFrees } from "../tenants/metered.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -70,6 +75,11 @@ const LOCAL_CALLS: ReadonlyMap<Bytes, LocalCall> = new Map<Bytes, LocalCall>([
 
 /** Lua's heap counts with this share: unlike data, it is not copied on the way to the disk. */
 const HEAP_SHARE = 1 / 4;
+/** Lua's units for handling a key that was listed, and for the call that removes one. */
+const LISTED_CREDIT = 80;
+const REMOVED_CREDIT = 300;
+/** The work for a message. Its delivery is not in the log: see server/clients/deliveries.ts. */
+const MESSAGE_UNITS = 10;
 
 /** Runs the commands that a script calls. */
 export class ScriptCalls implements ScriptHost {
@@ -82,6 +92,8 @@ export class ScriptCalls implements ScriptHost {
   readonly version: number;
   readonly unitsMax: number;
   readonly countsAll: boolean;
+  readonly countsHost: boolean;
+  credit = 0;
   /**
    * Whether the script has called a write command. Then later writes are allowed even without
    * space.
@@ -108,18 +120,35 @@ export class ScriptCalls implements ScriptHost {
     this.#memory = context.ops.work.memory;
     this.version = context.version;
     this.countsAll = context.version >= SINCE.workLimits;
+    this.countsHost = context.ops.work.isCalibrated;
     this.unitsMax = scriptUnitsMax(context);
   }
 
   call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {
     const memory = this.#memory;
     const { held, kept } = memory;
+    const { work } = this.#context.ops;
+    const { changes, listedKeys } = work;
     const reply = encodeForScript(this.#run(argv), protocol);
+    if (work.isCalibrated) this.#addCredit(argv, work.changes - changes, listedKeys);
     memory.held = held;
     // A change keeps its arguments, which the log does not have.
     if (this.#isWrite) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
     this.#isWrite = false;
     return reply;
+  }
+
+  /** A script that lists its keys once and removes them is not charged for its loop. */
+  #addCredit(argv: readonly Bytes[], changes: number, listedBefore: number): void {
+    const { ops, db } = this.#context;
+    const listed = Math.min(ops.work.listedKeys, ops.size(db)) - listedBefore;
+    const removed = changes > 0 && onlyFrees(this.#find(argv)!) ? changes : 0;
+    const units = Math.max(0, listed) * LISTED_CREDIT + removed * REMOVED_CREDIT;
+    this.credit = Math.min(this.credit + units, SCRIPT_UNITS_MAX - this.unitsMax);
+  }
+
+  working(): void {
+    this.#context.ops.work.listener();
   }
 
   mayGrow(heapBytes: number): boolean {
@@ -193,6 +222,7 @@ export class ScriptCalls implements ScriptHost {
     // The message waits until the script has ended.
     this.#memory.keep(ITEM_BYTES + lengthOf(argv));
     const { tenantId, ops, callObserver } = this.#context;
+    ops.work.charge(MESSAGE_UNITS);
     // Only the client's node sends it to other shards.
     const isForAll = space === "channel" && ops.shards.isSharded && callObserver !== undefined;
     this.#surroundings.outlets.publish(tenantId, space, argv[1], argv[2], isForAll);

@@ -68,6 +68,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
       pattern = argv[++i].toLowerCase();
     } else return errQuoting(`Unknown argument ${argv[i]}`);
   }
+  context.ops.work.charge(librariesOf(context).all.length);
   return librariesOf(context).all
     .filter(({ name }) => pattern === undefined || globMatches(pattern, name.toLowerCase()))
     .map((library) => describe(library, withCode));

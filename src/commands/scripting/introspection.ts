@@ -21,7 +21,7 @@ const IN_READS =
   /^(lastsave|lolwut|command(\|(?!help).*)?|cluster\|(info|myid|myshardid|nodes|shards|slots))$/;
 
 /** The units of work for a call, and for one that collects the node's state. */
-const CALL_UNITS = 200;
+const CALL_UNITS = 40;
 const NODE_CALL_UNITS = 5000;
 
 export function mayIntrospect({ isLocal, version }: DataContext, { name }: LocalCommand): boolean {

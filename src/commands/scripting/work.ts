@@ -22,7 +22,7 @@ export function chargeRun(
   { units }: ScriptOutcome,
 ): void {
   if (tenantId === DEFAULT_TENANT) return;
-  work.left = Math.max(0, work.left - (units ?? SCRIPT_UNITS_MAX) / LUA_UNITS);
+  work.left = Math.max(0, work.left - Math.max(0, units ?? SCRIPT_UNITS_MAX) / LUA_UNITS);
 }
 
 /** Counts the loading of a library. Throws TooMuchWork. */

@@ -107,13 +107,13 @@ function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Trims the stream if the options say so. Returns the number of deleted entries. */
 function trimmed(
-  { effects }: DataContext,
+  { effects, ops }: DataContext,
   stream: StreamOperations,
   { trim, references }: AddOrTrim,
 ): number {
   if (trim === undefined) return 0;
   return references === "delref" || references === "acked"
-    ? trimWithReferences(stream, trim, references, effects)
+    ? trimWithReferences(stream, trim, references, effects, ops.work)
     : stream.trim(trim);
 }
 

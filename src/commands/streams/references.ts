@@ -20,6 +20,10 @@ import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
 import { type Commands, fromVersion } from "../rewrite.ts";
 import { leadingIds, withIds } from "./rewrites.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+
+/** A tenant's units of work to look for an entry in a group. */
+const LOOKUP_UNITS = 12;
 
 const NOT_POSITIVE = err("Number of IDs must be a positive integer");
 const TOO_FEW_IDS = err("The `numids` parameter must match the number of arguments");
@@ -145,6 +149,7 @@ export function trimWithReferences(
   request: TrimRequest,
   references: "delref" | "acked",
   effects?: EffectsView,
+  work?: WorkMeter,
 ): number {
   const { maxDeletedId } = stream;
   const groups = stream.groups();
@@ -161,6 +166,7 @@ export function trimWithReferences(
       : compareIds(node.lastId, request.minId) < 0;
     for (const entry of [...stream.range(node, node.lastId)]) {
       if (isDone(entry)) break;
+      work?.charge(groups.length * LOOKUP_UNITS);
       if (references === "delref") acknowledgeAll(groups, entry);
       else if (isNeeded(groups, entry)) continue;
       stream.remove(entry);

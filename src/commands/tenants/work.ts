@@ -46,7 +46,9 @@ export class TenantWork {
   read<T>(tenant: Tenant, work: WorkMeter, run: () => T): T | ErrorReply {
     const refusal = this.refusal(tenant);
     if (refusal !== undefined) return refusal;
-    const { left } = work;
+    const { left, isCalibrated } = work;
+    work.isCalibrated = true;
+    work.listedKeys = 0;
     work.left = unitsOf(tenant);
     try {
       return run();
@@ -56,6 +58,7 @@ export class TenantWork {
     } finally {
       this.charge(tenant, unitsOf(tenant) - work.left);
       work.left = left;
+      work.isCalibrated = isCalibrated;
     }
   }
 }

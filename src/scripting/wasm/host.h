@@ -25,6 +25,8 @@ IMPORT(sha1) void host_sha1(const char *text, int length, char *digits);
 IMPORT(may_grow) int host_may_grow(size_t bytes);
 /* The machine has no memory left: it never comes back. */
 IMPORT(no_memory) _Noreturn void host_no_memory(void);
+/* Tells the host that the script goes on, so that it can send heartbeats. */
+IMPORT(working) void host_working(void);
 /* What math.random begins with. */
 IMPORT(seed) int32_t host_seed(void);
 

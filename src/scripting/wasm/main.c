@@ -42,14 +42,27 @@ static void *allocate(void *unused, void *block, size_t old, size_t size) {
   return NULL;
 }
 
+/* Calls the host whenever the budget has reached another step of this many bits. */
+#define REPORT_BITS 18
+static int32_t reported_step;
+
+static inline void report_work(void) {
+  int32_t step = budget >> REPORT_BITS;
+  if (step == reported_step) return;
+  reported_step = step;
+  host_working();
+}
+
 void spend(lua_State *L, size_t units) {
   budget -= units;
+  report_work();
   if (budget < 0) luaL_error(L, "the script was stopped");
 }
 
 static void look_at_budget(lua_State *L, lua_Debug *unused) {
   (void)unused;
   budget -= INSTRUCTIONS_PER_LOOK;
+  report_work();
   if (budget >= 0) return;
   /* From now on at each line, so that no pcall of the script goes on for ever. */
   lua_sethook(L, look_at_budget, LUA_MASKLINE | LUA_MASKCOUNT, INSTRUCTIONS_PER_LOOK);

@@ -21,6 +21,7 @@ import { MemoryLimit } from "./memory_limit.ts";
 import { DiskLimit } from "./disk_limit.ts";
 import { ReplicaLimit } from "./replica_limit.ts";
 import { WriteThrottle } from "./throttle.ts";
+import { Pacing } from "./pacing.ts";
 
 export interface AdmissionOptions {
   readonly answers: Answers;
@@ -54,6 +55,7 @@ export class Admission {
   readonly replicaLimit: ReplicaLimit;
   readonly memoryLimit: MemoryLimit;
   readonly share: FairShare;
+  readonly pacing: Pacing;
   readonly throttle: WriteThrottle;
   readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
@@ -74,6 +76,7 @@ export class Admission {
       tenants: options.tenants.table,
     });
     this.share = new FairShare({ clock, deadlines, raft, resume });
+    this.pacing = answers.pacing = new Pacing({ raft, resume });
     this.throttle = new WriteThrottle({ ops, unwritten, takesData: () => disk.takesData }, resume);
     this.#diskLimit = new DiskLimit({ disk, writes, resume });
     options.peers.watch(this.replicaLimit);
@@ -161,7 +164,8 @@ export class Admission {
       share.holdsBack(session, command) || // its last write has held up others
       throttle.holdsBack(session, command, argv) || // state.db lags behind its writes
       diskLimit.holdsBack(session, command, argv, nowMs) || // disk space is being reclaimed
-      memoryLimit.holdsBack(session, command, argv, nowMs); // keys are being evicted
+      memoryLimit.holdsBack(session, command, argv, nowMs) || // keys are being evicted
+      this.pacing.holdsBack(session, command, argv); // slow scripts come first
     if (mustWait) return false;
 
     const script = this.#restrictedScript(session, command, argv);

@@ -59,6 +59,8 @@ export class Answers {
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
     | undefined;
+  /** Learns how long commands take. */
+  pacing: Pick<CommandObserver, "ran"> | undefined;
   readonly #options: AnswersOptions;
   #clockCalls = 0;
   #cachedClockMs = 0;
@@ -186,6 +188,7 @@ export class Answers {
     reply: Reply,
   ): void {
     session.traffic.commands++;
+    this.pacing?.ran(session, command, argv, durationMs, reply);
     if (session.login !== undefined) {
       this.#options.tenants().ran(session, command, argv, durationMs, reply);
     }

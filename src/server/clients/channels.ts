@@ -7,6 +7,7 @@ import type { NodeId } from "../../raft/types.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
 import { CHANNEL_SPACES, PubSub, type PubSubRelay } from "./pubsub.ts";
+import type { Deliveries } from "./deliveries.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
 const ANNOUNCE_MS_MAX = 500;
@@ -37,17 +38,19 @@ export class Channels {
   readonly hubs: Map<TenantId, PubSub> = new Map();
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
+  readonly #deliveries: Deliveries;
   readonly #nodes = new Map<NodeId, RemoteCounts>();
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
 
-  constructor(peers: PeerMessages, clock: Clock) {
+  constructor(peers: PeerMessages, clock: Clock, deliveries: Deliveries) {
+    this.#deliveries = deliveries;
     this.#peers = peers;
     this.#clock = clock;
     peers.on("publish", (_from, [, word, channel, payload]) => {
       const [space, tenant = DEFAULT_TENANT] = word.split(" ");
-      const hub = this.hubs.get(Number(tenant));
-      if (space === "channel" || space === "shard") hub?.publishHere(space, channel, payload);
+      if (space !== "channel" && space !== "shard") return;
+      this.deliver(Number(tenant), space, channel, payload);
     });
     peers.on("reset", (from) => this.#nodes.set(from, new Map()));
     peers.on("counts", (from, words) => {
@@ -64,6 +67,14 @@ export class Channels {
     let hub = this.hubs.get(tenant);
     if (hub === undefined) this.hubs.set(tenant, hub = new PubSub(this.#relayOf(tenant)));
     return hub;
+  }
+
+  /** Sends a message to the subscribers on this node, whose number nobody waits for. */
+  deliver(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
+    const hub = this.hubs.get(tenant);
+    if (hub === undefined) return;
+    const bytes = channel.length + payload.length;
+    this.#deliveries.run(tenant, bytes, () => hub.deliver(space, channel, payload));
   }
 
   #relayOf(tenant: TenantId): PubSubRelay {

@@ -73,7 +73,7 @@ export class ClientNotifications implements Notifications {
     const hub = this.#options.channels.hubs.get(tenant);
     if (this.#isSilent || (hub === undefined && !isForAll)) return;
     const send = (): void => {
-      hub?.publishHere(space, channel, message);
+      this.#options.channels.deliver(tenant, space, channel, message);
       if (isForAll) this.#options.publishToShards(tenant, channel, message);
     };
     if (this.isHolding) this.#held.push(send);

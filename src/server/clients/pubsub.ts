@@ -91,6 +91,11 @@ export class PubSub {
     return receivers;
   }
 
+  /** `publishHere` as a delivery: returns the number of receivers and of patterns that it tried. */
+  deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
+    return this.publishHere(space, channel, payload) + this.#spaces.pattern.size / 8;
+  }
+
   /** Whether this node has subscribers to anything but shard channels. */
   get isHeard(): boolean {
     return this.#spaces.channel.size > 0 || this.#spaces.pattern.size > 0;

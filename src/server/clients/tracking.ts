@@ -14,6 +14,7 @@ import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_reco
 import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
+import type { Deliveries } from "./deliveries.ts";
 
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
@@ -25,6 +26,7 @@ export interface TrackingOfNodeOptions {
   readonly sessions: ReadonlyMap<number, Session>;
   /** Asks for another turn of the loop, in which `flush` is called. */
   readonly schedule: () => void;
+  readonly deliveries: Deliveries;
 }
 
 /**
@@ -265,12 +267,15 @@ export class Tracking implements TouchListener {
     changed: readonly (readonly [TenantId, Bytes, Session | undefined])[],
   ): void {
     for (const prefix of prefixes) {
-      const keys = changed
-        .filter(([tenant, key, by]) =>
-          tenant === session.tenant && key.startsWith(prefix) && !(noloop && by === session)
-        )
-        .map(([, key]) => key).sort();
-      if (keys.length > 0) this.#send(session, keys);
+      this.#options.deliveries.run(session.tenant, 0, () => {
+        const keys = changed
+          .filter(([tenant, key, by]) =>
+            tenant === session.tenant && key.startsWith(prefix) && !(noloop && by === session)
+          )
+          .map(([, key]) => key).sort();
+        if (keys.length > 0) this.#send(session, keys);
+        return changed.length / 16 + keys.length;
+      });
     }
   }
 

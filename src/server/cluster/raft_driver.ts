@@ -20,8 +20,11 @@ import { Lag } from "./lag.ts";
 
 /** Receives what the driver hands on from the Raft core. */
 export interface RaftEvents {
-  /** These entries are committed: apply them, in order. */
-  committed(entries: readonly Entry[]): void;
+  /**
+   * These entries are committed: apply them, in order. To pause until `raft.resumeApplying`, return
+   * the index of the last applied one.
+   */
+  committed(entries: readonly Entry[]): number | void;
   /** These messages may be sent now. */
   send(messages: readonly Message[]): void;
   /** Reads with this id may run once `index` is applied. */
@@ -172,9 +175,10 @@ export class RaftDriver {
     }
     if (ready.committed.length > 0) {
       crashPoint("apply_before");
-      this.#events.committed(ready.committed);
-      const { index } = ready.committed[ready.committed.length - 1];
+      const pausedAt = this.#events.committed(ready.committed);
+      const index = pausedAt ?? ready.committed[ready.committed.length - 1].index;
       this.raft.applied(index);
+      if (pausedAt !== undefined) this.raft.pauseApplying();
       this.#log.applied(index);
       crashPoint("apply_after");
     }

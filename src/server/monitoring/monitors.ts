@@ -3,6 +3,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { redacted } from "./redacted.ts";
 import type { Session } from "../clients/session.ts";
+import type { Deliveries } from "../clients/deliveries.ts";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */
 export interface Monitor {
@@ -29,22 +30,28 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** Reports the commands that clients send to this node. */
 export class Monitors {
   readonly #wallUs: () => number;
-  readonly #monitors = new Set<Monitor>();
+  readonly #deliveries: Deliveries;
+  readonly #monitors = new Map<TenantId, Set<Monitor>>();
   readonly #changed: (isUsed: boolean) => void;
 
   /** `changed` is called when the first monitor is added, and when the last one is removed. */
-  constructor(wallUs: () => number, changed: (isUsed: boolean) => void) {
+  constructor(wallUs: () => number, changed: (isUsed: boolean) => void, deliveries: Deliveries) {
+    this.#deliveries = deliveries;
     this.#wallUs = wallUs;
     this.#changed = changed;
   }
 
   add(monitor: Monitor): void {
-    this.#monitors.add(monitor);
-    if (this.#monitors.size === 1) this.#changed(true);
+    const own = this.#monitors.get(monitor.tenant) ?? new Set();
+    if (this.#monitors.size === 0) this.#changed(true);
+    this.#monitors.set(monitor.tenant, own.add(monitor));
   }
 
   remove(monitor: Monitor): void {
-    if (this.#monitors.delete(monitor) && this.#monitors.size === 0) this.#changed(false);
+    const own = this.#monitors.get(monitor.tenant);
+    if (!own?.delete(monitor) || own.size > 0) return;
+    this.#monitors.delete(monitor.tenant);
+    if (this.#monitors.size === 0) this.#changed(false);
   }
 
   /** Calls `report` with a line for each command, until the returned function is called. */
@@ -69,14 +76,17 @@ export class Monitors {
 
   /** `from`: the address of the client. */
   #send(db: number, from: string, argv: readonly Bytes[]): void {
-    const monitors = [...this.#monitors].filter(({ tenant }) => tenant === tenantOf(db));
-    if (monitors.length === 0) return;
+    const monitors = this.#monitors.get(tenantOf(db));
+    if (monitors === undefined) return;
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
     const words = redacted(argv).map(represent).join(" ");
     const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
-    for (const monitor of monitors) monitor.receive(line);
+    this.#deliveries.run(tenantOf(db), line.length, () => {
+      for (const monitor of monitors) monitor.receive(line);
+      return monitors.size;
+    });
   }
 }
 

@@ -66,6 +66,8 @@ const INCARNATIONS = 2 ** 12;
 /** While a distant leader has not answered, the next round begins after this time. */
 const ROUND_PACE_MS = 10;
 const ROUNDS_MAX = 64;
+/** After reads of this duration, each session has only one more in the round. */
+const SLICE_MS = 50;
 /** How long a stale read waits for the leader if the data here may be too old for it. */
 const STALE_WAIT_MS = 1000;
 
@@ -386,6 +388,14 @@ export class Reads {
     }
   }
 
+  /** The rest of a pipeline of slow reads joins the next round, with its full timeout. */
+  #resumeLater(session: Session): void {
+    if (session.deferredReads.length === 0) return;
+    const [{ startMs, deadlineMs }] = session.deferredReads;
+    this.addAgain(session, this.#options.clock.monotonicMs() + deadlineMs - startMs);
+    this.#options.schedule();
+  }
+
   #run(reads: readonly Pending[]): void {
     this.#options.ops.readTogether(() => this.#runEach(reads));
   }
@@ -397,6 +407,8 @@ export class Reads {
     context.readWallUs = time.wallUs();
     const timer = this.#timer;
     timer.start();
+    let spentMs = 0;
+    let paused: Set<Session> | undefined;
     for (let at = 0; at < reads.length; at++) {
       prefetchKeys(ops, reads, at);
       const pending = reads[at];
@@ -404,6 +416,10 @@ export class Reads {
       // A write is carried out although its client has gone.
       if (session.closed && pending.command.tries === undefined) {
         session.readEnds();
+        continue;
+      }
+      if (paused?.has(session) && session.deferredReads.length === 0) {
+        session.defer(pending);
         continue;
       }
       if (this.#defer(pending)) continue;
@@ -420,10 +436,14 @@ export class Reads {
       }
       this.#calls.release();
       if (reply === undefined) continue;
-      if (reply === NO_SPACE_NOW || !complete(pending, reply, timer.lap())) {
+      const durationMs = timer.lap();
+      if (reply === NO_SPACE_NOW || !complete(pending, reply, durationMs)) {
         this.#waitingReads.add(pending, reply);
+      } else if ((spentMs += durationMs) >= SLICE_MS && session.pendingReads > 0) {
+        (paused ??= new Set()).add(session);
       }
     }
+    for (const session of paused ?? []) this.#resumeLater(session);
     this.#options.undo().renew();
   }
 }

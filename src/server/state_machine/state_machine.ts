@@ -43,6 +43,7 @@ import {
   WaitingCommands,
 } from "../blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
+import { onlyFrees } from "../../commands/tenants/metered.ts";
 
 /** Receives the replies to commands that came through this node. */
 export interface LocalReplies {
@@ -89,6 +90,7 @@ export class StateMachine implements Applying {
   readonly #waiting: WaitingCommands;
   readonly #metadata: Metadata;
   readonly #pieces: Pieces;
+  #shardState: RedisOperations["shards"]["state"] | undefined;
   #index = 0;
   #position = 0;
   /** Counts the steps of the entry that may throw. */
@@ -363,6 +365,8 @@ export class StateMachine implements Applying {
     const command = resolveLogged(argv);
     const isWrite = !(command instanceof ErrorReply) && command.path === "write";
     if (!isWrite || resolveWaiting(argv[0]) !== undefined) return failure;
+    const isFreeing = this.#context.version >= SINCE.calibratedWork && onlyFrees(command);
+    if (isFreeing && tenant !== undefined) return failure;
     if (tenant !== undefined && failure !== undefined) this.#limit.tenants.charge(tenant);
     return refusal;
   }
@@ -415,7 +419,9 @@ export class StateMachine implements Applying {
 
   #runOrRefuse(command: DataCommand, argv: readonly Bytes[]): Reply {
     try {
-      return runIfAllowed(this.#context, command, argv);
+      const reply = runIfAllowed(this.#context, command, argv);
+      if (this.#ops.work.isCalibrated) this.#metadata.search.chargeWrite();
+      return reply;
     } catch (error) {
       return this.#earlyRefusal(error, argv);
     }
@@ -547,6 +553,11 @@ export class StateMachine implements Applying {
         (waiter) => shardRefusal(shards, waiter.argv),
         (reply) => this.#digestReply(reply),
       );
+    }
+    // A move brings keys without a command of their tenants.
+    if (argv[0] === SHARD_NAME && this.#shardState !== shards.state) {
+      this.#shardState = shards.state;
+      for (const { id } of this.#metadata.tenants.all) this.#local.tenantWrites?.(id);
     }
     const isWrapped = name === "idempotent";
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;

@@ -27,6 +27,7 @@ export class WorkLimit {
   #keptBytes = 0;
   /** What the running write may take in any case, since the entry itself is as large. */
   #ownBytes = 0;
+  #isCalibrated = false;
 
   constructor(work: WorkMeter) {
     this.#work = work;
@@ -37,6 +38,7 @@ export class WorkLimit {
     this.#memoryBytes = memoryBytes;
     this.#keptBytes = 0;
     this.#tenant = undefined;
+    this.#isCalibrated = version >= SINCE.calibratedWork;
     this.tenants.beginBatch();
     this.#work.memory.end();
     this.#work.memory.beginEntry();
@@ -101,5 +103,6 @@ export class WorkLimit {
   #setAllowed(units: number): void {
     this.#allowed = units;
     this.#work.left = units;
+    this.#work.isCalibrated = this.#isCalibrated && this.#tenant !== undefined;
   }
 }

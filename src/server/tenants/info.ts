@@ -10,7 +10,7 @@ import { keySizesSection } from "../monitoring/key_sizes.ts";
 import type { TenantActivity } from "./activity.ts";
 
 export interface TenantInfoSources {
-  readonly connections: Pick<Connections, "access" | "channels">;
+  readonly connections: Pick<Connections, "access" | "channels" | "deliveries">;
   readonly group: Pick<
     RaftGroup,
     "ops" | "time" | "scripting" | "dataLimits" | "versions" | "runStep"
@@ -23,7 +23,7 @@ type Section = (activity: TenantActivity, sources: TenantInfoSources) => InfoLin
 const SHARED: Readonly<Record<string, RegExp>> = {
   server:
     /^(redis_|balsa_version|os$|arch_bits|process_id|run_id|tcp_port|server_time|uptime|hz|availab)/,
-  memory: /^command_memory_limit$/,
+  memory: /^(command_memory_limit|total_system_memory(_human)?)$/,
   persistence:
     /^((async_)?loading|aof_enabled|aof_rewrite|rdb_last_save_time)|_(in_progress|status)$/,
   replication: /./,

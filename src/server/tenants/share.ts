@@ -5,6 +5,7 @@ const SHARE_MS = 5;
 /** What a request and each of its bytes take besides the command itself. */
 const REQUEST_MS = 0.004;
 const BYTE_MS = 1 / 100_000;
+const INDEXED_BYTE_MS = 1 / 4000;
 /** After a longer command, the tenant pauses for as long as that took. */
 const LONG_MS = 50;
 const PAUSE_MS_MAX = 2000;
@@ -44,8 +45,10 @@ export class TenantShare {
     return true;
   }
 
-  admitted(session: Session, bytes: number): void {
-    this.#admittedMs += this.#averageMs + REQUEST_MS + bytes * BYTE_MS;
+  /** `isIndexed`: the command writes a key of a search index. */
+  admitted(session: Session, bytes: number, isIndexed = false): void {
+    const byteMs = isIndexed ? INDEXED_BYTE_MS : BYTE_MS;
+    this.#admittedMs += this.#averageMs + REQUEST_MS + bytes * byteMs;
     this.#active.add(session);
   }
 

@@ -178,6 +178,8 @@ export class Tenants implements TenantsView, TenantObserver {
     const refusal = permissionRefusal(login, command, argv);
     // A client whose MULTI or SELECT is refused would run its next commands in the wrong way.
     if (refusal !== undefined || !isRated(session, command)) return refusal;
+    // A transaction is refused at its first command or not at all. Later commands pay for it.
+    if (session.transaction?.commands.length) return undefined;
     const { rate } = this.#activityOf(tenant.id)!;
     if (!rate.isExceeded(tenant.limits["max-rate"], deadlines.nowMs)) return undefined;
     return limitError(RATE_EXCEEDED, tenant, "max-rate");
@@ -185,6 +187,7 @@ export class Tenants implements TenantsView, TenantObserver {
 
   /** Whether such a request must wait for its tenant's share. Its session is then resumed. */
   holdsBack(session: Session, { path, name }: RunnableCommand): boolean {
+    if (this.#options.connections.deliveries.holdsBack(session, name)) return true;
     const { share } = this.#activityOf(session.tenant)!;
     const isLocal = name !== "exec" && (path === "local" || session.transaction !== undefined);
     this.#busy.add(share);
@@ -196,7 +199,9 @@ export class Tenants implements TenantsView, TenantObserver {
   admitted(session: Session, command: RunnableCommand, argv: readonly Bytes[]): void {
     const activity = this.#activityOf(session.tenant);
     if (activity === undefined) return;
-    activity.share.admitted(session, argumentsBytes(argv));
+    const isIndexed = command.path === "write" && argv.length > 2 &&
+      this.#options.metadata.search.of(session.db).some((index) => index.covers(argv[1]));
+    activity.share.admitted(session, argumentsBytes(argv), isIndexed);
     if (isRated(session, command)) activity.rate.count();
   }
 

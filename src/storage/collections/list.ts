@@ -194,6 +194,7 @@ export class PagedList extends PagedValue implements ListOperations {
       removed++;
     }
     this.work.spend(passed / 16 + size / PASSED_PER_UNIT);
+    this.work.charge(passed / 2);
     if (removed > 0) this.changed(-removed, -removed * (ELEMENT_BYTES + value.length), removed);
     return removed;
   }

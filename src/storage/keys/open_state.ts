@@ -103,6 +103,7 @@ export class OpenState implements KeyspaceContext {
       }
     }
     this.#options.changes?.touch(kind, db, key);
+    this.work.changes++;
     this.work.spendOfTenant(db, TENANT_UNITS.change);
     if (kind === "set" || kind === "del") this.#options.indexes.observer?.changed(db, key);
   }

@@ -269,6 +269,7 @@ export class SqlRedisOperations implements RedisOperations {
     this.del(toDb, toKey);
     const target = this.#keyspace(toDb);
     this.work.spend(type === "string" ? size / 4 / 4096 : size / 8);
+    this.work.charge(bytes / 64);
     this.work.memory.keep(bytes);
     // A long string takes its expiry without a further version.
     if (type === "string") target.putTree(toKey, type, "raw", expireAtMs);
@@ -327,10 +328,11 @@ export class SqlRedisOperations implements RedisOperations {
 
   *keys(db: number): Iterable<Bytes> {
     let cursor = 0;
+    const size = this.size(db);
     do {
       const page = this.scan(db, cursor, KEYS_PER_PAGE);
       for (const key of page.keys) {
-        this.work.spendOfTenant(db, TENANT_UNITS.listedKey);
+        this.work.list(db, 1, size);
         yield key;
       }
       cursor = page.cursor;
@@ -344,7 +346,8 @@ export class SqlRedisOperations implements RedisOperations {
   }
 
   page(db: number, request: PageRequest): Page<ScannedKey> {
-    this.work.spendOfTenant(db, Math.min(request.count, this.size(db)) * TENANT_UNITS.listedKey);
+    const size = this.size(db);
+    this.work.list(db, Math.min(request.count, size), size);
     const page = this.raw.page(db, request);
     if (!this.shards.hasHidden) return page;
     return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(key)) };

@@ -17,6 +17,8 @@ export const TENANT_UNITS = {
   indexedKey: 200,
   draw: 25,
   digest: 50,
+  /** From version 8 on, a key of a command's first pass over a database. */
+  firstListedKey: 1.5,
 } as const;
 
 /** Thrown when a command of the log has done more work than one may. */
@@ -34,6 +36,14 @@ export class WorkMeter {
   left = Infinity;
   /** The units that a command of the log may spend. */
   readonly unitsMax: number;
+  /** Whether the running command is a tenant's, at a version with `SINCE.calibratedWork`. */
+  isCalibrated = false;
+  /** The changes of keys and elements so far. Only differences within a command have a meaning. */
+  changes = 0;
+  /** The bytes that the running write may have added to indexed keys. */
+  broughtBytes = 0;
+  /** The keys that the running command has listed, if it is calibrated. */
+  listedKeys = 0;
   readonly memory = new MemoryMeter();
   /** What `spendOnce` has counted for the running write. */
   readonly #counted = new Set<string>();
@@ -68,7 +78,24 @@ export class WorkMeter {
     if (tenantOf(db) !== DEFAULT_TENANT) this.spend(units);
   }
 
+  /** `spend`, if the command is calibrated. */
+  charge(units: number): void {
+    if (this.isCalibrated) this.spend(units);
+  }
+
+  /**
+   * Counts keys that are listed from a database of `size` keys. Applications clear their caches
+   * that way, so the first pass counts a tenth of its work.
+   */
+  list(db: number, count: number, size: number): void {
+    if (!this.isCalibrated) return this.spendOfTenant(db, count * TENANT_UNITS.listedKey);
+    const isFirst = this.listedKeys < size;
+    this.listedKeys += count;
+    this.spend(count * (isFirst ? TENANT_UNITS.firstListedKey : TENANT_UNITS.listedKey));
+  }
+
   beginWrite(): void {
+    this.broughtBytes = this.listedKeys = 0;
     if (this.#counted.size > 0) this.#counted.clear();
   }
 
@@ -81,10 +108,10 @@ export class WorkMeter {
 
   /** Runs what this node does for its own clients only, without a limit. */
   aside<T>(run: () => T): T {
-    const { left } = this;
+    const { left, broughtBytes, listedKeys } = this;
     this.left = Infinity;
     const result = run();
-    this.left = left;
+    [this.left, this.broughtBytes, this.listedKeys] = [left, broughtBytes, listedKeys];
     return result;
   }
 

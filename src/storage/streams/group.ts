@@ -31,6 +31,10 @@ import {
   type StreamGroup,
 } from "./types.ts";
 
+/** A tenant's units of work for a consumer and a pending entry that are visited. */
+const CONSUMER_UNITS = 15;
+const PENDING_UNITS = 10;
+
 /** What maxmemory counts for a group, a consumer or a pending entry, in addition to its name. */
 export const GROUP_ITEM_BYTES = 2 * ELEMENT_BYTES;
 
@@ -75,6 +79,7 @@ export class PagedGroup implements StreamGroup {
   consumers(): readonly StreamConsumer[] {
     const consumers: StreamConsumer[] = [];
     for (const { name, tag, value } of this.#entries(CONSUMERS, this.#number)) {
+      this.#stream.work.charge(CONSUMER_UNITS);
       consumers.push(this.#consumerOf(name, tag, value));
     }
     return consumers;
@@ -165,6 +170,7 @@ export class PagedGroup implements StreamGroup {
   *pendingFrom(id: StreamId, consumer?: Bytes): Iterable<PendingEntry> {
     if (consumer === undefined) {
       for (const { name, value } of this.#entries(PENDING, this.#number, idName(id))) {
+        this.#stream.work.charge(PENDING_UNITS);
         yield unpackPending(idOfName(name), value);
       }
       return;
@@ -172,6 +178,7 @@ export class PagedGroup implements StreamGroup {
     const number = this.#numberOf(consumer);
     if (number === undefined) return;
     for (const { name } of this.#entries(CONSUMER_PENDING, number, idName(id))) {
+      this.#stream.work.charge(2 * PENDING_UNITS);
       yield this.pending(idOfName(name)) as PendingEntry;
     }
   }

@@ -32,6 +32,9 @@ import type {
   TrimRequest,
 } from "./types.ts";
 
+/** A tenant's units of work for an entry or a group that is visited. */
+const VISIT_UNITS = 12;
+
 const NO_COUNTERS: StreamCounters = { lastId: ID_ZERO, maxDeletedId: ID_ZERO, entriesAdded: 0 };
 
 /** What each XADD needs, decoded. The cache keeps it as the attachment of the key. */
@@ -132,6 +135,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   has(id: StreamId): boolean {
+    this.work.charge(VISIT_UNITS);
     return this.seek(ENTRIES, idKey(id), idRest(id));
   }
 
@@ -141,6 +145,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
       : this.walkFrom(ENTRIES, idKey(from), idRest(from));
     for (let entry; (entry = nextEntry(walk)) !== undefined;) {
       if (reverse ? compareIds(entry, from) < 0 : compareIds(entry, to) > 0) return;
+      this.work.charge(VISIT_UNITS);
       yield entry;
     }
   }
@@ -275,6 +280,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   groups(): readonly PagedGroup[] {
     const groups: PagedGroup[] = [];
     for (const walk = this.walkFrom(GROUPS); walk.next();) {
+      this.work.charge(VISIT_UNITS);
       groups.push(new PagedGroup(this, walk.name, walk.tag));
     }
     return groups;

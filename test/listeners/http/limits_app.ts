@@ -6,6 +6,7 @@ import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { Monitors } from "../../../src/server/monitoring/monitors.ts";
 import { PubSub } from "../../../src/server/clients/pubsub.ts";
 import { fakeExecutor } from "./fake_app.ts";
+import { Deliveries } from "../../../src/server/clients/deliveries.ts";
 
 const pubsub = new PubSub();
 const fake = fakeExecutor({ reason: "" });
@@ -17,7 +18,7 @@ const executor: HttpExecutor = {
     return fake.execute([["ok"]]);
   },
   pubsub: () => pubsub,
-  monitors: new Monitors(() => 0, () => {}),
+  monitors: new Monitors(() => 0, () => {}, new Deliveries(() => {})),
 };
 const app = new HttpApp(executor, {
   tokens: [],

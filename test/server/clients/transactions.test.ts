@@ -8,8 +8,9 @@ import { Transactions, type TransactionsOptions } from "../../../src/server/tran
 import { areUnchanged } from "../../../src/server/clients/watches.ts";
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeSession } from "../fakes.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
-const ops = { shards: { isSharded: false } } as DataContext["ops"];
+const ops = { shards: { isSharded: false }, work: new WorkMeter() } as DataContext["ops"];
 
 test("a stale WATCH of a key whose time has come by the clock alone watches it", () => {
   const context: Partial<DataContext> = {
@@ -78,7 +79,7 @@ test("an EXEC that was given up and comes late does not let the next command go 
     session.localBegins();
     const onGiveUp = () => {};
     session.onGiveUp = onGiveUp;
-    submitted.pop()!.run({ db: 0, isLocal: true, ops: {} } as DataContext, ["EXEC"]);
+    submitted.pop()!.run({ db: 0, isLocal: true, ops } as DataContext, ["EXEC"]);
     expect(session).toMatchObject({ localRunning: true, onGiveUp });
   }
 });

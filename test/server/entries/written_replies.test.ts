@@ -4,6 +4,7 @@ import type { DataContext } from "../../../src/commands/data_context.ts";
 import { TRANSACTION_REPLIES_BYTES_MAX } from "../../../src/constants.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
 import { WrittenReplies } from "../../../src/server/entries/written_replies.ts";
+import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 test("after replies of too many bytes an EXEC runs no more writes, from version 2 on", () => {
   const half = "v".repeat(TRANSACTION_REPLIES_BYTES_MAX / 2);
@@ -15,7 +16,9 @@ test("after replies of too many bytes an EXEC runs no more writes, from version 
     };
     const command: DataCommand = { name: "eval", arity: -3, path: "write", run };
     const replies = new WrittenReplies();
-    for (let i = 0; i < 5; i++) replies.run({ version } as DataContext, command, []);
+    for (let i = 0; i < 5; i++) {
+      replies.run({ version, ops: { work: new WorkMeter() } } as DataContext, command, []);
+    }
     expect([count, replies.all.length]).toEqual([runs, 5]);
     if (version === 2) expect((replies.all[4] as ErrorReply).text).toStartWith("ERR not carried");
   }

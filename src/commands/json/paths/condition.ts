@@ -3,12 +3,14 @@ import { SINCE } from "../../../state_versions.ts";
 import { areEqual, isContainer, type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import type { Comparison, Condition, Operand, Segment } from "./path.ts";
 import { Pattern } from "./pattern.ts";
+import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 
 /** Finds the values that paths in filters mean. */
 export interface ValueFinder {
   readonly root: JsonValue;
   /** The version of the state machine. */
   readonly version: number;
+  readonly work?: WorkMeter;
   from(value: JsonValue, segments: readonly Segment[]): readonly { readonly value: JsonValue }[];
 }
 
@@ -26,6 +28,7 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
     case "compare": {
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
+      if (finder.work?.isCalibrated) finder.work.spend(unitsOf(left, condition.comparison, right));
       return finder.version >= SINCE.redis88Json
         ? compareLists(left, condition.comparison, right)
         : legacyCompare(left, condition.comparison, right);
@@ -37,6 +40,18 @@ function valuesOf(operand: Operand, value: JsonValue, finder: ValueFinder): read
   if (operand.kind === "value") return [operand.value];
   const from = operand.isFromRoot ? finder.root : value;
   return finder.from(from, operand.segments).map((match) => match.value);
+}
+
+/** The work of `compareLists`. A pattern is tried at each character. */
+function unitsOf(
+  left: readonly JsonValue[],
+  comparison: Comparison,
+  right: readonly JsonValue[],
+): number {
+  if (comparison !== "=~") return 1 + left.length * right.length / 4;
+  const characters = (values: readonly JsonValue[]) =>
+    values.reduce((sum: number, value) => sum + (typeof value === "string" ? value.length : 1), 0);
+  return 1 + characters(left) * (2 + characters(right) / 8);
 }
 
 /** Whether any two of the values compare so. As in RedisJSON, `!=` is the negation of `==`. */

@@ -48,12 +48,14 @@ export function locationOf(match: Match): JsonLocation {
 export class Selection {
   readonly root: JsonValue;
   readonly version: number;
+  readonly work: WorkMeter | undefined;
   readonly #options: SelectOptions;
   #matchesLeft = MATCHES_MAX;
 
   constructor(root: JsonValue, options: SelectOptions) {
     this.root = root;
     this.version = options.version ?? STATE_VERSION_NEWEST;
+    this.work = options.work;
     this.#options = options;
   }
 
@@ -85,6 +87,7 @@ export class Selection {
   }
 
   #all(match: Match, selectors: readonly Selector[], found: Match[]): void {
+    this.work?.charge(selectors.length / 4);
     for (const selector of selectors) this.#one(match, selector, found);
   }
 
@@ -114,6 +117,7 @@ export class Selection {
     if (--this.#matchesLeft < 0) {
       throw new PathError(`ERR the path matches more than ${MATCHES_MAX} values`);
     }
+    this.work?.charge(1);
     found.push({ value, parent, step });
   }
 }

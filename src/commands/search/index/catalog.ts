@@ -17,6 +17,10 @@ export interface DanglingAlias {
 
 /** The name of the tree with the dangling aliases. It exists only if there are any. */
 const ALIAS_TREE = "aliases";
+/** The units of work to read an indexed byte, to compare a word or value, and to store a term. */
+const BYTE_UNITS = 1 / 4;
+const VALUE_UNITS = 28;
+const TERM_UNITS = 50;
 
 /**
  * The search indexes of all databases. Their definitions change only by commands of the log. Their
@@ -31,6 +35,8 @@ export class SearchCatalog implements KeyObserver {
   #dangling: readonly DanglingAlias[] = [];
   /** The keys that the running entry has changed. */
   readonly #changed = new Map<SearchIndex, Set<Bytes>>();
+  /** Those of the running write, if it is a tenant's. */
+  readonly #uncharged = new Map<SearchIndex, Set<Bytes>>();
 
   /** Connects the storage. Without it there are no indexes. */
   attach(ops: IndexedOperations): void {
@@ -118,6 +124,7 @@ export class SearchCatalog implements KeyObserver {
   #close(index: SearchIndex): void {
     index.isClosed = true;
     this.#changed.delete(index);
+    this.#uncharged.delete(index);
   }
 
   /** Indexes some existing keys, between two log entries. */
@@ -154,15 +161,38 @@ export class SearchCatalog implements KeyObserver {
       const index = indexes[at];
       if (!index.covers(key)) continue;
       covering++;
-      const keys = this.#changed.get(index);
-      if (keys === undefined) this.#changed.set(index, new Set([key]));
-      else keys.add(key);
+      addKey(this.#changed, index, key);
+      if (this.#ops!.work.isCalibrated && this.#ops!.work.broughtBytes > 0) {
+        addKey(this.#uncharged, index, key);
+      }
     }
     if (covering > 0) this.#ops!.work.spendOnce(db, key, covering * TENANT_UNITS.indexedKey);
   }
 
+  /**
+   * Counts the indexing that a tenant's write causes at the end of its entry. The size of an index
+   * differs between nodes, so it goes by the keys alone. Throws TooMuchWork.
+   */
+  chargeWrite(): void {
+    if (this.#uncharged.size === 0) return;
+    const { work } = this.#ops!;
+    const uncharged = [...this.#uncharged];
+    this.#uncharged.clear();
+    for (const [index, keys] of uncharged) {
+      // A term that the index has already is only compared.
+      let newTermsMax = work.broughtBytes / 2;
+      for (const key of keys) {
+        const { bytes, values, terms } = work.memory.aside(Infinity, () => index.measure(key));
+        const newTerms = Math.min(terms, newTermsMax);
+        newTermsMax -= newTerms;
+        work.spend(bytes * BYTE_UNITS + values * VALUE_UNITS + newTerms * TERM_UNITS);
+      }
+    }
+  }
+
   endEntry(): void {
     if (this.#changed.size === 0) return;
+    this.#uncharged.clear();
     for (const [index, keys] of this.#changed) {
       this.#change(index, () => keys.forEach((key) => index.update(key)));
     }
@@ -201,6 +231,12 @@ export class SearchCatalog implements KeyObserver {
     this.#indexes = indexes;
     this.#byDatabase = Map.groupBy(indexes, ({ definition }) => definition.db);
   }
+}
+
+function addKey(keysOf: Map<SearchIndex, Set<Bytes>>, index: SearchIndex, key: Bytes): void {
+  const keys = keysOf.get(index);
+  if (keys === undefined) keysOf.set(index, new Set([key]));
+  else keys.add(key);
 }
 
 function treeName({ db, name }: Definition): Bytes {

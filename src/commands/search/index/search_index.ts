@@ -171,6 +171,26 @@ export class SearchIndex {
     if (id !== 0) this.#replace(id, id === oldId ? this.document(id) : undefined, extracted);
   }
 
+  /** The size of what a key gives to the index: bytes, words or values, and different ones. */
+  measure(key: Bytes): { bytes: number; values: number; terms: number } {
+    const size = { bytes: 0, values: 0, terms: 0 };
+    try {
+      const source = this.source(key);
+      if (source === undefined) return size;
+      const { document, vectors } = extract(this.definition, this.stopWords, key, source);
+      for (const ofField of document.values) {
+        const values = (ofField ?? []).flat() as (Bytes | number)[];
+        for (const value of values) size.bytes += typeof value === "string" ? value.length : 8;
+        size.values += values.length;
+        size.terms += new Set(values).size;
+      }
+      for (const [{ dimensions }, { length }] of vectors) size.bytes += 4 * dimensions * length;
+    } catch (error) {
+      if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
+    }
+    return size;
+  }
+
   #extract(key: Bytes): Extracted | undefined {
     try {
       const source = this.source(key);

@@ -1,0 +1,84 @@
+/** What every command of a tenant counts towards `max-work`, besides the work that it reports. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { KeyedReply, MapReply, PairsReply, type Reply, SetReply } from "../../resp/reply.ts";
+import { encodedBytes } from "../../resp/reply_slices.ts";
+import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
+import type { DataCommand } from "../command.ts";
+import type { DataContext } from "../data_context.ts";
+
+/** The commands that only remove data. */
+const FREEING: ReadonlySet<string> = new Set(
+  [
+    "del unlink delex delifeq getdel flushdb flushall sflush hdel hgetdel srem spop vrem",
+    "ltrim lrem lpop rpop lmpop zrem zremrangebyscore zremrangebyrank zremrangebylex",
+    "zpopmin zpopmax zmpop xdel xdelex xack xackdel xtrim xgroup|destroy xgroup|delconsumer",
+    "json.del json.forget json.clear json.arrtrim json.arrpop",
+    "ft.dropindex ft.drop ft._dropindexifx ft._dropifx search.drop",
+  ].flatMap((line) => line.split(" ")),
+);
+
+/** The work for each removed key or element that is not counted. */
+const REMOVAL_UNITS = 400;
+const ARGUMENT_UNITS = 4;
+const ARGUMENT_BYTES_PER_UNIT = 128;
+const REPLY_BYTES_PER_UNIT = 48;
+const REPLY_ITEM_UNITS = 3;
+
+export function onlyFrees({ name }: Pick<DataCommand, "name">): boolean {
+  return FREEING.has(name);
+}
+
+/**
+ * Runs a command of a tenant, also one of a script or transaction. Work that is done anyway ends no
+ * command, only the script or transaction at its next one.
+ */
+export function runMetered(
+  context: DataContext,
+  command: DataCommand,
+  argv: readonly Bytes[],
+): Reply {
+  const { work } = context.ops;
+  if (command.runsScript || command.name === "exec") return command.run(context, argv);
+  if (work.left <= 0) throw new TooMuchWork("The commands before this one have done all the work");
+  if (onlyFrees(command)) return runFreeing(context, command, argv);
+  let bytes = 0;
+  for (let at = 0; at < argv.length; at++) bytes += argv[at].length;
+  work.broughtBytes += movesValues(command) ? Infinity : bytes;
+  const { listedKeys } = work;
+  const reply = command.run(context, argv);
+  // Listed keys are counted already.
+  const replyUnits = work.listedKeys > listedKeys
+    ? 0
+    : encodedBytes(reply, 2) / REPLY_BYTES_PER_UNIT + countItems(reply) * REPLY_ITEM_UNITS;
+  settle(work, argv.length * ARGUMENT_UNITS + bytes / ARGUMENT_BYTES_PER_UNIT + replyUnits);
+  return reply;
+}
+
+/** It counts only as far as it searches more than it removes. */
+function runFreeing(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+  const { work } = context.ops;
+  const { left, changes, unitsMax } = work;
+  work.left = unitsMax;
+  const reply = command.run(context, argv);
+  const units = unitsMax - work.left + argv.length * ARGUMENT_UNITS;
+  const removed = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
+  work.left = left;
+  settle(work, Math.max(0, units - (work.changes > changes ? removed * REMOVAL_UNITS : 0)));
+  return reply;
+}
+
+function settle(work: WorkMeter, units: number): void {
+  work.left = Math.max(0, work.left - units);
+}
+
+function movesValues({ name, copiesData }: DataCommand): boolean {
+  return copiesData !== undefined || /^(rename|move|restore)/.test(name);
+}
+
+function countItems(reply: Reply): number {
+  if (Array.isArray(reply)) return reply.reduce((sum, item) => sum + countItems(item), 1);
+  if (reply instanceof SetReply) return countItems(reply.items);
+  if (reply instanceof PairsReply) return countItems(reply.pairs);
+  return reply instanceof MapReply || reply instanceof KeyedReply ? countItems(reply.entries) : 1;
+}

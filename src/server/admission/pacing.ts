@@ -1,0 +1,138 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import type { RaftCore } from "../../raft/types.ts";
+import type { Session } from "../clients/session.ts";
+import { runsScript, withoutUser } from "../entries/run_as.ts";
+
+/** A session has scripts of about this duration in progress. Longer ones run one at a time. */
+const SLOW_MS = 20;
+/** The guess for the first run of a script. Until that has ended, the script counts as slow. */
+const NEW_MS = 1;
+/** The share of an estimate that remains after a faster run. */
+const DECAY = 1 / 4;
+const SCRIPTS_MAX = 4096;
+/** After commands of this duration in one turn, their sessions wait for the next one. */
+const TURN_MS = 50;
+/** A text is told from others by its length, and by this many bytes of each end. */
+const END_BYTES = 128;
+
+export interface PacingOptions {
+  readonly raft: Pick<RaftCore, "status">;
+  /** Makes a session retry its waiting command at the end of the turn. */
+  readonly resume: (session: Session) => void;
+}
+
+/**
+ * Gives the loop a turn between the slow commands of a pipeline. All commands of an entry are
+ * applied at once, so slow scripts are kept from sharing one: the latest runs of each script show
+ * how long it takes.
+ */
+export class Pacing {
+  readonly #options: PacingOptions;
+  readonly #estimatesMs = new Map<Bytes, number>();
+  /** The duration of the scripts that each session has sent since it was last idle. */
+  readonly #sentMs = new WeakMap<Session, number>();
+  /** The session whose slow script is in progress, and those that wait for it, longest first. */
+  #holder: Session | undefined;
+  readonly #waiting = new Set<Session>();
+  #turnMs = 0;
+  /** The sessions that wait for the next turn. */
+  readonly #resting = new Set<Session>();
+
+  constructor(options: PacingOptions) {
+    this.#options = options;
+  }
+
+  /** Whether a request must wait. Its session is then resumed. Otherwise it counts as sent. */
+  holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+    if (this.#resting.size > 0 && this.#resting.has(session)) return true;
+    const names = scriptsOf(session, command, argv);
+    if (names.length === 0) return false;
+    let durationMs = 0;
+    for (const name of names) durationMs += this.#estimatesMs.get(name) ?? NEW_MS;
+    const sentMs = durationMs + (session.idle ? 0 : this.#sentMs.get(session) ?? 0);
+    if (sentMs >= SLOW_MS && !session.idle) return true;
+    if (durationMs >= SLOW_MS) {
+      if (this.#isTaken) {
+        this.#waiting.add(session);
+        return true;
+      }
+      this.#holder = session;
+    }
+    this.#sentMs.set(session, sentMs);
+    for (const name of names) if (!this.#estimatesMs.has(name)) this.#estimate(name, SLOW_MS);
+    return false;
+  }
+
+  /** A command has run, also one of a transaction. */
+  ran(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    durationMs: number,
+  ): void {
+    if ((this.#turnMs += durationMs) >= TURN_MS) this.#resting.add(session);
+    const name = scriptOf(command, argv);
+    if (name === undefined) return;
+    this.#estimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
+    if (session === this.#holder) this.#holder = undefined;
+  }
+
+  /** Resumes the waiting sessions, before those that were just answered can go on. */
+  endTurn(): void {
+    this.#turnMs = 0;
+    if (this.#resting.size + this.#waiting.size === 0) return;
+    for (const session of this.#resting) this.#options.resume(session);
+    this.#resting.clear();
+    for (const session of [...this.#waiting]) {
+      if (this.#isTaken) break;
+      this.#waiting.delete(session);
+      if (!session.closed) session.resume();
+      // It has run at once, as a stale read does.
+      if (this.#resting.size > 0) break;
+    }
+  }
+
+  /** Without a leader nothing runs, and requests must not time out one after the other. */
+  get #isTaken(): boolean {
+    const holder = this.#holder;
+    return holder !== undefined &&
+      holder.pendingLog + holder.pendingReads > holder.deferredReads.length &&
+      this.#options.raft.status().leader !== 0;
+  }
+
+  #estimate(name: Bytes, durationMs: number): void {
+    const estimates = this.#estimatesMs;
+    if (estimates.size === SCRIPTS_MAX && !estimates.has(name)) estimates.clear();
+    estimates.set(name, durationMs);
+  }
+}
+
+const NONE: readonly Bytes[] = [];
+
+/** The scripts that a request starts: its own, or those that EXEC finds queued. */
+function scriptsOf(
+  { transaction }: Session,
+  command: RunnableCommand,
+  argv: readonly Bytes[],
+): readonly Bytes[] {
+  if (transaction === undefined) {
+    const name = scriptOf(command, argv);
+    return name === undefined ? NONE : [name];
+  }
+  if (command.name !== "exec") return NONE;
+  return transaction.commands.flatMap(({ command, argv }) => scriptOf(command, argv) ?? NONE);
+}
+
+/** Names the script or function of a request; undefined if it runs none. */
+function scriptOf(command: RunnableCommand, request: readonly Bytes[]): Bytes | undefined {
+  if (command.path === "local" || (!command.runsScript && command.name !== "idempotent")) {
+    return undefined;
+  }
+  const argv = withoutUser(request);
+  if (!runsScript(command, argv)) return undefined;
+  const text = argv[command.runsScript ? 1 : 4] ?? "";
+  if (text.length <= 2 * END_BYTES) return text;
+  // The join copies the parts, which would otherwise keep the whole text in memory.
+  return [text.length, text.slice(0, END_BYTES), text.slice(-END_BYTES)].join();
+}

@@ -1,0 +1,87 @@
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { Session } from "./session.ts";
+
+/** The steps that a tenant's deliveries take in a turn: receivers, and patterns that are tried. */
+const STEPS_PER_TURN = 5000;
+/** What a waiting delivery takes besides its message. */
+const DELIVERY_BYTES = 128;
+/** Beyond the first size, the tenant's commands wait. Beyond the second, its deliveries do not. */
+const HOLDING_BYTES = 16 * 1024 * 1024;
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** These commands must not overtake a message. */
+const ORDERED = /subscribe$|publish$|^(exec|reset|quit)$/;
+
+/** Sends a message, and returns the number of its steps. */
+type Delivery = () => number;
+
+interface Backlog {
+  stepsLeft: number;
+  bytes: number;
+  /** The waiting deliveries are those from `first` on. */
+  deliveries: (readonly [deliver: Delivery, bytes: number])[];
+  first: number;
+  readonly held: Set<Session>;
+}
+
+/**
+ * Spreads the messages of tenants over the turns of the loop. `max-work` cannot count them, as each
+ * node has other subscribers, and one script can cause millions.
+ */
+export class Deliveries {
+  /** The tenants with deliveries in this turn, or waiting ones. */
+  readonly #backlogs = new Map<TenantId, Backlog>();
+  readonly #schedule: () => void;
+
+  /** `schedule` requests another turn. */
+  constructor(schedule: () => void) {
+    this.#schedule = schedule;
+  }
+
+  /** Delivers a message of this size now, or after the tenant's earlier ones. */
+  run(tenant: TenantId, bytes: number, deliver: Delivery): void {
+    if (tenant === DEFAULT_TENANT) return void deliver();
+    let backlog = this.#backlogs.get(tenant);
+    if (backlog === undefined) {
+      backlog = { stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0, held: new Set() };
+      this.#backlogs.set(tenant, backlog);
+      this.#schedule();
+    }
+    backlog.deliveries.push([deliver, DELIVERY_BYTES + bytes]);
+    backlog.bytes += DELIVERY_BYTES + bytes;
+    drain(backlog);
+  }
+
+  /** Whether a command must wait for its tenant's deliveries. Its session is then resumed. */
+  holdsBack(session: Session, name: string): boolean {
+    const backlog = this.#backlogs.get(session.tenant);
+    if (backlog === undefined || backlog.bytes === 0) return false;
+    if (backlog.bytes <= HOLDING_BYTES && !ORDERED.test(name)) return false;
+    backlog.held.add(session);
+    return true;
+  }
+
+  endTurn(): void {
+    if (this.#backlogs.size === 0) return;
+    for (const [tenant, backlog] of [...this.#backlogs]) {
+      drain(backlog);
+      backlog.stepsLeft = STEPS_PER_TURN;
+      if (backlog.bytes === 0) this.#backlogs.delete(tenant);
+      else this.#schedule();
+      if (backlog.bytes > HOLDING_BYTES) continue;
+      const held = [...backlog.held];
+      backlog.held.clear();
+      for (const session of held) if (!session.closed) session.resume();
+    }
+  }
+}
+
+function drain(backlog: Backlog): void {
+  while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : WAITING_BYTES_MAX)) {
+    const [deliver, bytes] = backlog.deliveries[backlog.first++];
+    backlog.bytes -= bytes;
+    backlog.stepsLeft -= 1 + deliver() * (1 + bytes / 1024);
+  }
+  if (backlog.first * 2 < backlog.deliveries.length) return;
+  backlog.deliveries = backlog.deliveries.slice(backlog.first);
+  backlog.first = 0;
+}
