@@ -152,8 +152,6 @@ export const SINCE = {
 
   // Version 8, in release 0.4.0.
 
-  /** Entries may be committed before they are on disk, and the log records lost writes. */
-  memoryDurability: 8,
   /** Lua's `long` and `size_t` have 64 bits where a script can tell. */
   wideLuaIntegers: 8,
   /** Cursors have at most 14 digits. */
