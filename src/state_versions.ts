@@ -164,4 +164,6 @@ export const SINCE = {
   scriptSlotFlags: 8,
   /** `max-work` counts indexing and more loops, and neither removals nor one listing of keys. */
   calibratedWork: 8,
+  /** A shard gives up slots for later claims, and a lost shard without slots can be removed. */
+  laterClaims: 8,
 } as const;

@@ -70,6 +70,7 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     bootstrapExpect: settings["bootstrap-expect"] ?? 0,
     replica: settings.replica,
     preferLeader: settings["prefer-leader"],
+    futureShard: settings["future-shard"],
     feedFrom: feedFrom(settings),
     clusterSecrets: clusterSecrets(settings),
     requestTimeoutMs: settings["request-timeout"],
@@ -212,6 +213,9 @@ function refuseWrongCluster(config: ServeConfig): void {
   }
   const { host, join, bootstrapExpect, clusterSecrets: [clusterSecret] } = config;
   const isMember = join.length > 0 || bootstrapExpect > 0;
+  if (config.futureShard && config.replicaOf) {
+    throw new UsageError("--future-shard and --replicaof: a shard cannot follow another server");
+  }
   if (config.replica && config.preferLeader) {
     throw new UsageError("--replica and --prefer-leader: a replica never leads");
   }

@@ -67,6 +67,11 @@ export const SERVE_FLAGS = {
     default: false,
     help: "make this node the leader whenever it is healthy",
   },
+  "future-shard": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "serve no keys until the cluster is added as a shard",
+  },
   "bootstrap-expect": {
     kind: kinds.integer("N", 1, VOTERS_MAX),
     help: "bootstrap a cluster of the N nodes in --join",
@@ -282,6 +287,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "cluster-secret",
     "old-cluster-secret",
     "prefer-leader",
+    "future-shard",
   ],
   "Read replicas and Redis replication": ["replica", "feed-from", "replicaof"],
   "TLS": [

@@ -1,9 +1,11 @@
 import { countSlots } from "../../src/base/slots.ts";
-import { shortShardId } from "../../src/commands/shards_view.ts";
+import { type Fix, shortShardId } from "../../src/commands/shards_view.ts";
+import { slotsText } from "../../src/server/shards/problems.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
+import { confirm } from "./add.ts";
 import { findShard } from "./find_shard.ts";
 import { Rebalancer } from "./rebalancer.ts";
-import { shardLines } from "./report.ts";
+import { differenceLines, shardLines } from "./report.ts";
 import { patiently, type ShardAdmin } from "./shard_admin.ts";
 
 const DRY_RUN = "dry run: nothing was changed";
@@ -34,6 +36,7 @@ export async function rebalance({ admin, options, print }: ShardRequest): Promis
   else {print(
       [`${count} ${count === 1 ? "slot" : "slots"} moved`, ...shardLines(status)].join("\n"),
     );}
+  differenceLines(status).forEach((line) => print(line));
   return { dryRun: isDry, moves };
 }
 
@@ -42,10 +45,14 @@ export async function remove(
 ): Promise<object> {
   const isDry = options["dry-run"];
   const { self, shards } = await admin.status();
-  const { id, members } = await findShard(shards, operand, admin.address);
+  const { id, members, slots, status } = await findShard(shards, operand, admin.address);
   if (shards.length === 1) throw new AnswerError("ERR The only shard cannot be removed");
   if (!shards.some((shard) => shard.id === self)) admin.leaveNode();
-  const moves = await new Rebalancer(admin, print).run({ leaving: id, isDry });
+  // The cluster checks that a shard which is down has no slots.
+  const isLostAndEmpty = !status?.leader && slots.length === 0;
+  const moves = isLostAndEmpty
+    ? []
+    : await new Rebalancer(admin, print).run({ leaving: id, isDry });
   if (isDry) print(`would remove shard ${shortShardId(id)}\n${DRY_RUN}`);
   else {
     await patiently(async () => {
@@ -68,8 +75,38 @@ export async function remove(
 export async function sync({ admin, print }: ShardRequest): Promise<object> {
   const { self } = await admin.status();
   await admin.call(["RAFT.SHARD", "SYNC"]);
-  print(`all shards have the users and functions of shard ${shortShardId(self)}`);
-  return { id: self };
+  print(
+    `all shards have the users and functions of shard ${shortShardId(self)}`,
+  );
+  print("those of release 0.4.0 or later also have its settings for eviction and notifications");
+  const { problems } = await admin.status();
+  const left = problems.filter(({ code }) => /^shard_(flags_differ|backup_missing)$/.test(code));
+  if (left.length === 0) return { id: self };
+  throw new AnswerError(
+    [
+      "ERR Some differences need a restart:",
+      ...left.map((each) => `- ${each.message}: ${each.remedy}`),
+    ].join("\n"),
+  );
+}
+
+/** It is never repeated on another node, which would take the slots for another shard. */
+export async function fix(request: ShardRequest): Promise<object> {
+  const { admin, print } = request;
+  const { self, problems } = await admin.status();
+  const name = `shard ${shortShardId(self)}`;
+  const found = problems.filter(({ code }) => code.startsWith("slots_"));
+  if (found.length > 0) {
+    const effect = `These slots go to ${name}. Keys that it lacks are lost.`;
+    await confirm(request, [...found.map(({ message }) => message), effect].join("\n"));
+  }
+  const result: Fix = JSON.parse(String(await admin.call(["RAFT.SHARD", "FIX"])));
+  const { emptied, kept } = result;
+  await admin.agreed();
+  if (emptied.length > 0) print(`${name} now owns ${slotsText(emptied)}, without keys`);
+  if (kept.length > 0) print(`${name} keeps ${slotsText(kept)}`);
+  if (emptied.length + kept.length === 0) print(`${name} has no slots to claim`);
+  return { id: self, ...result };
 }
 
 export async function list({ admin, print }: ShardRequest): Promise<object> {

@@ -6,6 +6,7 @@ import { confirmed } from "../confirm.ts";
 import { parseAddress } from "../peer_address.ts";
 import type { ShardRequest } from "./actions.ts";
 import { findShard, hasAddress, probe } from "./find_shard.ts";
+import { differenceLines } from "./report.ts";
 import { patiently, type ShardAdmin } from "./shard_admin.ts";
 
 /** A copy scans all its keys before it replaces a shard. */
@@ -36,6 +37,7 @@ export async function add(request: ShardRequest): Promise<object> {
   if (known === undefined) {
     print(`${name} was added without slots: balsa shard rebalance gives it some`);
   } else print(`${name} is ${known.status ? "already part of the cluster" : "connected again"}`);
+  differenceLines(await admin.status()).forEach((line) => print(line));
   return { id, added: known === undefined };
 }
 
@@ -80,6 +82,7 @@ async function replace(request: ShardRequest, addresses: readonly string[]): Pro
   const id = await admin.call(["RAFT.SHARD", "ADD", ...pairs], REPLACE_MS * lost.length);
   await admin.agreed();
   for (const each of lost) print(`shard ${shortShardId(each)} is replaced`);
+  differenceLines(await admin.status()).forEach((line) => print(line));
   return { id, replaced: lost };
 }
 
@@ -89,7 +92,8 @@ async function peerAddressOf(admin: ShardAdmin, operand: string): Promise<string
   return node?.members.find(({ id }) => id === node.nodeId)?.address ?? operand;
 }
 
-async function confirm({ options, print }: ShardRequest, notice: string): Promise<void> {
+/** Asks on a terminal, unless --yes is given. Throws AnswerError after a refusal. */
+export async function confirm({ options, print }: ShardRequest, notice: string): Promise<void> {
   if (options.yes || !process.stdin.isTTY) return print(notice);
   console.error(notice);
   if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");

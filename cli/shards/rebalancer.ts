@@ -102,7 +102,8 @@ export class Rebalancer {
       this.#admin.leaveNode();
       throw new TransientError(
         `Shard ${shortShardId(down.id)} is down: ${down.error ?? "it has no leader"}. ` +
-          "Start its nodes, and run the command again",
+          "Start its nodes, and run the command again. If it is lost for good, run balsa shard " +
+          (down.slots.length === 0 ? "remove" : "add --replace"),
       );
     }
     const isMoving = shards.some(({ moves = [] }) => moves.length > 0);

@@ -1,4 +1,4 @@
-import { countSlots, formatRanges, type SlotRange } from "../../src/base/slots.ts";
+import { countSlots } from "../../src/base/slots.ts";
 import { endpointsOf } from "../../src/commands/discovery/endpoints.ts";
 import type { Problem } from "../../src/commands/server/cluster_view.ts";
 import {
@@ -9,6 +9,7 @@ import {
   shortShardId,
 } from "../../src/commands/shards_view.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
+import { rangesText, slotsText } from "../../src/server/shards/problems.ts";
 import {
   memberLines,
   problemLines,
@@ -20,7 +21,8 @@ import { sizeText } from "../data/size_text.ts";
 import { keyCount } from "../data/tally.ts";
 import { formatTable } from "../format_table.ts";
 
-const RANGES_SHOWN = 6;
+/** The problems that RAFT.SHARD STATUS checks itself, and so knows better than each leader. */
+const COMPARED = /^(shards_differ|shard_(flags_differ|backup_missing|unchecked)|slots_\w+)$/;
 
 /** The report of the asked node's shard, with all shards and the problems of all. */
 export interface ShardedReport extends StatusReport, Omit<ShardsStatus, "problems"> {
@@ -31,8 +33,7 @@ export function shardedReport(own: StatusReport, all: ShardsStatus): ShardedRepo
   const { self, shards } = all;
   const ofShards = shards.flatMap(({ id, status }) =>
     ((id === self ? own : status)?.problems ?? [])
-      // `all` has a newer comparison.
-      .filter(({ code }) => code !== "shards_differ")
+      .filter(({ code }) => !COMPARED.test(code))
       .map((problem) =>
         problem.code === "shard_down"
           ? problem
@@ -60,6 +61,12 @@ export function shardedText(report: ShardedReport, askedAt: string): string {
     ...others,
     ...problemLines(report.problems),
   ].join("\n");
+}
+
+/** The differences between shards, for the end of a command that may leave some. */
+export function differenceLines({ problems }: ShardsStatus): string[] {
+  return problems.filter(({ code }) => /_differ$|_missing$/.test(code))
+    .map(({ message, remedy }) => `warning: ${message}: ${remedy}`);
 }
 
 /** A table of the shards, and their running moves. */
@@ -95,19 +102,6 @@ export function moveText(
   { slots, source, target }: Pick<Move, "slots" | "source" | "target">,
 ): string {
   return `${slotsText(slots)} from ${shortShardId(source)} to ${shortShardId(target)}`;
-}
-
-/** `100 slots (0-99)`. */
-export function slotsText(slots: readonly SlotRange[]): string {
-  const count = countSlots(slots);
-  return count === 0
-    ? "no slots"
-    : `${count} ${count === 1 ? "slot" : "slots"} (${rangesText(slots)})`;
-}
-
-function rangesText(slots: readonly SlotRange[]): string {
-  const more = slots.length > RANGES_SHOWN ? ` and ${slots.length - RANGES_SHOWN} more` : "";
-  return (formatRanges(slots.slice(0, RANGES_SHOWN)) || "none") + more;
 }
 
 function leaderText({ status }: ShardStatus): string {

@@ -10,7 +10,15 @@ import { parseAddress } from "../peer_address.ts";
 import { option } from "../tenants/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
-import { list, rebalance, remove, type ShardOptions, type ShardRequest, sync } from "./actions.ts";
+import {
+  fix,
+  list,
+  rebalance,
+  remove,
+  type ShardOptions,
+  type ShardRequest,
+  sync,
+} from "./actions.ts";
 import { ShardAdmin } from "./shard_admin.ts";
 import { add } from "./add.ts";
 
@@ -58,13 +66,27 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     help: [
       "Moves all slots of a shard to the others, and removes it.",
       "SHARD is its id (at least 4 characters), or the CLUSTER MYID or HOST:PORT of one of its nodes.",
+      "A shard that is down can be removed only if it has no slots.",
       REPEATABLE,
     ],
     flags: DRY_RUN_FLAGS,
     run: remove,
   },
   list: { help: ["Shows the shards with their slots, data and running moves."], run: list },
-  sync: { help: ["Gives all shards the users and functions of the connected one."], run: sync },
+  sync: {
+    help: [
+      "Gives all shards the users, functions and eviction settings of the connected one.",
+      "It fails if they still differ in flags for backups or TLS, which need a restart.",
+    ],
+    run: sync,
+  },
+  fix: {
+    help: [
+      "Gives the connected shard the slots that have no owner, or two with equal claims.",
+      "Keys that it lacks are lost. It also clears the problem shard_writes_lost.",
+    ],
+    run: fix,
+  },
 };
 
 /** `balsa shard ACTION`. Returns the exit code: 1 after an error. */
@@ -126,6 +148,9 @@ function checkUsage(
   const wrong = operands.find((each) => operand === "HOST:PORT" && !parseAddress(each));
   if (wrong !== undefined) {
     throw new UsageError(`${JSON.stringify(wrong)} is not a HOST:PORT of a node`);
+  }
+  if (word === "fix" && !yes && !process.stdin.isTTY) {
+    throw new UsageError("fix needs --yes without a terminal: it gives up the keys of lost slots");
   }
   if (replace !== undefined && !yes && !process.stdin.isTTY) {
     throw new UsageError("--replace needs --yes without a terminal: it gives up the old shard");

@@ -169,6 +169,8 @@ async function list({ client, address, name }: Request): Promise<Outcome> {
   const note = shards
     ? [`usage is the sum of ${shards} shards; the limits apply to each shard`]
     : [];
+  const missing = tenants[0]?.["missing-shards"];
+  if (missing) note.push(`warning: it lacks the usage of the shards that are down: ${missing}`);
   return { fields: { tenants }, lines: [text, ...note] };
 }
 
@@ -194,8 +196,9 @@ async function revoke({ client, name, options }: Request): Promise<Outcome> {
 
 async function remove({ client, address, name, options }: Request): Promise<Outcome> {
   if (!options.yes) {
-    const [{ keys }] = await listTenantsOfShards(client, address, name);
-    console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}.`);
+    const [{ keys, "missing-shards": missing }] = await listTenantsOfShards(client, address, name);
+    const more = missing ? ", and those on the shards that are down" : "";
+    console.error(`This deletes tenant ${name} with its ${keyCount(Number(keys))}${more}.`);
     if (!await confirmed(process.stderr)) throw new AnswerError("nothing was changed");
   }
   await callTenant(client, ["REMOVE", name]);

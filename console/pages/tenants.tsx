@@ -50,6 +50,9 @@ export function Tenants(): JSX.Element {
         {may("addTenant") && button("New tenant", add, "")}
       </header>
       <ShardNote>Keys and sizes are the sums of all shards. Limits apply to each shard.</ShardNote>
+      {tenants[0]?.["missing-shards"] && (
+        <p class="card">The sums lack the shards that are down: {tenants[0]["missing-shards"]}.</p>
+      )}
       {error !== "" && <Pending error={error} />}
       {tenants.length === 0 && (
         <p class="card">

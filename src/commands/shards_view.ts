@@ -48,9 +48,19 @@ export interface ShardsStatus {
   readonly problems: readonly Problem[];
 }
 
+/** The reply of RAFT.SHARD FIX, as JSON: the slots that the shard has claimed. */
+export interface Fix {
+  /** They had no owner, and have no keys. */
+  readonly emptied: readonly SlotRange[];
+  /** Another shard had an equal claim. */
+  readonly kept: readonly SlotRange[];
+}
+
 /** The shards of the cluster, as commands see them. No promise rejects. */
 export interface ShardsView {
   readonly table: Pick<ShardTable, "state" | "isSharded">;
+  /** Whether this cluster serves no keys, as it waits to be added as a shard. */
+  readonly isAwaited: boolean;
   status(): Promise<ShardsStatus>;
   /** Adds or reconnects the cluster with a node at this peer address. Resolves to its id. */
   add(address: string): Promise<Reply>;
@@ -58,7 +68,9 @@ export interface ShardsView {
   replace(wanted: readonly Replacement[]): Promise<Reply>;
   /** Removes a shard that has no slots. */
   remove(id: ShardId): Promise<Reply>;
-  /** Gives all shards the users and functions of this one. */
+  /** Claims the slots without exactly one owner. Resolves to the JSON of a `Fix`. */
+  fix(): Promise<Reply>;
+  /** Gives all shards the users, functions and compared parameters of this one. */
   sync(): Promise<Reply>;
   /** A page of `[next cursor, [slot, keys, bytes, …]]` for this shard's keys, as with SCAN. */
   sizes(cursor: Bytes): Reply;

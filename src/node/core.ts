@@ -330,6 +330,7 @@ export class NodeCore {
       node,
       peers: router,
       shardLinks: this.cluster.shardLinks,
+      flags: config,
       status: () => this.clusterView!.status(),
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,

@@ -18,6 +18,7 @@ import type { PeerLink, PeerMessages } from "./peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metadata } from "./metadata.ts";
 import type { ShardLinks } from "./shards/calls.ts";
+import type { ShardFlags } from "./shards/settings.ts";
 
 /** What the node gives its Raft group. */
 export interface GroupOptions {
@@ -62,6 +63,7 @@ export interface LoopOptions extends GroupOptions {
   readonly limits: Limits;
   readonly peers: PeerMessages;
   readonly shardLinks: ShardLinks;
+  readonly flags: ShardFlags;
   /** The status of this node's Raft group. */
   readonly status: () => ClusterStatus;
   readonly observer?: CommandObserver;

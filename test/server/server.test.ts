@@ -69,7 +69,12 @@ beforeEach(() => {
   };
   deadlines = new Deadlines({ clock, fatal });
   loop = new Loop({
-    shardLinks: { serve() {}, request: () => Promise.reject(new Error("no other shard")) },
+    flags: {},
+    shardLinks: {
+      serve() {},
+      clusterAt: () => undefined,
+      request: () => Promise.reject(new Error("no other shard")),
+    },
     status: () => new FakeCluster().status(),
     deadlines,
     config,

@@ -23,7 +23,8 @@ export function dialAs(address: ServerAddress, tenant?: string): Dial {
 /** Connects to the first of the nodes that answers. Throws the last ConnectionError. */
 export async function dialAny(dial: Dial, nodes: readonly PeerAddress[]): Promise<RespClient> {
   let failure = new ConnectionError("no address is known");
-  for (const node of nodes) {
+  // A node has no port while another cluster listens at its address.
+  for (const node of nodes.filter(({ port }) => port !== 0)) {
     const opening = dial(node);
     try {
       return await within(LOGIN_MS, opening);

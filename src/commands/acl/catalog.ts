@@ -51,6 +51,7 @@ const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["cluster|migrateslots", SINCE.shards],
   ["cluster|getslotmigrations", SINCE.shards],
   ["cluster|cancelslotmigrations", SINCE.shards],
+  ["raft.shard|fix", SINCE.laterClaims],
 ]);
 
 /** What kind of command a full name in lower case is, in a release of this `version`. */

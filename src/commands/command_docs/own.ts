@@ -141,6 +141,7 @@ export const ownCommands: Descriptions = {
   "raft.node|help": own(HELP),
   "raft.shard": own({ ...CONTAINER, summary: "A container for commands on shards" }),
   "raft.shard|add": own({ summary: "Add an empty cluster as a shard", arguments: [ADDRESS] }),
+  "raft.shard|fix": own({ summary: "Give this shard the slots that have no owner" }),
   "raft.shard|remove": own({
     summary: "Remove a shard that has no slots",
     arguments: [{ name: "shard-id", type: "string" }],
@@ -150,7 +151,9 @@ export const ownCommands: Descriptions = {
     arguments: [{ name: "cursor", type: "string" }],
   }),
   "raft.shard|status": own({ summary: "Get the status of all shards" }),
-  "raft.shard|sync": own({ summary: "Give all shards the users and functions of this one" }),
+  "raft.shard|sync": own({
+    summary: "Give all shards the users, functions and settings of this one",
+  }),
   "raft.shard|help": own(HELP),
   "raft.transfer_leader": own({
     summary: "Hand leadership to another voter",

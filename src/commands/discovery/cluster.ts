@@ -32,6 +32,7 @@ function parameter({ node }: LocalContext, name: Bytes): Bytes | undefined {
 function slots(context: LocalContext): Reply {
   const type = parameter(context, "cluster-preferred-endpoint-type");
   return listShards(context).flatMap(({ slots, endpoints }) => {
+    if (endpoints[0].port === 0) return [];
     const listed = endpoints.filter(({ member }, i) => i === 0 || member.isConnected);
     const nodes = listed.map((endpoint) => {
       const host = preferredHost(type, endpoint);
@@ -73,6 +74,7 @@ function nodeLines({ endpoints, slots, epoch }: ListedShard): string[] {
       isMaster ? "master" : "slave",
       ...(member.role === "replica" ? ["nofailover"] : []),
       ...(member.isConnected ? [] : ["fail"]),
+      ...(port === 0 ? ["noaddr"] : []),
     ].join();
     const hostname = hostnameOf(endpoint);
     const address = `${host}:${port}@${peerPort}${hostname === "" ? "" : `,${hostname}`}`;

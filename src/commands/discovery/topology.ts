@@ -1,7 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type SlotRange, SLOTS } from "../../base/slots.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { type ShardId, type ShardState, slotsOf } from "../../storage/metadata/shard_state.ts";
+import {
+  type ShardId,
+  type ShardNode,
+  type ShardState,
+  slotsOf,
+} from "../../storage/metadata/shard_state.ts";
 import type { LocalContext } from "../local_context.ts";
 import { type Endpoint, endpointsFor, endpointsOf, type Viewpoint } from "./endpoints.ts";
 
@@ -17,15 +22,15 @@ export interface ListedShard {
 
 /** The shards with a known address, this node's first. */
 export function listShards(context: LocalContext): readonly ListedShard[] {
-  const { isSharded, state } = context.node.shards.table;
+  const { table: { isSharded, state }, isAwaited } = context.node.shards;
   const { clusterId, term } = context.node.cluster.status();
   const endpoints = ownEndpoints(context);
   const own: ListedShard = {
     id: isSharded ? state.self : clusterId,
-    slots: isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]],
+    slots: isAwaited ? [] : isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]],
     endpoints,
     epoch: term,
-    isUp: endpoints[0]?.member.isLeader,
+    isUp: !isAwaited && endpoints[0]?.member.isLeader,
   };
   const others = state.roster.shards.filter(({ id }) => id !== state.self).map(({ id }) => ({
     id,
@@ -50,7 +55,10 @@ function ownEndpoints(context: LocalContext): readonly Endpoint[] {
   return master === undefined ? [] : [master, ...endpoints.filter((each) => each !== master)];
 }
 
-/** The nodes of another shard, with its last known leader first. */
+/**
+ * The nodes of another shard, with its last known leader first. Those at whose address another
+ * cluster listens come last, and have no address.
+ */
 export function endpointsOfShard(
   state: ShardState,
   id: ShardId,
@@ -58,7 +66,13 @@ export function endpointsOfShard(
 ): readonly Endpoint[] {
   const { members = [], isDown = false } = state.nodes[id] ?? {};
   const shown = isDown ? members.map((member) => ({ ...member, isConnected: false })) : members;
-  return endpointsOf({ clusterId: id, nodeId: 0, members: shown }, "cluster", viewpoint);
+  const all = endpointsOf({ clusterId: id, nodeId: 0, members: shown }, "cluster", viewpoint);
+  const foreign = all.filter(({ member }) => (member as ShardNode).isForeign);
+  if (foreign.length === 0) return all;
+  return all.filter((each) => !foreign.includes(each)).concat(foreign.map((each) => {
+    const member = { ...each.member, isConnected: false, announcement: undefined };
+    return { ...each, host: "", port: 0, peerPort: 0, member };
+  }));
 }
 
 export function hostnameOf({ member }: Endpoint): Bytes {

@@ -12,6 +12,8 @@ const HELP = [
   "    Add the empty cluster of that node as a shard without slots, or reconnect a shard.",
   "ADD <host:peer-port> REPLACE <shard-id> [<host:peer-port> REPLACE <shard-id> ...]",
   "    Replace lost shards, each by a copy of it or by an empty cluster.",
+  "FIX",
+  "    Give this shard the slots that have no owner, or an equal claim of another shard.",
   "REMOVE <shard-id>",
   "    Remove a shard that has no slots.",
   "SIZES <cursor>",
@@ -19,7 +21,7 @@ const HELP = [
   "STATUS",
   "    Return the status of all shards as JSON.",
   "SYNC",
-  "    Give all shards the users and functions of this one.",
+  "    Give all shards the users, functions and settings of this one.",
 ];
 
 async function add({ node }: LocalContext, [, , ...words]: readonly Bytes[]): Promise<Reply> {
@@ -41,6 +43,7 @@ async function add({ node }: LocalContext, [, , ...words]: readonly Bytes[]): Pr
 export const shardCommand: Command = {
   ...localContainer("raft.shard", [
     ["add", -3, add],
+    ["fix", 2, ({ node }) => node.shards.fix()],
     ["remove", 3, ({ node }, argv) => node.shards.remove(argv[2])],
     ["sizes", 3, ({ node }, argv) => node.shards.sizes(argv[2]), { inMulti: "refused" }],
     ["status", 2, async ({ node }) => utf8Encode(JSON.stringify(await node.shards.status()))],

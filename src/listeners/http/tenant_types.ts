@@ -7,6 +7,8 @@ export interface TenantReport {
   readonly "used-memory": number;
   /** With several shards: the most on one of them. `maxmemory` applies to each. */
   readonly "largest-shard-memory"?: number;
+  /** The shards that are down, separated by spaces. The usage lacks theirs. */
+  readonly "missing-shards"?: string;
   readonly indexes: number;
   /** This and the next two count the clients of the node that answers. */
   readonly connections: number;

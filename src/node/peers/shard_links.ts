@@ -23,6 +23,8 @@ const REQUEST_BYTES = 512;
 /** A connection that this node has dialed. */
 interface Link {
   opened: Promise<PeerConnection>;
+  /** The cluster id in its handshake; undefined until it is open. */
+  clusterId?: string;
   readonly waiting: Map<string, (answer: Bytes | LinkError) => void>;
   waitingBytes: number;
   answers: number;
@@ -78,6 +80,10 @@ export class PeerShardLinks implements ShardLinks {
       }).catch((error) => this.#isStopped || fatal(error));
     };
     return { frame, closed: () => {} };
+  }
+
+  clusterAt(address: string): string | undefined {
+    return this.#links.get(address)?.clusterId;
   }
 
   async request(
@@ -155,6 +161,7 @@ export class PeerShardLinks implements ShardLinks {
       peers().open(address, { nodeId: 0, purpose: "shard" }, handler).then((connection) => {
         // The acceptor waits for a first frame.
         connection.send(FRAME.ping, new Uint8Array(0));
+        link.clusterId = connection.remote.clusterId;
         resolve(connection);
         link.opened = Promise.resolve(connection);
       }, (error: Error) => {

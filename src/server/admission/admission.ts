@@ -31,7 +31,7 @@ export interface AdmissionOptions {
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
   >;
   readonly tenants: Pick<Tenants, "table" | "refusal" | "holdsBack" | "admitted">;
-  readonly shardGate: Pick<ShardGate, "check">;
+  readonly shardGate: Pick<ShardGate, "check" | "mayBeAwaited">;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
@@ -142,7 +142,7 @@ export class Admission {
       [command, argv] = allowed;
     }
 
-    if (ops.shards.isSharded) {
+    if (ops.shards.isSharded || this.#options.shardGate.mayBeAwaited) {
       const verdict = this.#options.shardGate.check(session, command, argv); // MOVED, CROSSSLOT
       if (verdict !== true) return verdict && answers.reject(session, command, verdict);
     }

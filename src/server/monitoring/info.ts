@@ -1,4 +1,4 @@
-import type { BackupStatus } from "../../commands/server/cluster_view.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { databaseNumber, DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { InfoLines, InfoSources } from "./info_sources.ts";
 import { machine, release, type } from "node:os";
@@ -220,22 +220,23 @@ function persistenceSection(
     ["fsyncs", metrics.fsyncs],
     ["fsync_ms_total", metrics.fsyncMsTotal.toFixed(3)],
     ["fsync_ms_max", metrics.fsyncMsMax.toFixed(3)],
-    ...backupLines(cluster.status().backup),
+    ...backupLines(cluster.status()),
   ];
 }
 
 /** The continuous backup: its state is absent on a node without a report from the leader. */
-function backupLines(backup: BackupStatus | undefined): Lines {
+function backupLines({ backup, problems = [] }: ClusterStatus): Lines {
   if (backup === undefined) return [["backup_enabled", 0]];
   const { index, ageMs = 0, snapshotIndex = 0, snapshotTimeMs = 0, failures = 0 } = backup;
   if (index === undefined) return [["backup_enabled", 1]];
+  const isPartial = problems.some(({ code }) => code === "shard_backup_missing");
   return [
     ["backup_enabled", 1],
     ["backup_index", index],
     ["backup_age_seconds", Math.floor(ageMs / 1000)],
     ["backup_snapshot_index", snapshotIndex],
     ["backup_snapshot_time", Math.floor(snapshotTimeMs / 1000)],
-    ["backup_last_status", failures === 0 ? "ok" : "err"],
+    ["backup_last_status", failures === 0 && !isPartial ? "ok" : "err"],
   ];
 }
 

@@ -1,8 +1,8 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { oneLine } from "../../commands/help.ts";
-import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
+import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
-import type { ShardId } from "../../storage/metadata/shard_state.ts";
+import type { ShardId, ShardNodes } from "../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 
 /** A request between shards has no answer. */
@@ -24,6 +24,8 @@ export interface ShardLinks {
     words: readonly Bytes[],
     timeoutMs: number,
   ): Promise<Bytes>;
+  /** The cluster id of the node at an address; undefined without a connection to it. */
+  clusterAt(address: string): string | undefined;
   /** Sets the receiver of requests. */
   serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
 }
@@ -38,6 +40,7 @@ export interface CallOptions {
 }
 
 const CALL_TIMEOUT_MS = 3000;
+const CONNECT_TIMEOUT_MS = 1000;
 
 /** Whether the same request may succeed later. */
 export function isTransient(reply: Reply): boolean {
@@ -58,6 +61,7 @@ export class ShardCalls {
     this.#links = links;
     this.#table = table;
     this.#self = self;
+    this.on("ping", () => OK);
     links.serve(async (words) => packReply(await this.#answer(words)));
   }
 
@@ -72,6 +76,29 @@ export class ShardCalls {
 
   prefer(shard: ShardId, address: string): void {
     this.#preferred.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
+  }
+
+  /** Follows a report. A node without a leader may be cut off from its shard. */
+  preferLeader(shard: ShardId, { members }: ShardNodes): void {
+    const next = members.find(({ isLeader }) => isLeader)?.address ?? this.addressesOf(shard)[1];
+    if (next !== undefined) this.prefer(shard, next);
+  }
+
+  /** Whether this node is connected to a node of the shard at that address. */
+  reaches(shard: ShardId, address: string): boolean {
+    return this.#links.clusterAt(address) === shard;
+  }
+
+  /** Whether it is connected to a node of another cluster there. */
+  isForeign(shard: ShardId, address: string): boolean {
+    return (this.#links.clusterAt(address) ?? shard) !== shard;
+  }
+
+  /** Resolves when `reaches` is true, or the attempt has failed. */
+  async connect(shard: ShardId, address: string): Promise<void> {
+    await this.#links.request({ shard, address }, ["ping"], CONNECT_TIMEOUT_MS).catch((error) => {
+      if (!(error instanceof LinkError)) throw error;
+    });
   }
 
   /** The peer addresses of a shard, the most promising first. */

@@ -98,6 +98,7 @@ export const COPY_STEPS = {
     const { self, runs, roster } = place;
     if (shards.state.self !== self) {
       shards.update({ ...NO_SHARDS, self, runs, roster: { ...roster, version: 0 } });
+      shards.clearOptional();
     }
     return ROSTER_STEPS.adopt(context, place);
   },

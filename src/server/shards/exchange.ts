@@ -1,41 +1,44 @@
-import { countSlots } from "../../base/slots.ts";
 import type { Problem } from "../../commands/server/cluster_view.ts";
-import { shortShardId } from "../../commands/shards_view.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import {
   isInRoster,
-  type Roster,
   type ShardId,
-  type ShardState,
+  type ShardNodes,
   slotsOf,
 } from "../../storage/metadata/shard_state.ts";
-import { type DefinitionDigests, definitionDigests } from "./definitions.ts";
+import { isCurrent, type SlotClaims } from "./claims.ts";
 import type { ShardOptions } from "./options.ts";
-import { hintsFrom, type RosterCopy, rosterCopyOf, type ShardFacts } from "./roster_steps.ts";
+import { ownershipProblems, shardDown, shardsDiffer, shardUnchecked } from "./problems.ts";
+import {
+  ANSWER_MS,
+  ownReport,
+  PATIENCE_MS,
+  REFRESH_MS,
+  reportFor,
+  RETRY_MS,
+  type ShardReport,
+} from "./report.ts";
+import { hintsFrom, type RosterCopy, rosterCopyOf } from "./roster_steps.ts";
 import { fromJson, step, toJson } from "./shard_command.ts";
-import { openAttempts } from "./source_steps.ts";
 import { abandonedMoves } from "./target_steps.ts";
 
-/** Two leaders exchange reports this often, and at once after a change. */
-const REFRESH_MS = 900;
-const RETRY_MS = 200;
-const ANSWER_MS = 1000;
-/** A shard counts as down, or its definitions as different, after this time. */
-const PATIENCE_MS = 3000;
-
-/** What a node says about its shard. */
-export interface ShardReport extends ShardFacts {
-  readonly isLeader: boolean;
-  readonly roster: Pick<Roster, "id" | "version">;
-  readonly digests: DefinitionDigests;
+/** What the exchange tells the other parts. */
+export interface ExchangeListener {
+  readonly claims: Pick<SlotClaims, "hear">;
+  /** Requests a tick. */
+  wake(): void;
+  /** A shard lists this cluster, which knows nothing of shards. */
+  onListed(): void;
+  /** The leader of a listed shard knows nothing of shards. */
+  onUnaware(report: ShardReport): Promise<unknown>;
 }
 
 /** This leader's contact with another shard. */
 interface Contact {
   report?: ShardReport;
   heardMs: number;
-  /** When the definitions of both were last the same. */
-  agreedMs: number;
+  /** When its report was last not older than the hints. */
+  newestMs: number;
   /** The summary of the last report that the shard has received. */
   delivered: string;
   /** Infinity while a request is in progress. */
@@ -45,52 +48,27 @@ interface Contact {
 /** The exchange of reports between the leaders of all shards. Changes of hints go into the log. */
 export class ReportExchange {
   readonly #options: ShardOptions;
-  readonly #wake: () => void;
+  readonly #listener: ExchangeListener;
   readonly #contacts = new Map<ShardId, Contact>();
+  /** What the last tick has found in the reports, with since when, by its message. */
+  #findings = new Map<string, { readonly problem: Problem; readonly sinceMs: number }>();
   #term = 0;
 
-  /** `wake` requests a tick. */
-  constructor(options: ShardOptions, wake: () => void) {
+  constructor(options: ShardOptions, listener: ExchangeListener) {
     this.#options = options;
-    this.#wake = wake;
+    this.#listener = listener;
     options.calls.on("report", async ([, json]) => {
-      if (json !== undefined) await this.#receive(fromJson(json));
-      return toJson(this.report());
+      if (json === undefined) return toJson(this.report());
+      const report = fromJson<ShardReport>(json);
+      if (options.ops.shards.state.self === "") listener.onListed();
+      await this.#receive(report);
+      return toJson(reportFor(this.report(), report));
     });
     options.calls.on("roster", () => toJson(this.rosterCopy()));
   }
 
   report(): ShardReport {
-    const { clusterId, term, applied, members, role } = this.#options.status();
-    const { state } = this.#options.ops.shards;
-    return {
-      id: clusterId,
-      isLeader: role === "leader",
-      nodes: {
-        term,
-        applied,
-        members: members.map(
-          (
-            { id, address, role, isLeader, isConnected, clientPort, clientTlsPort, announcement },
-          ) => {
-            return {
-              id,
-              address,
-              role,
-              isLeader,
-              isConnected,
-              clientPort,
-              clientTlsPort,
-              announcement,
-            };
-          },
-        ),
-      },
-      claims: state.runs.filter(([, , owner]) => owner === state.self),
-      attempts: openAttempts(state),
-      roster: { id: state.roster.id, version: state.roster.version },
-      digests: definitionDigests(this.#options),
-    };
+    return ownReport(this.#options);
   }
 
   rosterCopy(): RosterCopy {
@@ -107,27 +85,47 @@ export class ReportExchange {
   /** Sends the reports that are due. Returns the next deadline. */
   tick(nowMs: number): number {
     const { ops, leadingTerm, fatal } = this.#options;
-    if (leadingTerm() !== this.#term) this.#contacts.clear();
+    if (leadingTerm() !== this.#term) {
+      this.#contacts.clear();
+      this.#findings.clear();
+    }
     if ((this.#term = leadingTerm()) === 0) return Infinity;
     const { state } = ops.shards;
     const own = this.report();
-    const summary = JSON.stringify({ ...own, nodes: { ...own.nodes, applied: 0 } });
+    const nodes = { ...own.nodes, applied: 0 };
+    const summary = JSON.stringify({ ...own, nodes, runs: [], lastAttempts: {} });
     for (const id of this.#contacts.keys()) if (!isInRoster(state, id)) this.#contacts.delete(id);
     let dueMs = Infinity;
     for (const { id } of state.roster.shards) {
       if (id === state.self) continue;
       const contact = this.#contacts.get(id) ??
-        { heardMs: nowMs, agreedMs: nowMs, delivered: "", askAgainMs: 0 };
+        { heardMs: nowMs, newestMs: nowMs, delivered: "", askAgainMs: 0 };
       this.#contacts.set(id, contact);
-      if (!contact.report || differences(own, contact.report).length === 0) {
-        contact.agreedMs = nowMs;
-      }
       // Regular reports share the wake-up at which all tasks run.
       if (contact.delivered === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
       if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
       else this.#ask(id, contact, { own, summary }).catch(fatal);
     }
+    this.#compare(own, nowMs);
     return dueMs;
+  }
+
+  #compare(own: ShardReport, nowMs: number): void {
+    const { nodes } = this.#options.ops.shards.state;
+    const reports = [...this.#contacts].flatMap(([id, { report }]) =>
+      report === undefined || nodes[id]?.isDown ? [] : [report]
+    );
+    const holders = [own, ...reports].map(({ id, claims, released }) => {
+      return { id, slots: slotsOf(claims, id), released };
+    });
+    const problems = [
+      ...ownershipProblems(holders, reports.length === this.#contacts.size),
+      ...reports.flatMap((report) => shardsDiffer(own, report)),
+    ];
+    this.#findings = new Map(problems.map((problem) => {
+      const { sinceMs = nowMs } = this.#findings.get(problem.message) ?? {};
+      return [problem.message, { problem, sinceMs }];
+    }));
   }
 
   async #ask(
@@ -138,8 +136,16 @@ export class ReportExchange {
     const { calls, clock, ops, run } = this.#options;
     const { state } = ops.shards;
     contact.askAgainMs = Infinity;
-    const reply = await calls.call(id, ["report", toJson(own)], { timeoutMs: ANSWER_MS });
-    const isHeard = !(reply instanceof ErrorReply) && await this.#receive(fromJson(reply));
+    const json = toJson(reportFor(own, contact.report));
+    const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_MS });
+    const report = reply instanceof ErrorReply ? undefined : fromJson<ShardReport>(reply);
+    const isHeard = report !== undefined && await this.#receive(report);
+    if (report?.roster.id === "") {
+      contact.report = undefined;
+      calls.preferLeader(id, report.nodes);
+      if (isCurrent(report)) await this.#listener.onUnaware(report);
+    }
+    if (!isHeard) await this.#markForeign(id);
     const nowMs = clock.monotonicMs();
     const isDown = nowMs - contact.heardMs > PATIENCE_MS;
     if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
@@ -147,78 +153,72 @@ export class ReportExchange {
     }
     if (isHeard) contact.delivered = summary;
     contact.askAgainMs = isHeard ? 0 : nowMs + (isDown ? REFRESH_MS : RETRY_MS);
-    if (!isHeard || ops.shards.state !== state) this.#wake();
+    if (!isHeard || ops.shards.state !== state) this.#listener.wake();
+  }
+
+  /** Keeps the addresses at which other clusters listen out of the replies to clients. */
+  async #markForeign(id: ShardId): Promise<void> {
+    const { calls, ops, run, leadingTerm } = this.#options;
+    const known = ops.shards.state.nodes[id];
+    const isNew = ({ address, isForeign }: ShardNodes["members"][number]) =>
+      !isForeign && calls.isForeign(id, address);
+    if (!known?.members.some(isNew) || leadingTerm() === 0) return;
+    const members = known.members.map((each) => isNew(each) ? { ...each, isForeign: true } : each);
+    const attempts = { last: 0, open: [] };
+    await run(step("learn", { id, nodes: { ...known, members }, claims: [], attempts }));
   }
 
   /** Returns whether it is the report of a shard's leader. */
   async #receive(report: ShardReport): Promise<boolean> {
     const { ops: { shards }, calls, clock, run } = this.#options;
-    const { id, nodes, claims, attempts, roster } = report;
+    const { id, claims, attempts, roster } = report;
     if (roster.id !== shards.state.roster.id || calls.isDetached) return false;
-    const leader = nodes.members.find(({ isLeader }) => isLeader)?.address;
-    // A node without a leader may be cut off from its shard.
-    const next = leader ?? calls.addressesOf(id)[1];
-    if (next !== undefined) calls.prefer(id, next);
+    this.#listener.claims.hear(report);
+    calls.preferLeader(id, report.nodes);
     if (roster.version > shards.state.roster.version) await this.fetchRoster(id);
     const { state } = shards;
     if (!report.isLeader || !isInRoster(state, id)) return false;
     const contact = this.#contacts.get(id);
+    const isChanged = `${contact?.report?.claims}` !== `${claims}` || !contact?.report;
     if (contact !== undefined) Object.assign(contact, { report, heardMs: clock.monotonicMs() });
-    const news = Object.keys(hintsFrom(state, report)).length +
+    if (contact !== undefined && isChanged) this.#listener.wake();
+    const nodes = this.#nodesOf(report, contact);
+    const news = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
       abandonedMoves(state, id, attempts).length;
     if (news > 0) await run(step("learn", { id, nodes, claims, attempts }));
     return true;
   }
 
-  /** The lasting problems between this shard and the others. Only a leader compares definitions. */
-  problems(): Problem[] {
-    const { ops: { shards: { state } }, clock } = this.#options;
-    const nowMs = clock.monotonicMs();
-    return state.roster.shards.flatMap(({ id }) => {
-      if (state.nodes[id]?.isDown) return [shardDown(state, id)];
-      const { report, agreedMs = nowMs } = this.#contacts.get(id) ?? {};
-      if (report === undefined || nowMs - agreedMs < PATIENCE_MS) return [];
-      const own = {
-        id: state.self,
-        roster: state.roster,
-        digests: definitionDigests(this.#options),
-      };
-      return shardsDiffer(own, report);
-    });
+  /**
+   * The log ignores reports from earlier terms and indexes. But a leader that keeps sending such
+   * ones, or is the only sign of its shard, has started from older data.
+   */
+  #nodesOf({ id, nodes }: ShardReport, contact: Contact | undefined): ShardNodes {
+    const known = this.#options.ops.shards.state.nodes[id];
+    if (known === undefined || contact === undefined) return nodes;
+    const isOld = (nodes.term - known.term || nodes.applied - known.applied) < 0;
+    if (!isOld) contact.newestMs = contact.heardMs;
+    const isLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
+    const counts = isOld && (isLost || contact.heardMs - contact.newestMs > PATIENCE_MS);
+    return counts ? { ...nodes, term: known.term, applied: known.applied } : nodes;
   }
-}
 
-type Compared = Pick<ShardReport, "id" | "roster" | "digests">;
-
-function differences(a: Compared, b: Compared): string[] {
-  const hasSameUsers = a.digests.users === b.digests.users &&
-    a.digests.password === b.digests.password;
-  return [
-    ...hasSameUsers ? [] : ["users"],
-    ...a.digests.functions === b.digests.functions ? [] : ["functions"],
-    ...a.roster.version === b.roster.version ? [] : ["tenants or shards"],
-  ];
-}
-
-export function shardsDiffer(a: Compared, b: Compared): Problem[] {
-  const what = differences(a, b).join(" and ");
-  return what === "" ? [] : [{
-    code: "shards_differ",
-    severity: "warning",
-    message: `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different ${what}`,
-    remedy: "run balsa shard sync with the address of a shard that has the right ones",
-  }];
-}
-
-export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
-  return {
-    code: "shard_down",
-    severity: "critical",
-    message: `shard ${shortShardId(id)} with ${
-      countSlots(slotsOf(runs, id))
-    } slots has no reachable leader`,
-    remedy: nodes[id]?.members.length === 0
-      ? "start it, and connect it with balsa shard add HOST:PEERPORT"
-      : "start its nodes, and check that all shards reach each other's peer ports",
-  };
+  /**
+   * The problems between this shard and the others. Only a leader compares them. As reports are not
+   * of one moment, a difference must last.
+   */
+  problems(): Problem[] {
+    const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const unknown = state.roster.shards.flatMap(({ id }) => {
+      if (state.nodes[id]?.isDown) return [shardDown(state, id)];
+      if (id === state.self || leadingTerm() === 0) return [];
+      const isChecked = leadingTerm() === this.#term && this.#contacts.get(id)?.report;
+      return isChecked ? [] : [shardUnchecked(id)];
+    });
+    const lasting = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
+      problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
+    );
+    return [...unknown, ...lasting.map(({ problem }) => problem)];
+  }
 }

@@ -9,35 +9,74 @@ import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { runIndexOf, type ShardState } from "../../storage/metadata/shard_state.ts";
 import type { Session } from "../clients/session.ts";
+import type { SlotClaims } from "./claims.ts";
 import type { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
+import { RedirectTargets } from "./redirects.ts";
+import { PATIENCE_MS } from "./report.ts";
 import { routeOfQueue, routeOfRequest } from "./request_route.ts";
 
 /** Throttled writers run in the last fifth of each period. */
 const THROTTLE_PERIOD_MS = 50;
 const THROTTLED_MS = 40;
 const HELD_TOO_LONG = new ErrorReply(
-  "CLUSTERDOWN The slot is moving between shards: the command was not carried out",
+  "CLUSTERDOWN The slot is moving, or its owner is not certain: the command was not carried out",
+);
+const NOT_SERVED = new ErrorReply("CLUSTERDOWN Hash slot not served");
+const NOT_A_SHARD_YET = new ErrorReply(
+  "CLUSTERDOWN This cluster serves no keys until balsa shard add makes it a shard",
 );
 
 /**
- * Redirects and delays this node's clients by what it has applied. That only saves them time and
- * errors: `shardRefusal` decides what runs.
+ * Redirects and delays this node's clients by what it has applied. `shardRefusal` decides what runs by
+ * the log. The gate adds what only this node knows: its flags, and what other shards have told it.
  */
 export class ShardGate {
+  /** Whether requests need a check although the cluster is not sharded. */
+  mayBeAwaited: boolean;
+  readonly targets: RedirectTargets;
   readonly #options: ShardOptions;
   readonly #mover: Pick<Mover, "attempt">;
+  readonly #claims: Pick<SlotClaims, "isAsking" | "doubts">;
+  /** When a shard last treated this cluster as a shard, while its own state did not. */
+  #listedMs = -Infinity;
   /** Since when each session waits. */
   readonly #held = new Map<Session, number>();
   readonly #retrying: Task;
 
-  constructor(options: ShardOptions, mover: Pick<Mover, "attempt">) {
+  constructor(
+    options: ShardOptions,
+    mover: Pick<Mover, "attempt">,
+    claims: Pick<SlotClaims, "isAsking" | "doubts">,
+  ) {
     this.#options = options;
     this.#mover = mover;
+    this.#claims = claims;
+    this.mayBeAwaited = options.flags.futureShard === true;
+    this.targets = new RedirectTargets(options, () => this.resume());
     this.#retrying = options.deadlines.add((nowMs) => {
       this.resume();
       return this.#held.size > 0 ? nowMs + PROMPT_CHECK_MS : Infinity;
     });
+  }
+
+  /** Whether other shards list this cluster, although its data are from before it was added. */
+  get isListed(): boolean {
+    const { ops: { shards }, clock } = this.#options;
+    return this.mayBeAwaited && shards.state.self === "" &&
+      clock.monotonicMs() - this.#listedMs < PATIENCE_MS;
+  }
+
+  /** Whether this cluster serves no keys, as it waits to be added as a shard. */
+  get isAwaited(): boolean {
+    const { ops: { shards }, flags, calls } = this.#options;
+    return this.isListed ||
+      (flags.futureShard === true && (shards.state.self === "" || calls.isDetached));
+  }
+
+  listed(): void {
+    this.mayBeAwaited = true;
+    this.#listedMs = this.#options.clock.monotonicMs();
   }
 
   /** Returns the refusal of a request, or whether it may run now. */
@@ -48,7 +87,13 @@ export class ShardGate {
     const route = isExec
       ? routeOfQueue(shards, transaction.isBroken ? [] : transaction.commands)
       : routeOfRequest(shards, argv);
-    if (this.#mustWait(route, isExec || command.path === "write")) {
+    const isWrite = isExec || command.path === "write";
+    if (this.mayBeAwaited && this.isAwaited && (isWrite || route !== undefined)) {
+      return NOT_A_SHARD_YET;
+    }
+    if (!shards.isSharded) return true;
+    const isEarly = this.#claims.isAsking && (command.path !== "local" || isExec);
+    if (isEarly || this.#mustWait(route, isWrite)) {
       const sinceMs = this.#held.get(session) ?? deadlines.nowMs;
       if (deadlines.nowMs - sinceMs > requestTimeoutMs) return HELD_TOO_LONG;
       if (this.#held.size === 0) deadlines.move(this.#retrying, deadlines.nowMs + PROMPT_CHECK_MS);
@@ -67,8 +112,10 @@ export class ShardGate {
     if (shards.paused !== undefined && hasSlot(shards.paused.slots, route)) return true;
     const isThrottled = isWrite && this.#mover.attempt?.throttles(route, nowMs);
     if (isThrottled) return nowMs % THROTTLE_PERIOD_MS < THROTTLED_MS;
-    return shards.hasHidden &&
+    if (shards.owns(route)) return hasSlot(this.#claims.doubts.superseded, route);
+    const isArriving = shards.hasHidden &&
       shards.state.hidden.some(({ phase, slots }) => phase === "complete" && hasSlot(slots, route));
+    return isArriving || this.targets.isDialing(shards.ownerOf(route));
   }
 
   /** Makes the waiting sessions try again. */
@@ -85,13 +132,18 @@ export class ShardGate {
 
   /** Adds the address of the slot's master, as this client reaches it. */
   redirect(session: Session, moved: Moved): ErrorReply {
-    if (session.redirected !== undefined) return session.redirected(moved);
     const { slot } = moved;
     const { ops: { shards }, config, status } = this.#options;
-    const [master] = shards.owns(slot)
-      ? endpointsOf(status(), "cluster", session)
-      : endpointsOfShard(shards.state, shards.ownerOf(slot), session);
-    return movedReply(slot, master, config.text("cluster-preferred-endpoint-type"));
+    // The former owner would send the client back.
+    if (!shards.owns(slot) && hasSlot(this.#claims.doubts.forgotten, slot)) return NOT_SERVED;
+    if (session.redirected !== undefined) return session.redirected(moved);
+    const type = config.text("cluster-preferred-endpoint-type");
+    if (shards.owns(slot)) {
+      return movedReply(slot, endpointsOf(status(), "cluster", session)[0], type);
+    }
+    const owner = shards.ownerOf(slot);
+    const endpoints = endpointsOfShard(shards.state, owner, session);
+    return movedReply(slot, this.targets.choose(owner, endpoints), type);
   }
 
   /** Ends what clients have on the slots that have left since `before`, even if they are back. */

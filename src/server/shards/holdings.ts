@@ -3,6 +3,7 @@ import { maxOf } from "../../base/arrays.ts";
 import { rangesOf, slotMask, type SlotRange, SLOTS } from "../../base/slots.ts";
 import {
   type Move,
+  runIndexOf,
   type ShardId,
   type ShardState,
   type SlotRun,
@@ -22,6 +23,23 @@ export interface Successor {
 /** All slots, each with its claim of the highest epoch. Without a claim, the owner is "". */
 export function highestClaims(claims: readonly SlotRun[]): readonly SlotRun[] {
   return withClaims([[0, SLOTS - 1, "", 0]], claims.filter(([, , owner]) => owner !== ""));
+}
+
+/** The parts of `claims` with a higher epoch than `runs` has; with `of`, only for that shard's slots. */
+export function laterClaims(
+  runs: readonly SlotRun[],
+  claims: readonly SlotRun[],
+  of?: ShardId,
+): SlotRun[] {
+  const later: SlotRun[] = [];
+  for (const [first, last, owner, epoch] of claims) {
+    for (let at = runIndexOf(runs, first); at < runs.length && runs[at][0] <= last; at++) {
+      const [from, to, holder, known] = runs[at];
+      if (known >= epoch || holder !== (of ?? holder)) continue;
+      later.push([Math.max(first, from), Math.min(last, to), owner, epoch]);
+    }
+  }
+  return later;
 }
 
 /** The moves whose slots a shard has given away, as far as it remembers. */

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import { readCommand } from "../../commands/define.ts";
 import { errQuoting, quoted } from "../../commands/help.ts";
 import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../resp/reply.ts";
@@ -9,13 +10,16 @@ import {
   type ShardState,
 } from "../../storage/metadata/shard_state.ts";
 import { inheritedDefaults, sharedDefinitions } from "./definitions.ts";
-import type { ReportExchange, ShardReport } from "./exchange.ts";
+import type { ReportExchange } from "./exchange.ts";
 import type { ShardOptions } from "./options.ts";
+import { isForked } from "./problems.ts";
+import type { ShardReport } from "./report.ts";
 import { SHARDS_MAX } from "./roster_steps.ts";
+import { differingNames } from "./settings.ts";
 import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
 
 /** A read without effect: after it, this node has applied all that its shard has committed. */
-const CATCH_UP = readCommand("raft.shard", 1, () => OK, { isStep: true });
+export const CATCH_UP: DataCommand = readCommand("raft.shard", 1, () => OK, { isStep: true });
 export const DETACHED: ErrorReply = err(
   "That cluster is a copy of a shard: run balsa shard add --replace on a live shard first",
 );
@@ -91,6 +95,21 @@ export class ShardMembership {
     return new ErrorReply(reply.text.replace(" ", " Cannot add the shard. "));
   }
 
+  /** Adds a listed shard again, whose data are from before it was added. */
+  async readmit(report: ShardReport): Promise<void> {
+    const { calls, logger } = this.#options;
+    const { id, nodes: { members } } = report;
+    const { address } = members.find(({ isLeader }) => isLeader)!;
+    const { roster } = this.#state;
+    // The founder had all slots then, and keeps those without a later claim.
+    const reply = id === roster.id
+      ? await calls.call(id, step("found", memberOf(report)))
+      : await this.invite(report, address, roster);
+    if (reply instanceof ErrorReply) return;
+    await calls.call(id, step("adopt", this.#exchange.rosterCopy()));
+    logger.warn("a shard with data from before it was added is added again", { shard: id });
+  }
+
   /** Tells a shard where the others are, and those where it is. */
   async #reconnect({ id, nodes }: ShardReport, address: string): Promise<Reply> {
     const { calls, run } = this.#options;
@@ -130,23 +149,41 @@ export class ShardMembership {
       this.change(step("changeRoster", { roster: next, nodes: {} }));
   }
 
+  /** Changes all shards that answer. */
   async sync(): Promise<Reply> {
     const { calls, ops } = this.#options;
     if (!ops.shards.isSharded) return OK;
     const refusal = await this.#refresh();
-    if (refusal !== undefined) return refusal;
+    if (refusal === DETACHED || refusal === REMOVED) return refusal;
     const others = this.#state.roster.shards.filter(({ id }) => id !== this.#state.self);
     const errors = await Promise.all(others.map(async ({ id }) => {
-      const report = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
+      const reply = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
         await calls.call(id, ["report"]);
-      if (report instanceof ErrorReply) return report;
-      const { digests } = fromJson<ShardReport>(report);
-      return errorOf(
-        await calls.call(id, step("define", sharedDefinitions(this.#options, digests))),
-      );
+      return errorOf(reply) ?? this.#align(fromJson(reply));
     }));
     const error = errors.find((each) => each !== undefined);
     return error === undefined ? OK : unknownOutcome(`Not all shards were changed: ${error.text}`);
+  }
+
+  async #align(other: ShardReport): Promise<ErrorReply | undefined> {
+    const { calls } = this.#options;
+    const own = this.#exchange.report();
+    if (isForked(own, other)) {
+      const copy = this.#exchange.rosterCopy();
+      const next = { ...copy, roster: { ...copy.roster, version: own.roster.version + 1 } };
+      const error = errorOf(
+        await this.change(step("supersede", { version: own.roster.version, next })),
+      );
+      if (error !== undefined) return error;
+    }
+    const { parameters } = own.settings!;
+    const settings = differingNames(parameters, other.settings?.parameters)
+      .map((name) => [name, parameters[name]] as const);
+    const definitions = sharedDefinitions(this.#options, other.digests);
+    return errorOf(await calls.call(other.id, step("define", definitions))) ??
+      (settings.length === 0
+        ? undefined
+        : errorOf(await calls.call(other.id, step("configure", settings))));
   }
 
   /** Runs a step on the first shard. Resolves when all reachable shards have its result. */

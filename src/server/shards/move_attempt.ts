@@ -34,12 +34,19 @@ class AttemptFailed extends Error {
   }
 }
 
+/** What an attempt needs to know of its own shard. */
+export interface MoveSource {
+  rosterCopy(): RosterCopy;
+  /** Why the slots may belong to another shard by now; undefined if they do not. */
+  whyUnsure(): string | undefined;
+}
+
 /** One attempt of the source's leader to copy slots and release them. */
 export class MoveAttempt {
   readonly move: Move;
   copy: SlotCopy | undefined;
   readonly #options: ShardOptions;
-  readonly #rosterCopy: () => RosterCopy;
+  readonly #source: MoveSource;
   readonly #term: number;
   #chunks = 0;
   #chunkMs = 0;
@@ -47,10 +54,10 @@ export class MoveAttempt {
   #rosterVersion = 0;
   #pausedUntilMs = Infinity;
 
-  constructor(options: ShardOptions, move: Move, rosterCopy: () => RosterCopy) {
+  constructor(options: ShardOptions, move: Move, source: MoveSource) {
     this.#options = options;
     this.move = move;
-    this.#rosterCopy = rosterCopy;
+    this.#source = source;
     this.#term = options.leadingTerm();
   }
 
@@ -85,6 +92,7 @@ export class MoveAttempt {
   async #begin(): Promise<SlotCopy> {
     const { ops, metadata: { settings }, group, clock } = this.#options;
     const { move } = this;
+    await this.#awaitCertainty();
     await this.#sendRoster();
     for (;; await sleep(clock, MOVE_RETRY_MS)) {
       let sentMs = 0;
@@ -101,6 +109,18 @@ export class MoveAttempt {
       const copy = new SlotCopy(this.#options, move.slots, shift);
       ops.raw.observe(copy);
       return copy;
+    }
+  }
+
+  /** A release of outdated slots could outrank their real owner. */
+  async #awaitCertainty(): Promise<void> {
+    const { clock } = this.#options;
+    const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
+    for (;; await sleep(clock, MOVE_RETRY_MS)) {
+      this.#check();
+      const reason = this.#source.whyUnsure();
+      if (reason === undefined) return;
+      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(reason, true);
     }
   }
 
@@ -136,7 +156,9 @@ export class MoveAttempt {
 
   async #sendRoster(): Promise<void> {
     const { version } = this.#options.ops.shards.state.roster;
-    if (version !== this.#rosterVersion) await this.#ask(() => step("adopt", this.#rosterCopy()));
+    if (version !== this.#rosterVersion) {
+      await this.#ask(() => step("adopt", this.#source.rosterCopy()));
+    }
     this.#rosterVersion = version;
   }
 

@@ -1,11 +1,11 @@
 import { sleep } from "../../base/clock.ts";
 import { keySlot, slotMask } from "../../base/slots.ts";
 import { ErrorReply, OK } from "../../resp/reply.ts";
+import { isInternal } from "../../storage/databases.ts";
 import { hasEnded, type HiddenSlots, type Move } from "../../storage/metadata/shard_state.ts";
 import { knowsAddresses } from "./copy_steps.ts";
-import { MOVE_RETRY_MS, MoveAttempt } from "./move_attempt.ts";
+import { MOVE_RETRY_MS, MoveAttempt, type MoveSource } from "./move_attempt.ts";
 import type { ShardOptions } from "./options.ts";
-import type { RosterCopy } from "./roster_steps.ts";
 import { step } from "./shard_command.ts";
 
 const PURGE_PAGE = { count: 1024, gapsMax: 4096 } as const;
@@ -15,12 +15,12 @@ export class Mover {
   /** One move is copied at a time. */
   attempt: MoveAttempt | undefined;
   readonly #options: ShardOptions;
-  readonly #rosterCopy: () => RosterCopy;
+  readonly #source: MoveSource;
   readonly #running = new Set<string>();
 
-  constructor(options: ShardOptions, rosterCopy: () => RosterCopy) {
+  constructor(options: ShardOptions, source: MoveSource) {
     this.#options = options;
-    this.#rosterCopy = rosterCopy;
+    this.#source = source;
   }
 
   /** Starts the work that is due. */
@@ -56,7 +56,7 @@ export class Mover {
     );
     if (typeof attempt !== "number") return;
     const started = { ...move, attempt, attempts: move.attempts + 1 };
-    this.attempt = new MoveAttempt(this.#options, started, this.#rosterCopy);
+    this.attempt = new MoveAttempt(this.#options, started, this.#source);
     await this.attempt.run();
     this.attempt = undefined;
     this.review();
@@ -68,11 +68,15 @@ export class Mover {
     if (!(reply instanceof ErrorReply)) await run(step("finish", move.attempt));
   }
 
-  async #purge({ source, attempt, slots, counts }: HiddenSlots): Promise<void> {
+  async #purge({ source, attempt, slots, counts, isUncounted }: HiddenSlots): Promise<void> {
     const { ops, run, clock, unwritten, leadingTerm } = this.#options;
     const mask = slotMask(slots);
-    for (const db of Object.keys(counts).map(Number)) {
-      for (let before = Infinity; before !== 0 && ops.shards.hiddenCount(db, 0) > 0;) {
+    const databases = isUncounted
+      ? ops.databases().filter((db) => !isInternal(db))
+      : Object.keys(counts).map(Number);
+    const hasMore = (db: number) => isUncounted || ops.shards.hiddenCount(db, 0) > 0;
+    for (const db of databases) {
+      for (let before = Infinity; before !== 0 && hasMore(db);) {
         if (leadingTerm() === 0) return;
         const { next, found } = ops.raw.page(db, { ...PURGE_PAGE, before });
         const keys = found.map(({ key }) => key).filter((key) => mask[keySlot(key)] === 1);

@@ -20,6 +20,7 @@ export interface ShardOptions extends
     | "requestTimeoutMs"
     | "status"
     | "pieceBytes"
+    | "flags"
   > {
   readonly group: RaftGroup;
   readonly connections: Connections;

@@ -1,7 +1,6 @@
 import { sleep } from "../../base/clock.ts";
 import { formatRanges } from "../../base/slots.ts";
 import { errQuoting, quoted } from "../../commands/help.ts";
-import type { Problem } from "../../commands/server/cluster_view.ts";
 import { type Replacement, shortShardId } from "../../commands/shards_view.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import {
@@ -14,16 +13,17 @@ import {
 import { STOPPING } from "../errors.ts";
 import { foreignKeys, type Place } from "./copy_steps.ts";
 import { sharedDefinitions } from "./definitions.ts";
-import type { ReportExchange, ShardReport } from "./exchange.ts";
+import type { ReportExchange } from "./exchange.ts";
 import { highestClaims, reassign, type Successor } from "./holdings.ts";
 import { DETACHED, memberOf, REMOVED, type ShardMembership } from "./membership.ts";
 import { MOVE_RETRY_MS } from "./move_attempt.ts";
 import type { ShardOptions } from "./options.ts";
+import type { ShardReport } from "./report.ts";
 import type { RosterCopy } from "./roster_steps.ts";
 import { fromJson, step, toJson } from "./shard_command.ts";
 
 /** The new roster must outrank all versions that a lost first shard has made on its own. */
-const VERSION_GAP = 2 ** 20;
+export const VERSION_GAP: number = 2 ** 20;
 const PROBE_MS = 1000;
 /** A copy scans all its keys before it is a shard. */
 const ATTACH_MS = 600_000;
@@ -33,8 +33,8 @@ interface Candidate extends Successor {
   readonly report: ShardReport;
 }
 
-/** Ends a replacement with its reply. */
-class Refused extends Error {
+/** Ends a replacement or a repair with its reply. */
+export class Refused extends Error {
   readonly reply: ErrorReply;
 
   constructor(reply: ErrorReply) {
@@ -218,26 +218,16 @@ export class ShardReplacement {
   }
 }
 
-export function shardDetached({ self }: ShardState): Problem {
-  return {
-    code: "shard_detached",
-    severity: "critical",
-    message: `this cluster is a copy of shard ${shortShardId(self)}, and has only its slots`,
-    remedy:
-      `if that shard is lost, run balsa shard add HOST:PEERPORT --replace ${self} on a live shard`,
-  };
-}
-
 function stillAnswers(id: ShardId): ErrorReply {
-  return err(`Shard ${shortShardId(id)} still answers: stop all its nodes before it is replaced`);
+  return err(`Shard ${shortShardId(id)} still answers: stop all its nodes first`);
 }
 
-function accepted<Value>(reply: Value | ErrorReply): Value {
+export function accepted<Value>(reply: Value | ErrorReply): Value {
   if (reply instanceof ErrorReply) throw new Refused(reply);
   return reply;
 }
 
-function replyOf(error: unknown): ErrorReply {
+export function replyOf(error: unknown): ErrorReply {
   if (error instanceof Refused) return error.reply;
   throw error;
 }

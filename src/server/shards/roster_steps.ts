@@ -31,7 +31,7 @@ import { discardAbandoned, TARGET_STEPS } from "./target_steps.ts";
 
 export const SHARDS_MAX = 256;
 
-const ROSTER_CHANGED = new ErrorReply(
+export const ROSTER_CHANGED: ErrorReply = new ErrorReply(
   "TRYAGAIN A shard or tenant has just changed: the command was not carried out",
 );
 
@@ -228,6 +228,7 @@ export const ROSTER_STEPS = {
       [first, last, owner, epoch],
     ): SlotRun => [first, last, owner === self ? "" : owner, epoch]);
     ops.shards.update({ self, runs: hints, leavingAt: 0, nodes: {} });
+    ops.shards.clearOptional();
     setRoster(context, roster, nodes);
     setTenants(context, inherited);
     CHANGE_SETTINGS.run(context, [SETTINGS_NAME, ...inherited.settings.flat()]);

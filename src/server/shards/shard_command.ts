@@ -3,6 +3,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { since } from "../../commands/since.ts";
 import type { Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { CLAIM_STEPS } from "./claim_steps.ts";
 import { COPY_STEPS } from "./copy_steps.ts";
 import { ROSTER_STEPS } from "./roster_steps.ts";
 import { SOURCE_STEPS } from "./source_steps.ts";
@@ -11,12 +12,11 @@ import { TARGET_STEPS } from "./target_steps.ts";
 /** `SHARD_NAME, step, argument as JSON, word …`. No client can send it. */
 export const SHARD_NAME = "\0shard";
 
-const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS, ...COPY_STEPS };
+const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS, ...COPY_STEPS, ...CLAIM_STEPS };
 
 export type StepName = keyof typeof STEPS;
 
-/** Everything that shards put into a log. */
-export const SHARD_STEP: DataCommand = since(SINCE.shards, {
+const ANY_STEP: DataCommand = since(SINCE.shards, {
   name: "raft.shard",
   arity: -3,
   path: "write",
@@ -28,6 +28,13 @@ export const SHARD_STEP: DataCommand = since(SINCE.shards, {
     return context.ops.work.memory.freeing(run);
   },
 });
+
+/** Everything that shards put into a log. */
+export const SHARD_STEP: DataCommand = since(
+  SINCE.laterClaims,
+  ANY_STEP,
+  ([, name]) => Object.hasOwn(CLAIM_STEPS, name),
+);
 
 /** The words of a step, for this shard's log or as a request to another shard. */
 export function step<Name extends StepName>(

@@ -16,6 +16,7 @@ import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import {
   hasEnded,
+  isInRoster,
   type ShardId,
   type ShardState,
   slotsOf,
@@ -23,18 +24,33 @@ import {
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { OVERLOADED, STOPPING } from "../errors.ts";
 import { ShardCalls, type ShardLinks } from "./calls.ts";
+import { SlotClaims } from "./claims.ts";
 import { definitionDigests } from "./definitions.ts";
-import { ReportExchange, shardDown, type ShardReport, shardsDiffer } from "./exchange.ts";
+import { ReportExchange } from "./exchange.ts";
 import { ShardGate } from "./gate.ts";
-import { DETACHED, ShardMembership } from "./membership.ts";
+import { CATCH_UP, DETACHED, ShardMembership } from "./membership.ts";
 import { Mover } from "./mover.ts";
 import type { ShardOptions } from "./options.ts";
-import { shardDetached, ShardReplacement } from "./replacement.ts";
+import {
+  type Holder,
+  NOT_ADDED,
+  OLDER_THAN_SHARDS,
+  ownershipProblems,
+  shardDetached,
+  shardDown,
+  shardsDiffer,
+  writesDiscarded,
+} from "./problems.ts";
+import { ShardRepairs } from "./repairs.ts";
+import { ShardReplacement } from "./replacement.ts";
+import { ANSWER_MS, RETRY_MS, type ShardReport } from "./report.ts";
+import { legacySettings } from "./settings.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
 
 /** How long a chunk waits for state.db before its source is asked to send it again. */
 const LOAD_WAIT_MS = 2000;
+const NOT_FROM_HERE = err("This cluster waits to be added: send the command to a live shard");
 
 export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped"> & {
   readonly shardLinks: ShardLinks;
@@ -49,6 +65,7 @@ export class Shards implements ShardsView {
   readonly #exchange: ReportExchange;
   readonly #membership: ShardMembership;
   readonly #replacement: ShardReplacement;
+  readonly #repairs: ShardRepairs;
   readonly #mover: Mover;
   readonly #task: Task;
   /** The state to which this node has reacted. */
@@ -71,21 +88,38 @@ export class Shards implements ShardsView {
       leadingTerm: () => group.leadership.isLeader && !this.#isStopped ? group.leadership.term : 0,
       isStopped: () => this.#isStopped,
     };
-    const exchange = this.#exchange = new ReportExchange(
-      options,
-      () => deadlines.runSoon(this.#task),
-    );
+    const wake = () => deadlines.runSoon(this.#task);
+    const claims = new SlotClaims(options, (id) => exchange.fetchRoster(id), wake);
+    const exchange: ReportExchange = this.#exchange = new ReportExchange(options, {
+      claims,
+      wake,
+      onListed: () => {
+        this.gate.listed();
+        claims.servedAlone();
+      },
+      onUnaware: (report) => this.#membership.readmit(report),
+    });
     this.#membership = new ShardMembership(options, exchange);
     this.#replacement = new ShardReplacement(options, exchange, this.#membership);
-    this.#mover = new Mover(options, () => exchange.rosterCopy());
-    this.gate = new ShardGate(options, this.#mover);
+    this.#repairs = new ShardRepairs(options, exchange);
+    this.#mover = new Mover(options, {
+      rosterCopy: () => exchange.rosterCopy(),
+      whyUnsure: () => claims.whyUnsure,
+    });
+    this.gate = new ShardGate(options, this.#mover, claims);
     this.#task = deadlines.add((nowMs) => {
       if (!this.table.isSharded) return Infinity;
       this.#mover.review();
-      return calls.isDetached ? Infinity : exchange.tick(nowMs);
+      if (calls.isDetached) return Infinity;
+      claims.review();
+      this.gate.targets.review();
+      return exchange.tick(nowMs);
     });
     calls.on(SHARD_NAME, async (words) => await this.#refusal(words) ?? this.#run(words));
-    calls.on("status", () => toJson([exchange.report(), this.#ownStatus()]));
+    calls.on("status", async () => {
+      await this.#catchUp();
+      return this.#isStopped ? STOPPING : toJson([exchange.report(), this.#ownStatus()]);
+    });
     calls.on("publish", ([, tenant, channel, payload]) => {
       const id = Number(tenant);
       const exists = id === DEFAULT_TENANT || given.metadata.tenants.withId(id) !== undefined;
@@ -115,9 +149,15 @@ export class Shards implements ShardsView {
     return `${password} ${users}`;
   }
 
+  get isAwaited(): boolean {
+    return this.gate.isAwaited;
+  }
+
   problems(): readonly Problem[] {
-    if (this.calls.isDetached) return [shardDetached(this.table.state)];
-    return this.table.isSharded ? this.#exchange.problems() : [];
+    const { state, isSharded } = this.table;
+    if (this.calls.isDetached) return [shardDetached(state)];
+    if (this.gate.isAwaited) return [this.gate.isListed ? OLDER_THAN_SHARDS : NOT_ADDED];
+    return isSharded ? [...writesDiscarded(state), ...this.#exchange.problems()] : [];
   }
 
   async #run(words: readonly Bytes[]): Promise<Reply> {
@@ -144,10 +184,25 @@ export class Shards implements ShardsView {
   }
 
   async status(): Promise<ShardsStatus> {
-    const { state, isSharded } = this.table;
-    const own = this.#exchange.report();
-    if (!isSharded) return { self: own.id, shards: [this.#ownStatus()], problems: [] };
+    const { clusterId } = this.#options.group.identity;
+    if (!this.table.isSharded) {
+      return { self: clusterId, shards: [this.#ownStatus()], problems: [] };
+    }
+    const first = await this.#survey();
+    if (first.ofSlots.length === 0) return first.status;
+    // The answers are not of one moment, so slots that move may seem to have no owner, or two.
+    await sleep(this.#options.clock, RETRY_MS);
+    const { status, ofSlots } = await this.#survey();
+    const lasting = ofSlots.filter(({ code }) => first.ofSlots.some((each) => each.code === code));
+    return { ...status, problems: [...lasting, ...status.problems] };
+  }
+
+  /** Asks all shards. `ofSlots` has the problems of ownership, and `status` all others. */
+  async #survey(): Promise<{ status: ShardsStatus; ofSlots: Problem[] }> {
+    const { state } = this.table;
     const problems: Problem[] = [];
+    const holders: Holder[] = [];
+    const own = this.#exchange.report();
     const shards = await Promise.all(
       state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
         const reply = await this.calls.call(id, ["status"]);
@@ -157,11 +212,29 @@ export class Shards implements ShardsView {
           return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
         }
         const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
-        pushAll(problems, shardsDiffer(own, report));
+        const settings = report.settings ?? legacySettings(status);
+        pushAll(problems, shardsDiffer(own, { ...report, settings }));
+        const released = status.moves?.flatMap(({ phase, slots }) =>
+          phase === "released" ? slots : []
+        );
+        holders.push({ id, slots: status.slots, released });
         return status;
       }),
     );
-    return { self: state.self, shards, problems };
+    const isComplete = holders.length === shards.length && isInRoster(state, state.self) &&
+      shards.every(({ status }) => status?.leader);
+    const ofSlots = ownershipProblems(holders, isComplete);
+    return { status: { self: state.self, shards, problems }, ofSlots };
+  }
+
+  /** Applies what the shard has committed, unless that takes long: a status must not need a leader. */
+  async #catchUp(): Promise<void> {
+    const { group: { leadership, runStep }, clock } = this.#options;
+    if (leadership.isLeader || leadership.leader === 0 || this.#isStopped) return;
+    await new Promise<unknown>((resolve, reject) => {
+      const timer = clock.after(RETRY_MS, () => resolve(undefined));
+      runStep(CATCH_UP, [SHARD_NAME]).then(resolve, reject).finally(() => timer.cancel());
+    });
   }
 
   #ownStatus(): ShardStatus {
@@ -186,15 +259,21 @@ export class Shards implements ShardsView {
   }
 
   add(address: string): Promise<Reply> {
-    return this.#membership.add(address);
+    return this.isAwaited ? Promise.resolve(NOT_FROM_HERE) : this.#membership.add(address);
   }
 
   replace(wanted: readonly Replacement[]): Promise<Reply> {
     return this.#replacement.replace(wanted);
   }
 
-  remove(id: ShardId): Promise<Reply> {
-    return this.#membership.remove(id);
+  async remove(id: ShardId): Promise<Reply> {
+    const isLost = this.table.isSharded && isInRoster(this.table.state, id) &&
+      await this.calls.call(id, ["report"], { timeoutMs: ANSWER_MS }) instanceof ErrorReply;
+    return isLost ? this.#repairs.removeLost(id) : this.#membership.remove(id);
+  }
+
+  fix(): Promise<Reply> {
+    return this.#repairs.fix();
   }
 
   sync(): Promise<Reply> {

@@ -70,6 +70,11 @@ export const SOURCE_STEPS = {
     const added: Move[] = [];
     for (const { target, slots } of requests) {
       if (!isInRoster(state, target)) return err("The target shard was removed");
+      if (
+        state.excluded?.version === state.roster.version && state.excluded.shards.includes(target)
+      ) {
+        return err("The target is being removed: repeat balsa shard remove");
+      }
       const runs = state.runs.filter(([first, last]) => overlap(slots, [[first, last]]));
       if (runs.some(([, , owner]) => owner !== state.self)) {
         return err("Slots are not served by this node: send the command to their owner");

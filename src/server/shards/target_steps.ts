@@ -3,6 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { overlap } from "../../base/slots.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import {
   hasEnded,
@@ -144,6 +145,11 @@ export const TARGET_STEPS = {
     const hidden = findHidden(context, move);
     // The step is repeated.
     if (hidden === undefined) return OK;
+    // This shard's data are older than the release, so the slots have no owner.
+    if (hidden.phase !== "complete" && context.version >= SINCE.laterClaims) {
+      discardAbandoned(context, move.source, { last: move.attempt, open: [] });
+      return OK;
+    }
     assert(hidden.phase === "complete", "a source releases only what its target has");
     shards.updateHidden(hidden);
     shards.update({ runs: withClaims(shards.state.runs, claimsOf(move)) });
@@ -163,7 +169,7 @@ export const TARGET_STEPS = {
       raw.remove(step.db, key);
       addCount(counts, step.db, -1, found.expireAtMs !== NO_EXPIRY);
     }
-    shards.updateHidden(hidden, { counts });
+    if (!hidden.isUncounted) shards.updateHidden(hidden, { counts });
     return OK;
   },
 

@@ -28,6 +28,8 @@ export interface ShardNode {
   readonly clientPort?: number;
   readonly clientTlsPort?: number;
   readonly announcement?: object;
+  /** A node of another cluster has answered at its address. */
+  readonly isForeign?: boolean;
 }
 
 /** The nodes of another shard, as its leader has reported them at a term and applied index. */
@@ -74,6 +76,8 @@ export interface HiddenSlots {
   readonly slots: readonly SlotRange[];
   readonly phase: "loading" | "complete" | "discarded";
   readonly counts: KeyCounts;
+  /** No move has counted the keys, so `counts` stays empty. */
+  readonly isUncounted?: boolean;
   /** The number of loaded chunks, and the reply to the last one. */
   readonly chunks: number;
   readonly missing: readonly Bytes[];
@@ -88,7 +92,7 @@ export interface ShardState {
   readonly leavingAt: number;
   /** The log entry with which the last other shard has left; 0 if none has. */
   readonly aloneSince: number;
-  /** All slots, ascending. Those of this shard are certain; the others are hints. */
+  /** All slots, ascending. Those of this shard count until a later claim; the others are hints. */
   readonly runs: readonly SlotRun[];
   readonly nodes: Readonly<Record<ShardId, ShardNodes>>;
   /** Those in progress, and the latest that have ended. Oldest first. */
@@ -96,7 +100,16 @@ export interface ShardState {
   readonly hidden: readonly HiddenSlots[];
   /** The last attempt of each source, including this shard. */
   readonly lastAttempts: Readonly<Record<ShardId, number>>;
+  /** The shards that have not answered since a start, although this one serves. */
+  readonly unconfirmed?: readonly ShardId[] | null;
+  /** Slots that it has served while they belonged to others, and the Unix time when that ended. */
+  readonly lostWrites?: { readonly slots: readonly SlotRange[]; readonly untilMs: number } | null;
+  /** The shards that get no slots from this one while the roster has this version. */
+  readonly excluded?: { readonly version: number; readonly shards: readonly ShardId[] } | null;
 }
+
+/** The members that are stored only from `SINCE.laterClaims` on, and so are not in NO_SHARDS. */
+export const OPTIONAL_MEMBERS = ["unconfirmed", "lostWrites", "excluded"] as const;
 
 export const NO_SHARDS: ShardState = {
   self: "",

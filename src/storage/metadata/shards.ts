@@ -7,6 +7,7 @@ import {
   type KeyCounts,
   type Move,
   NO_SHARDS,
+  OPTIONAL_MEMBERS,
   runIndexOf,
   type ShardId,
   type ShardState,
@@ -32,7 +33,7 @@ export class ShardTable {
 
   /** The settings are those of another state.db. */
   load(): void {
-    const stored = Object.keys(NO_SHARDS).flatMap((name) => {
+    const stored = [...Object.keys(NO_SHARDS), ...OPTIONAL_MEMBERS].flatMap((name) => {
       const json = this.#settings.find(PREFIX + name);
       return json === undefined ? [] : [[name, JSON.parse(utf8Decode(json))]];
     });
@@ -44,6 +45,11 @@ export class ShardTable {
       this.#settings.set(PREFIX + name, utf8Encode(JSON.stringify(value)));
     }
     this.#take({ ...this.state, ...changes });
+  }
+
+  /** Forgets what held for an earlier place in a sharded cluster. */
+  clearOptional(): void {
+    for (const name of OPTIONAL_MEMBERS) if (this.state[name]) this.update({ [name]: null });
   }
 
   updateMove(move: Move, changes: Partial<Move>): void {
@@ -89,6 +95,7 @@ export class ShardTable {
   hiddenDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
     const slot = keySlot(key);
     const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot))!;
+    if (slots.isUncounted) return;
     const counts = { ...slots.counts };
     addCount(counts, db, -1, hadExpiry);
     this.updateHidden(slots, { counts });

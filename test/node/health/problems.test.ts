@@ -5,6 +5,7 @@ import type {
   BackupStatus,
   ClusterStatus,
   MemberView,
+  Problem,
 } from "../../../src/commands/server/cluster_view.ts";
 import {
   type HealthFacts,
@@ -13,8 +14,15 @@ import {
   SEVERITIES,
 } from "../../../src/node/health/problems.ts";
 import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
-import { shardDown, shardsDiffer } from "../../../src/server/shards/exchange.ts";
-import { shardDetached } from "../../../src/server/shards/replacement.ts";
+import {
+  NOT_ADDED,
+  ownershipProblems,
+  shardDetached,
+  shardDown,
+  shardsDiffer,
+  shardUnchecked,
+  writesDiscarded,
+} from "../../../src/server/shards/problems.ts";
 import { NO_SHARDS } from "../../../src/storage/metadata/shard_state.ts";
 import { ROOT } from "../../system/harness.ts";
 
@@ -61,6 +69,11 @@ const shardWith = (users: number) => ({
   roster: NO_SHARDS.roster,
   digests: { users, password: 0, functions: 0 },
 });
+const shardStarted = (backup: string, tls: string) => ({
+  ...shardWith(1),
+  settings: { parameters: {}, backup, flags: { "--tls-port": tls } },
+});
+const ofShards = (...shardProblems: Problem[]) => ({ ...third({}), shardProblems });
 
 const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["one node", factsOf([{}]), ""],
@@ -145,6 +158,30 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     shardProblems: [...shardsDiffer(shardWith(1), shardWith(2)), shardDown(NO_SHARDS, "b")],
   }, "shard_down shards_differ"],
   ["a shard's copy", { ...third({}), shardProblems: [shardDetached(NO_SHARDS)] }, "shard_detached"],
+  ["a future shard", ofShards(NOT_ADDED), "shard_not_added"],
+  ["a shard that has not reported", ofShards(shardUnchecked("b")), "shard_unchecked"],
+  [
+    "shards with other flags",
+    ofShards(...shardsDiffer(shardStarted("file:///b", "on"), shardStarted("", "off"))),
+    "shard_backup_missing shard_flags_differ",
+  ],
+  [
+    "slots with two owners, and with none",
+    ofShards(
+      ...ownershipProblems([{ id: "a", slots: [[0, 9]] }, { id: "b", slots: [[9, 99]] }], true),
+    ),
+    "slots_contested slots_unowned",
+  ],
+  [
+    "released slots, which have an owner soon",
+    ofShards(...ownershipProblems([{ id: "a", slots: [[0, 9]], released: [[10, 16383]] }], true)),
+    "",
+  ],
+  [
+    "a shard that has served outdated slots",
+    ofShards(...writesDiscarded({ ...NO_SHARDS, lostWrites: { slots: [[0, 9]], untilMs: 0 } })),
+    "shard_writes_lost",
+  ],
 ];
 
 for (const [name, facts, expected] of CASES) {

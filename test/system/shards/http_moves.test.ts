@@ -85,9 +85,11 @@ test("a shard that is down fails its own keys and the commands for all shards", 
   other.signal("SIGCONT");
   await until(async () => await ask(node, "GET a") === "1", "the late write");
   expect(await ask(node, "INCR a")).toBe(2);
+  await ask(node, "TENANT ADD app");
 
   await other.kill9();
   expect(await ask(node, "SET b 1")).toBe("OK");
+  expect(String(await ask(node, "TENANT LIST"))).toContain("missing-shards");
   for (
     const line of ["GET a", "MGET a b", "DBSIZE", "KEYS *", "SCAN 0", "FLUSHDB", "ACL SETUSER x"]
   ) {

@@ -93,7 +93,8 @@ describe("a cluster grows and shrinks", () => {
     expect(await fails(a, "status")).toContain("[shard_down]");
     expect(await fails(a, "verify")).toContain("2 of 3 shards");
     expect(await fails(a, "cli ACL DELUSER ann")).toContain("UNKNOWN Not all shards");
-    for (const line of ["tenant list", "cli --scan", `export ${scratchDirectory()}/dump.rdb`]) {
+    expect(await succeeds(a, "tenant list")).toMatch(/shop .*sum of 2 shards.*that are down/s);
+    for (const line of ["cli --scan", `export ${scratchDirectory()}/dump.rdb`]) {
       expect(await fails(a, line)).toContain("Cannot reach shard");
     }
     c.start();

@@ -93,6 +93,9 @@ spec:
             - name: BALSA_BOOTSTRAP_EXPECT
               valueFrom: { configMapKeyRef: { name: {{ $shard.name }}, key: voters } }
             {{- end }}
+            {{- if $shard.suffix }}
+            - { name: BALSA_FUTURE_SHARD, value: "true" }
+            {{- end }}
             - name: BALSA_PASSWORD
               valueFrom:
                 secretKeyRef: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.passwordKey }} }

@@ -2,6 +2,7 @@ import { pushAll } from "../../../base/arrays.ts";
 import { countSlots, slotMask, SLOTS } from "../../../base/slots.ts";
 import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { isTransient } from "../../../server/shards/calls.ts";
 import { type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import type { Answer, Argv } from "./batch.ts";
 import {
@@ -38,7 +39,13 @@ export function joinOf({ name, argv }: Unwrapped): Join | undefined {
 /** Runs a read on all shards, until their answers cover each slot once. */
 export async function gather(request: ShardedRequest, argv: Argv, join: Join): Promise<Reply> {
   const joined = await request.repeat(async () => {
-    const { replies, answers, isWhole } = await askAll(request, argv);
+    const { replies, answers, isWhole, shards } = await askAll(request, argv);
+    // Each shard has all tenants, so only their usage is incomplete without one.
+    const missing = shards.filter((_, at) => at > 0 && isTransient(replies[at]));
+    if (join === joinTenants && missing.length > 0) {
+      const given = replies.filter((_, at) => !missing.includes(shards[at]));
+      return firstError(given) ?? joinTenants(given, answers, missing);
+    }
     return firstError(replies) ?? (isWhole ? join(replies, answers) : undefined);
   });
   return joined === undefined ? STILL_MOVING : joined;
@@ -77,7 +84,7 @@ export async function unavailable(
 async function askAll(
   request: ShardedRequest,
   argv: Argv,
-): Promise<{ replies: Reply[]; answers: Answer[]; isWhole: boolean }> {
+): Promise<{ replies: Reply[]; answers: Answer[]; isWhole: boolean; shards: ShardId[] }> {
   const shards = [...new Set([request.table.state.self, ...request.owners])];
   const answers = await Promise.all(
     shards.map((id) => request.send(id, [argv], { wantsRuns: true })),
@@ -85,5 +92,5 @@ async function askAll(
   const covered = answers.flatMap(({ runs }, at) => slotsOf(runs, shards[at]));
   const isWhole = answers.every(({ isSteady }) => isSteady) && countSlots(covered) === SLOTS &&
     !slotMask(covered).includes(0);
-  return { replies: answers.map(({ replies }) => replies[0]), answers, isWhole };
+  return { replies: answers.map(({ replies }) => replies[0]), answers, isWhole, shards };
 }

@@ -1,5 +1,6 @@
 import { maxOf } from "../../../base/arrays.ts";
 import type { Bytes } from "../../../base/bytes.ts";
+import { type ShardId, shortShardId } from "../../../commands/shards_view.ts";
 import {
   ErrorReply,
   MapReply,
@@ -47,8 +48,12 @@ export function joinScripts(replies: readonly Reply[]): Reply {
   return flags[0].map((_, at) => Number(flags.every((each) => each[at] === 1)));
 }
 
-/** TENANT LIST: the first list, with the keys and sizes of all. */
-export function joinTenants(replies: readonly Reply[]): Reply {
+/** TENANT LIST: the first list, with the keys and sizes of all but the `missing` shards. */
+export function joinTenants(
+  replies: readonly Reply[],
+  _answers: readonly Answer[],
+  missing: readonly ShardId[] = [],
+): Reply {
   const lists = (replies as readonly (readonly MapReply[])[])
     .map((list) => list.map(({ entries }) => new Map(entries)));
   const byId = Map.groupBy(lists.flat(), (tenant) => tenant.get("id"));
@@ -57,6 +62,7 @@ export function joinTenants(replies: readonly Reply[]): Reply {
       byId.get(tenant.get("id"))!.map((each) => Number(each.get(field)));
     const sizes = all("used-memory");
     tenant.set("keys", sum(all("keys"))).set("used-memory", sum(sizes));
+    if (missing.length > 0) tenant.set("missing-shards", missing.map(shortShardId).join(" "));
     return new MapReply([...tenant, [
       "largest-shard-memory",
       maxOf(sizes),

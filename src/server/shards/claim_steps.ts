@@ -1,0 +1,142 @@
+import { maxOf } from "../../base/arrays.ts";
+import { overlap, rangesOf, slotMask, type SlotRange } from "../../base/slots.ts";
+import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
+import {
+  hasEnded,
+  isInRoster,
+  type ShardId,
+  type ShardState,
+  type SlotRun,
+  withClaims,
+} from "../../storage/metadata/shard_state.ts";
+import { laterClaims } from "./holdings.ts";
+import { type Inheritance, ROSTER_CHANGED } from "./roster_steps.ts";
+import { changeMove, openAttempts, SOURCE_STEPS } from "./source_steps.ts";
+
+/** What a node has learnt from other shards about its own. */
+export interface Findings {
+  /** Claims with higher epochs than the node knows. */
+  readonly claims: readonly SlotRun[];
+  /** The last attempt of this shard that a target has seen. */
+  readonly attempt: number;
+  /** Whether the node served before it knew the claims. */
+  readonly hasServed: boolean;
+  /** The shards that have not answered since the node's start, and those that now have. */
+  readonly silent: readonly ShardId[];
+  readonly answered: readonly ShardId[];
+}
+
+/** The shards that may have claims which this one does not know. */
+export function unconfirmedShards(state: ShardState): ShardId[] {
+  return (state.unconfirmed ?? []).filter((id) => isInRoster(state, id));
+}
+
+/** The later claims to the slots that a shard owns by its state. */
+export function supersedingClaims(state: ShardState, claims: readonly SlotRun[]): SlotRun[] {
+  return laterClaims(state.runs, claims, state.self);
+}
+
+function rangesOfRuns(runs: readonly SlotRun[]): SlotRange[] {
+  return runs.map(([first, last]) => [first, last]);
+}
+
+/** Applies claims outside of a move. A move of these slots would release them at too low an epoch. */
+function applyClaims(context: DataContext, claims: readonly SlotRun[]): void {
+  const { shards } = context.ops;
+  shards.update({ runs: withClaims(shards.state.runs, claims) });
+  for (const move of shards.state.moves) {
+    if (move.source !== shards.state.self || hasEnded(move) || move.phase === "released") continue;
+    if (!overlap(move.slots, rangesOfRuns(claims))) continue;
+    changeMove(context, move, { phase: "failed", message: "the slots have a later claim" });
+  }
+}
+
+/** Continues after `attempt`, as a target must never see a number twice. */
+function skipAttempts(context: DataContext, attempt: number): void {
+  const { shards } = context.ops;
+  const { self, lastAttempts } = shards.state;
+  for (const open of openAttempts(shards.state).open) {
+    SOURCE_STEPS.abort(context, { attempt: open, message: "its number was used", isFinal: false });
+  }
+  shards.update({ lastAttempts: { ...lastAttempts, [self]: attempt } });
+}
+
+/** Hides the keys of slots that another shard owns, until they are purged. */
+function discardKeys(context: DataContext, slots: readonly SlotRange[]): void {
+  const { shards } = context.ops;
+  const { self, hidden, lastAttempts } = shards.state;
+  const attempt = openAttempts(shards.state).last + 1;
+  const discarded = {
+    source: self,
+    attempt,
+    slots,
+    phase: "discarded",
+    counts: {},
+    isUncounted: true,
+    chunks: 0,
+    missing: [],
+  } as const;
+  shards.update({
+    hidden: [...hidden, discarded],
+    lastAttempts: { ...lastAttempts, [self]: attempt },
+  });
+}
+
+/** The steps of `SINCE.laterClaims`. */
+export const CLAIM_STEPS = {
+  /** Gives up the slots that others own by now. Returns them as JSON. */
+  reconcile(context: DataContext, findings: Findings): Reply {
+    const { shards } = context.ops;
+    const { state } = shards;
+    if (findings.attempt > openAttempts(state).last) skipAttempts(context, findings.attempt);
+    const later = supersedingClaims(state, findings.claims);
+    const ceded = rangesOfRuns(later.filter(([, , owner]) => owner !== state.self));
+    const unconfirmed = unconfirmedShards(state);
+    if (later.length > 0) applyClaims(context, later);
+    if (ceded.length > 0) discardKeys(context, ceded);
+    if (ceded.length > 0 && (findings.hasServed || unconfirmed.length > 0)) {
+      const slots = rangesOf(slotMask([...state.lostWrites?.slots ?? [], ...ceded]));
+      shards.update({
+        lostWrites: { slots, untilMs: state.lostWrites?.untilMs ?? context.wallMs },
+      });
+    }
+    const next = [...new Set([...unconfirmed, ...findings.silent])]
+      .filter((id) => !findings.answered.includes(id));
+    if (`${next}` !== `${state.unconfirmed ?? []}`) shards.update({ unconfirmed: next });
+    return JSON.stringify(ceded);
+  },
+
+  /** Takes slots at an epoch above all that are known, and clears `lostWrites`. */
+  claim(
+    context: DataContext,
+    { slots, epoch }: { slots: readonly SlotRange[]; epoch: number },
+  ): Reply {
+    const { shards } = context.ops;
+    const { self, runs, hidden, lostWrites, roster, leavingAt } = shards.state;
+    if (slots.length > 0) {
+      if (!isInRoster(shards.state, self) || roster.version <= leavingAt) return ROSTER_CHANGED;
+      const isChanging = hidden.some((each) => overlap(each.slots, slots)) ||
+        maxOf(runs.map(([, , , known]) => known)) >= epoch;
+      if (isChanging) return new ErrorReply("TRYAGAIN Slots are moving: nothing was changed");
+      applyClaims(context, slots.map((range) => [...range, self, epoch]));
+    }
+    if (lostWrites) shards.update({ lostWrites: null });
+    return OK;
+  },
+
+  /** Promises to release no slots to a shard, so that the version after `version` may leave it out. */
+  exclude(context: DataContext, { id, version }: { id: ShardId; version: number }): Reply {
+    const { shards } = context.ops;
+    const { roster, excluded } = shards.state;
+    if (roster.version !== version) return ROSTER_CHANGED;
+    const before = excluded?.version === version ? excluded.shards : [];
+    shards.update({ excluded: { version, shards: [...new Set([...before, id])] } });
+    return SOURCE_STEPS.withhold(context, [id]);
+  },
+
+  configure(context: DataContext, settings: Inheritance["settings"]): Reply {
+    return CHANGE_SETTINGS.run(context, [SETTINGS_NAME, ...settings.flat()]);
+  },
+};

@@ -1,0 +1,64 @@
+// The settings in which shards must not differ.
+import type { Bytes } from "../../base/bytes.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
+import type { ShardStatus } from "../../commands/shards_view.ts";
+import type { ServeConfig } from "../config.ts";
+import type { ShardOptions } from "./options.ts";
+
+/** Parameters of CONFIG SET that change what a client gets for its keys. */
+const PARAMETERS = ["maxmemory-policy", "maxmemory", "notify-keyspace-events", "durability"];
+
+/** The flags of a node that concern shards. */
+export type ShardFlags = Pick<ServeConfig, "backup" | "tls" | "futureShard">;
+
+export interface ComparedSettings {
+  /** By name. `balsa shard sync` copies them. */
+  readonly parameters: Readonly<Record<string, Bytes>>;
+  /** The location of the backups; "" without one. */
+  readonly backup: string;
+  /** Values by the name of a flag. Only a restart changes them. */
+  readonly flags: Readonly<Record<string, string>>;
+}
+
+export function comparedSettings(
+  { config, flags: { backup, tls } }: ShardOptions,
+  status: ClusterStatus,
+): ComparedSettings {
+  const onOrOff = (port: number | "off" = "off") => port === "off" ? "off" : "on";
+  return {
+    parameters: Object.fromEntries(PARAMETERS.flatMap((name) => config.get(name))),
+    backup: placeOf(status),
+    flags: {
+      "--tls-port": onOrOff(tls?.port),
+      "--tls-peers": tls?.peers ?? "off",
+      ...onOrOff(tls?.port) === "on" && { "--tls-auth-clients": tls!.authClients },
+      ...backup && { "--backup-key-file": backup.keys?.length ? "on" : "off" },
+    },
+  };
+}
+
+function placeOf(status: ClusterStatus | undefined): string {
+  return status?.backup?.place.replace(/\/+$/, "") ?? "";
+}
+
+/** The names that both have, with different values. */
+export function differingNames(
+  a: Readonly<Record<string, string>> = {},
+  b: Readonly<Record<string, string>> = {},
+): string[] {
+  return Object.keys(a).filter((name) =>
+    // Machines may differ in size, so only a missing limit counts.
+    name in b &&
+    (name === "maxmemory" ? (a[name] === "0") !== (b[name] === "0") : a[name] !== b[name])
+  );
+}
+
+/** What the status of a shard of release 0.3.0 shows of its settings. */
+export function legacySettings({ status, members }: ShardStatus): ComparedSettings {
+  const port = members.find(({ id }) => id === status?.nodeId)?.clientTlsPort;
+  return {
+    parameters: {},
+    backup: placeOf(status),
+    flags: port === undefined ? {} : { "--tls-port": port === 0 ? "off" : "on" },
+  };
+}
