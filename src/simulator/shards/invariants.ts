@@ -19,9 +19,30 @@ export class ShardInvariants {
   readonly latest: Map<ShardId, { readonly index: number; readonly state: ShardState }> = new Map();
   readonly #world: ShardWorld;
   readonly #digests = new Map<string, number>();
+  /** From then on a slot may have two owners, which health must report. */
+  #hasGoneBack = false;
 
   constructor(world: ShardWorld) {
     this.#world = world;
+  }
+
+  /** All nodes of a shard are about to start from older directories. */
+  wentBack(id: ShardId): void {
+    this.#hasGoneBack = true;
+    this.latest.set(id, { ...this.latest.get(id)!, index: 0 });
+    for (const position of this.#digests.keys()) {
+      if (position.startsWith(id)) this.#digests.delete(position);
+    }
+  }
+
+  /** Undefined if each slot has one owner, or is released to one. */
+  get ownershipFault(): string | undefined {
+    const states = [...this.latest.values()].map(({ state }) => state);
+    const owned = states.flatMap(({ runs, self }) => slotsOf(runs, self));
+    const released = states.flatMap(({ moves }) => moves)
+      .flatMap(({ phase, slots }) => phase === "released" ? slots : []);
+    if (countSlots(owned) > countSlots(rangesOf(slotMask(owned)))) return "a slot has two owners";
+    return slotMask([...owned, ...released]).includes(0) ? "a slot has no owner" : undefined;
   }
 
   check(machine: ShardMachine): void {
@@ -49,10 +70,13 @@ export class ShardInvariants {
     if (countSlots(stored) !== countSlots(rangesOf(slotMask(stored)))) {
       world.violate("a shard has one copy of a slot", `${machine.name} at ${index}`);
     }
-    for (const { name, attempt, attempts } of state.moves) {
+    for (const { name, attempt, attempts } of before?.index === 0 ? [] : state.moves) {
       const known = before?.state.moves.find((move) => move.name === name);
       if (known?.attempt !== attempt || known.attempts === attempts) continue;
       world.violate("each attempt has a number of its own", `${machine.name}: attempt ${attempt}`);
+    }
+    if (state.lostWrites && !this.#hasGoneBack) {
+      world.violate("only a shard with older data gives up slots", machine.name);
     }
     const hasNewOwners = state.runs !== before?.state.runs;
     if (hasNewOwners || state.roster !== before?.state.roster) this.#checkOwners(state);
@@ -69,7 +93,7 @@ export class ShardInvariants {
     if (own.length > 0 && !isInRoster(state, state.self)) {
       this.#world.violate("a removed shard has no slots", state.self);
     }
-    for (const [id, { state: other }] of this.latest) {
+    for (const [id, { state: other }] of this.#hasGoneBack ? [] : this.latest) {
       if (id === state.self || !overlap(own, slotsOf(other.runs, id))) continue;
       this.#world.violate("a slot has at most one owner", `${state.self} and ${id}`);
     }
@@ -78,6 +102,7 @@ export class ShardInvariants {
   /** Listings and counts must have exactly the stored keys of the shard's own slots. */
   checkKeys({ name, core }: ShardMachine): void {
     const { ops } = core!.group!;
+    if (ops.shards.state.hidden.some(({ isUncounted }) => isUncounted)) return;
     for (const db of ops.databases().filter((db) => !isInternal(db))) {
       const stored = ops.raw.page(db, { before: Infinity, count: 1e6, gapsMax: Infinity }).found;
       const own = stored.filter(({ key }) => ops.shards.owns(keySlot(key)));

@@ -17,6 +17,7 @@ import { simConfig } from "../nodes/config.ts";
 import { MemoryMachine } from "../nodes/machine.ts";
 import { NO_NAMES } from "../nodes/names.ts";
 import { PEER_PORT, plantDefect, PLANTED } from "../nodes/node.ts";
+import { dump } from "../nodes/sqlite.ts";
 import { Process, ProcessDied } from "../process.ts";
 import type { ShardWorld } from "./shard_world.ts";
 
@@ -29,7 +30,12 @@ export interface ShardMachineOptions {
   readonly nodeCount: number;
   /** Log time begins as the wall clock, so it differs between shards by as much. */
   readonly wallOffsetMs: number;
+  /** It has the address of that node, but is a cluster of its own. */
+  readonly isForeign?: boolean;
 }
+
+/** The files of a data directory, by path. */
+export type DirectoryCopy = ReadonlyMap<string, Uint8Array>;
 
 /** One machine of a simulated shard, with the production code of a node on it. */
 export class ShardMachine {
@@ -48,7 +54,7 @@ export class ShardMachine {
     this.#world = world;
     this.#options = options;
     this.name = `s${options.shard}n${options.nodeId}`;
-    this.shardId = String(options.shard).padStart(4, "0").padEnd(32, "a");
+    this.shardId = String(options.shard).padStart(4, "0").padEnd(32, options.isForeign ? "f" : "a");
     const random = new Prng(world.random.nextUint32());
     const entropy = this.#entropy = {
       bytes: (length: number) => Uint8Array.from({ length }, () => random.below(256)),
@@ -85,6 +91,27 @@ export class ShardMachine {
   close(): void {
     this.process?.die(true);
     this.#disk.wipe();
+  }
+
+  stopAndCopy(): DirectoryCopy {
+    this.crash(false);
+    return new Map([...this.#disk.disk.names].map((
+      [path, { database, bytes }],
+    ) => [path, database === undefined ? bytes.slice() : dump(database.raw, 0)]));
+  }
+
+  stopAndRestore(copy: DirectoryCopy): void {
+    this.crash(false);
+    this.#disk.wipe();
+    for (const [path, bytes] of copy) {
+      const durable = new Uint8Array(bytes);
+      Object.assign(this.#disk.disk.databaseFile(path), { bytes: durable.slice(), durable });
+    }
+  }
+
+  /** A machine with an empty cluster, at the address of this one. */
+  successor(): ShardMachine {
+    return new ShardMachine(this.#world, { ...this.#options, isForeign: true });
   }
 
   /** Runs a request in the process. */
@@ -163,8 +190,8 @@ export class ShardMachine {
   }
 
   #found({ log }: NodeStorage): void {
-    const { shard, nodeId, nodeCount } = this.#options;
-    const voters = Array.from({ length: nodeCount }, (_, at) => at + 1);
+    const { shard, nodeId, nodeCount, isForeign } = this.#options;
+    const voters = isForeign ? [nodeId] : Array.from({ length: nodeCount }, (_, at) => at + 1);
     const addresses = Object.fromEntries(voters.map((id) => [id, `s${shard}n${id}:${PEER_PORT}`]));
     const configuration = { voters, votersOutgoing: [], learners: [], learnersNext: [], addresses };
     log.reset({ index: 0, term: 0, configuration });

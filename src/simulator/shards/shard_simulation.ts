@@ -12,6 +12,7 @@ import { drainLater, loadDrain } from "../drain.ts";
 import { PEER_PORT } from "../nodes/node.ts";
 import type { SimulationOptions, SimulationResult } from "../options.ts";
 import { ShardInvariants } from "./invariants.ts";
+import { Recoveries } from "./recoveries.ts";
 import { ShardClient, TAGS } from "./shard_client.ts";
 import { ShardMachine } from "./shard_machine.ts";
 import { ShardWorld } from "./shard_world.ts";
@@ -121,6 +122,11 @@ class ShardSimulation {
     );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
     await this.#measure();
+    const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
+    await this.#within("a shard returns to its address", () => recoveries.foreignCluster());
+    await this.#within("a move waits for all shards", () => recoveries.restartAlone());
+    await this.#within("a shard recovers from older data", () => recoveries.olderDirectories());
+    for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
   }
 
   async #within(invariant: string, work: () => Promise<unknown>): Promise<void> {
