@@ -53,7 +53,7 @@ export class Recoveries {
       }
       await world.sleep(world.random.below(200));
     }
-    for (const { name, core } of down === owner && owner.length === 1 ? others : []) {
+    for (const { name, core } of down === owner ? others : []) {
       const [{ host }] = endpointsOfShard(core!.shards!.table.state, lost.shardId, {});
       if (host === lost.name) world.violate("no other cluster is listed as a shard", name);
     }
@@ -92,12 +92,12 @@ export class Recoveries {
     await this.#move(GIVEN, other);
     await this.#write(GIVEN, "new");
     if (world.random.next() < 0.6) await this.#move(RECEIVED, shard);
-    if (world.random.next() < 0.5) {
+    for (let trips = world.random.below(4); trips > 0; trips--) {
       for (const target of [other, shard]) await this.#move(RETURNED, target);
     }
     for (const [at, machine] of shard.entries()) machine.stopAndRestore(copies[at]);
     this.#invariants.wentBack(shard[0].shardId);
-    const isCutOff = world.random.next() < 0.4;
+    const isCutOff = world.random.next() < 0.5;
     this.#separate(shard, isCutOff);
     for (const machine of shard) machine.start();
     world.count("older directories");
@@ -130,7 +130,7 @@ export class Recoveries {
         } else network.slow(other.name, name, random.below(150));
       }
     }
-    scheduler.after(3000 + random.below(2000), () => network.heal());
+    scheduler.after(4000 + random.below(2000), () => network.heal());
   }
 
   /** Asks the shard for a key that it has given away, until it redirects. */
