@@ -166,4 +166,6 @@ export const SINCE = {
   calibratedWork: 8,
   /** A shard gives up slots for later claims, and a lost shard without slots can be removed. */
   laterClaims: 8,
+  /** CLUSTER SLOT-STATS. Nodes list their named clients for each other. */
+  slotStats: 8,
 } as const;

@@ -54,6 +54,8 @@ export type RoleView =
       readonly offset: number;
       /** How long it has not been heard from, in whole seconds. */
       readonly silentSeconds: number;
+      /** Whether WAIT counts it. Those for which it does come first. */
+      readonly isAwaited: boolean;
     }[];
   }
   | {
@@ -87,6 +89,8 @@ export interface NodeView {
   /** Every open connection, ascending by id. */
   clients(): Iterable<ClientView>;
   client(id: number): ClientView | undefined;
+  /** With --always-master: the lines of CLIENT LIST for the named clients of the other members. */
+  clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
   info(sections: readonly string[]): Bytes;
   /** The value of `search-max-search-results`. */

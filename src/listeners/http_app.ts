@@ -191,6 +191,11 @@ export class HttpApp {
     this.#streams.endRevoked();
   }
 
+  /** Ends all event streams and refuses new ones; without a reason, accepts them again. */
+  refuseStreams(reason: string | undefined): void {
+    this.#streams.refuse(reason);
+  }
+
   /** Adds routes, and answers other methods for their paths with 405. */
   #mount(routes: Hono<HttpEnv>): void {
     const byPath = Map.groupBy(routes.routes, (route) => route.path);

@@ -147,6 +147,16 @@ const OF_CLIENTS: readonly MetricFamily[] = [
     "RESP connections over maxclients.",
     ({ server }) => server.metrics.connectionsRejected,
   ),
+  counter(
+    "subscribers_closed_total",
+    "Subscribers that were closed, as they may have missed messages.",
+    ({ server }) => server.metrics.missedSubscribers,
+  ),
+  counter(
+    "publishes_delayed_total",
+    "Times that a publisher waited for another node or shard.",
+    ({ server }) => server.metrics.delayedPublishes,
+  ),
   counter("received_bytes_total", "Bytes from RESP clients.", (s) => s.server.metrics.bytesIn),
   counter("sent_bytes_total", "Bytes to RESP clients.", (s) => s.server.metrics.bytesOut),
   counter(

@@ -47,6 +47,7 @@ import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
 import { DeclaredUsers } from "./declared_users.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
+import { watchRemoval } from "./removal.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -465,6 +466,12 @@ export class Node implements RunningServer {
   #view(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
     connections.access.listeners.add(() => this.#http?.usersChanged());
+    watchRemoval({
+      loop,
+      deadlines: this.#core.deadlines,
+      isNodeRemoved: () => this.#core.cluster.isRemoved,
+      refuseStreams: (reason) => this.#http?.refuseStreams(reason),
+    });
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);
     const sentinel = this.#sentinel = new SentinelNames(name, connections.channels, cluster);

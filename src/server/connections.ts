@@ -28,6 +28,8 @@ import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
 import { ScriptCounts } from "./clients/script_counts.ts";
 import { Deliveries } from "./clients/deliveries.ts";
+import { PublishFlow } from "./clients/publish_flow.ts";
+import { PeerClients } from "./clients/peer_clients.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -83,6 +85,7 @@ export class Connections {
   readonly tracking: Tracking;
   readonly channels: Channels;
   readonly deliveries: Deliveries;
+  readonly peerClients: PeerClients;
   readonly scriptCounts: ScriptCounts;
   readonly events: KeyspaceEvents;
   readonly notifications: ClientNotifications;
@@ -100,6 +103,7 @@ export class Connections {
     this.clientMemory = new ClientMemory(sessions);
     this.clientMemory.maxBytes = limits.clientBytesMax;
     config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
+    this.peerClients = new PeerClients({ peers, clock, sessions });
     this.migrations = new Migrations({ clock, submit });
     const deliveries = this.deliveries = new Deliveries(schedule);
     this.monitors = new Monitors(
@@ -107,7 +111,19 @@ export class Connections {
       (isUsed) => this.#feedMonitors(isUsed),
       deliveries,
     );
-    const channels = this.channels = new Channels(peers, clock, deliveries);
+    const channels = this.channels = new Channels({
+      peers,
+      clock,
+      deliveries,
+      flow: new PublishFlow(
+        (session) => answers.touch(session),
+        () => answers.metrics.delayedPublishes++,
+      ),
+      onMissed: (subscribers) => {
+        answers.metrics.missedSubscribers += subscribers;
+        logger.warn("closed subscribers that may have missed messages", { subscribers });
+      },
+    });
 
     const access = this.access = new AccessControl({
       users,
@@ -199,6 +215,16 @@ export class Connections {
     this.blocking.snapshotInstalled();
     this.transactions.watchers.allTouched();
     this.tracking.flushed();
+    this.channels.entriesSkipped();
+  }
+
+  /** Closes the connections that wait for messages or data, which a removed node never gets. */
+  closeListeners(): void {
+    for (const session of [...this.sessions.values()]) {
+      const listens = session.type !== "normal" || session.monitor !== undefined ||
+        session.tracking !== undefined || session.blocked !== undefined;
+      if (listens) session.close(true);
+    }
   }
 
   /** MONITOR: reports all commands to a session until it is released. */
@@ -220,6 +246,7 @@ export class Connections {
         this.answers.touch(session);
         this.answers.ownMessages.deliver(session, message);
       },
+      missed: () => session.close(),
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;
   }

@@ -91,6 +91,7 @@ export class ServerNodeView implements NodeView {
         group.replicas.publish(...message);
         return pubsub.publish(...message);
       },
+      here: pubsub.here,
       names: (space) => pubsub.names(space),
       count: (...name) => pubsub.count(...name),
     };
@@ -142,6 +143,14 @@ export class ServerNodeView implements NodeView {
 
   client(id: number): ClientView | undefined {
     return this.#options.connections.sessions.get(id);
+  }
+
+  clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined {
+    const { group: { clientPorts, identity, ops }, connections } = this.#options;
+    // With shards, clients ask each node.
+    const isOneServer = clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster &&
+      !ops.shards.isSharded;
+    return isOneServer ? connections.peerClients.list((asker as Session).tenant) : undefined;
   }
 
   info(sections: readonly string[]): Bytes {

@@ -20,7 +20,8 @@ import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
 import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 
-export interface ServerOptions extends Omit<AdmissionOptions, "answers" | "access" | "dispatch"> {
+export interface ServerOptions
+  extends Omit<AdmissionOptions, "answers" | "access" | "publishFlow" | "dispatch"> {
   readonly group: AdmissionOptions["group"] & Pick<RaftGroup, "reads" | "position" | "refusal">;
   readonly connections: Connections;
   /** The view of this node for local commands. */
@@ -60,6 +61,7 @@ export class Server {
       ...options,
       answers: this.answers,
       access: this.access,
+      publishFlow: connections.channels.flow,
       dispatch: (session, command, argv) => this.#dispatch(session, command, argv),
     });
   }

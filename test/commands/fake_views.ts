@@ -173,7 +173,9 @@ export class FakeNode implements NodeView {
     publish() {},
   } as unknown as NodeView["shards"];
   readonly hub = new PubSub();
+  readonly clientsElsewhere = () => undefined;
   readonly pubsub: PubSubView = {
+    here: { names: () => [], count: () => 0 },
     subscription: (client) => {
       const fake = client as FakeClient;
       fake.subscription ??= this.hub.open({ receive: (message) => fake.messages.push(message) });

@@ -262,7 +262,7 @@ test("SHUTDOWN, DEBUG SLEEP, ROLE and WAIT ask the node", async () => {
   node.role = {
     role: "master",
     offset: 7,
-    replicas: [{ host: "h", port: 1, offset: 6, silentSeconds: 0 }],
+    replicas: [{ host: "h", port: 1, offset: 6, silentSeconds: 0, isAwaited: true }],
   };
   expect(await node.run(client, ["ROLE"])).toEqual(["master", 7, [["h", "1", "6"]]]);
   node.role = { role: "slave", leaderHost: "h", leaderPort: 1, state: "connected", offset: 6 };

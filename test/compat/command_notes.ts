@@ -16,7 +16,6 @@ export const NOT_OFFERED: Readonly<Record<string, string>> = {
   "pfdebug": "of Redis's own tests",
   "pfselftest": "of Redis's own tests",
   "cluster|migration": "one shard has all slots",
-  "cluster|slot-stats": "one shard has all slots: see INFO commandstats and HOTKEYS",
   "cluster|syncslots": "one shard has all slots",
   "trimslots": "one shard has all slots",
   ...each(ARRAYS, "arrays are a type of Redis 8.8 that is not here"),
@@ -25,6 +24,7 @@ export const NOT_OFFERED: Readonly<Record<string, string>> = {
 /** What lacks of commands that are offered. */
 export const PARTIAL: Readonly<Record<string, string>> = {
   "cluster": "one shard has all slots; members change by RAFT.NODE",
+  "cluster|slot-stats": "only key-count, for which it reads all keys",
   "bgrewriteaof": "answers as if done: nothing is left to save",
   "config|get": "the parameters that mean something here",
   "config|rewrite": "the file is JSON, and needs --config",
@@ -50,7 +50,6 @@ export const PARTIAL: Readonly<Record<string, string>> = {
 /** What 8.8 has beyond 7.0 and this server does not, with the group of each. */
 export const NEWER_NOT_OFFERED: Readonly<Record<string, string>> = {
   "cluster|migration": "cluster",
-  "cluster|slot-stats": "cluster",
   "cluster|syncslots": "cluster",
   "trimslots": "server",
   ...each(ARRAYS, "array"),

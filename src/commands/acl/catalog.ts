@@ -52,7 +52,13 @@ const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["cluster|getslotmigrations", SINCE.shards],
   ["cluster|cancelslotmigrations", SINCE.shards],
   ["raft.shard|fix", SINCE.laterClaims],
+  ["cluster|slot-stats", SINCE.slotStats],
 ]);
+
+/** Whether a subcommand is unknown to scripts at this version. Those up to version 7 never were. */
+export function isLaterSubcommand(name: Bytes, version: number): boolean {
+  return (SUBCOMMANDS_SINCE.get(name) ?? 0) > Math.max(version, SINCE.shards);
+}
 
 /** What kind of command a full name in lower case is, in a release of this `version`. */
 export function kindOf(

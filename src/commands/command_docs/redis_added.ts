@@ -119,6 +119,34 @@ function readsExpiry(summary: string): Description {
 
 /** Commands that Redis added after 7.0. */
 export const addedCommands: Descriptions = {
+  "cluster|slot-stats": {
+    summary: "Returns the number of keys in slots of this shard.",
+    since: "8.2.0",
+    group: "cluster",
+    complexity: "O(N) where N is the number of keys",
+    flags: ["loading", "stale"],
+    categories: ["@slow"],
+    tips: ["nondeterministic_output", "request_policy:all_shards"],
+    arguments: [{
+      name: "filter",
+      type: "oneof",
+      arguments: [{
+        name: "slotsrange",
+        type: "block",
+        token: "SLOTSRANGE",
+        arguments: ["start-slot", "end-slot"].map((name) => ({ name, type: "integer" })),
+      }, {
+        name: "orderby",
+        type: "block",
+        token: "ORDERBY",
+        arguments: [
+          { name: "metric", type: "string" },
+          optional({ name: "limit", type: "integer", token: "LIMIT" }),
+          optional({ name: "order", type: "oneof", arguments: [token("ASC"), token("DESC")] }),
+        ],
+      }],
+    }],
+  },
   delex: {
     summary: "Deletes a key, on the condition that its value or digest is a given one or not.",
     since: "8.4.0",

@@ -56,13 +56,16 @@ function info({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 /** CLIENT LIST [option value …] */
-function list(context: LocalContext, argv: readonly Bytes[]): Reply {
+function list(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const clients = listed(context, argv);
   if (clients instanceof ErrorReply) return clients;
   const nowMs = context.node.monotonicMs();
   const request = { client: context.client, argv };
-  const lines = clients.map((client) => clientInfoLine(client, nowMs, request) + "\n");
-  return new VerbatimReply("txt", lines.join(""));
+  const lines = clients.map((client) => clientInfoLine(client, nowMs, request));
+  const reply = (more: readonly Bytes[]) =>
+    new VerbatimReply("txt", lines.concat(more).map((line) => `${line}\n`).join(""));
+  const elsewhere = argv.length === 2 ? context.node.clientsElsewhere(context.client) : undefined;
+  return elsewhere === undefined ? reply([]) : elsewhere.then(reply);
 }
 
 function listed(context: LocalContext, argv: readonly Bytes[]): ClientView[] | ErrorReply {

@@ -1,18 +1,18 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
+import { err, MapReply, NOT_INTEGER, OK, type Reply, VerbatimReply } from "../../resp/reply.ts";
 import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand } from "../define.ts";
 import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
-import { INVALID_SLOT } from "../keys/flush_slots.ts";
 import type { LocalContext } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 import { countSlots, formatRanges, keySlot, SLOTS } from "../../base/slots.ts";
 import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
 import { slotMigrationCommands } from "./slot_migrations.ts";
-import { hostnameOf, type ListedShard, listShards, preferredHost } from "./topology.ts";
+import { hostnameOf, type ListedShard, listShards, ownEpoch, preferredHost } from "./topology.ts";
+import { slotStats } from "./slot_stats.ts";
 
 const SELF_MANAGED = err(
   "the cluster manages its slots and members itself: see RAFT.NODE and RAFT.SHARD",
@@ -21,6 +21,7 @@ const NO_CLUSTER = err("This instance has cluster support disabled");
 const NO_SETSLOT = err(
   "slots move in one step: use CLUSTER MIGRATESLOTS SLOTSRANGE start end NODE id, or balsa shard rebalance",
 );
+const NO_SLOT = err("Invalid slot");
 const INVALID_COUNT = err("Invalid slot or number of keys");
 const LEADS_ALREADY = err("You should send CLUSTER FAILOVER to a replica");
 
@@ -38,7 +39,7 @@ function slots(context: LocalContext): Reply {
       const host = preferredHost(type, endpoint);
       const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
         .filter(([, name]) => name !== "" && name !== host);
-      return [host, endpoint.port, endpoint.id, others.length === 0 ? [] : new MapReply(others)];
+      return [host, endpoint.port, endpoint.id, new MapReply(others)];
     });
     return slots.map((range) => [...range, ...nodes] as const);
   }).sort(([a], [b]) => a - b);
@@ -47,19 +48,24 @@ function slots(context: LocalContext): Reply {
 /** CLUSTER SHARDS */
 function shards(context: LocalContext): Reply {
   const type = parameter(context, "cluster-preferred-endpoint-type");
-  const describe = (endpoint: Endpoint, i: number) =>
+  const describe = (endpoint: Endpoint, i: number, applied: number) =>
     new MapReply([
       ["id", endpoint.id],
       ["port", endpoint.port],
+      ...(context.client.isSecure ? [["tls-port", endpoint.port] as const] : []),
       ["ip", endpoint.host],
       ["endpoint", preferredHost(type, endpoint) ?? ""],
       ...(hostnameOf(endpoint) === "" ? [] : [["hostname", hostnameOf(endpoint)] as const]),
       ["role", i === 0 ? "master" : "replica"],
-      ["replication-offset", endpoint.member.match ?? 0],
+      // Only a leader knows each member's. Clients take 0 for a replica that is still loading.
+      ["replication-offset", endpoint.member.match ?? applied],
       ["health", endpoint.member.isConnected ? "online" : "fail"],
     ]);
-  return listShards(context).map(({ slots, endpoints }) =>
-    new MapReply([["slots", slots.flat()], ["nodes", endpoints.map(describe)]])
+  return listShards(context).map(({ slots, endpoints, applied }) =>
+    new MapReply([
+      ["slots", slots.flat()],
+      ["nodes", endpoints.map((endpoint, i) => describe(endpoint, i, applied))],
+    ])
   );
 }
 
@@ -87,7 +93,8 @@ function nodeLines({ endpoints, slots, epoch }: ListedShard): string[] {
 /** CLUSTER NODES: one line per node. */
 function nodes(context: LocalContext): Reply {
   if (context.client.isProbingMode && !context.node.shards.table.isSharded) return NO_CLUSTER;
-  return listShards(context).flatMap(nodeLines).map((line) => `${line}\n`).join("");
+  const lines = listShards(context).flatMap(nodeLines);
+  return new VerbatimReply("txt", lines.map((line) => `${line}\n`).join(""));
 }
 
 /** CLUSTER REPLICAS id: the lines of a shard's other members. `id` must be the master's. */
@@ -100,6 +107,14 @@ function replicas(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
   return nodeLines(shard).slice(1);
 }
 
+/** CLUSTER COUNT-FAILURE-REPORTS id: this node's own report is the only one. */
+function failureReports(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
+  const all = listShards(context).flatMap(({ endpoints }) => endpoints);
+  const found = all.find(({ id }) => id === asked);
+  if (found === undefined) return errQuoting(`Unknown node ${quoted(asked, 128)}`);
+  return Number(!found.member.isConnected);
+}
+
 /** With one shard and `cluster-enabled no`, the commands that describe the cluster fail. */
 function ifEnabled(run: LocalRun): LocalRun {
   return (context, argv) =>
@@ -110,11 +125,12 @@ function ifEnabled(run: LocalRun): LocalRun {
 
 /** CLUSTER INFO. The state is that of this shard, as with `cluster-require-full-coverage no`. */
 function info(context: LocalContext): Reply {
-  const { term, members } = context.node.cluster.status();
+  const { members } = context.node.cluster.status();
+  const epoch = ownEpoch(context);
   const shards = listShards(context);
   const served = countSlots(shards.flatMap(({ isUp, slots }) => isUp ? slots : []));
   const otherNodes = shards.slice(1).flatMap(({ endpoints }) => endpoints);
-  return [
+  const lines = [
     `cluster_state:${shards[0]?.isUp ? "ok" : "fail"}`,
     `cluster_slots_assigned:${SLOTS}`,
     `cluster_slots_ok:${served}`,
@@ -122,10 +138,15 @@ function info(context: LocalContext): Reply {
     `cluster_slots_fail:${SLOTS - served}`,
     `cluster_known_nodes:${members.length + otherNodes.length}`,
     `cluster_size:${Math.max(1, shards.filter(({ slots }) => slots.length > 0).length)}`,
-    `cluster_current_epoch:${shards.reduce((max, { epoch }) => Math.max(max, epoch), term)}`,
-    `cluster_my_epoch:${term}`,
+    `cluster_current_epoch:${shards.reduce((max, each) => Math.max(max, each.epoch), epoch)}`,
+    `cluster_my_epoch:${epoch}`,
+    // There is no cluster bus.
+    "cluster_stats_messages_sent:0",
+    "cluster_stats_messages_received:0",
+    "total_cluster_links_buffer_limit_exceeded:0",
     "",
-  ].join("\r\n");
+  ];
+  return new VerbatimReply("txt", lines.join("\r\n"));
 }
 
 function myId({ node }: LocalContext): Reply {
@@ -153,7 +174,7 @@ function parseSlot(text: Bytes): number | undefined {
 /** CLUSTER COUNTKEYSINSLOT slot: reads all keys. */
 function countKeys(context: DataContext, argv: readonly Bytes[]): Reply {
   const slot = parseSlot(argv[2]);
-  if (slot === undefined) return parseOffset(argv[2]) === undefined ? NOT_INTEGER : INVALID_SLOT;
+  if (slot === undefined) return parseOffset(argv[2]) === undefined ? NOT_INTEGER : NO_SLOT;
   if (!context.ops.shards.owns(slot)) return 0;
   let count = 0;
   for (const key of context.ops.keys(context.db)) if (keySlot(key) === slot) count++;
@@ -206,6 +227,8 @@ const HELP = [
   "    Return <node-id> replicas.",
   "SHARDS",
   "    Return the shards with their slots and nodes.",
+  "SLOT-STATS SLOTSRANGE <start> <end> | ORDERBY KEY-COUNT [LIMIT <limit>] [ASC|DESC]",
+  "    Return the number of keys in slots of this shard.",
   "SLOTS",
   "    Return the ranges of slots with their nodes.",
 ];
@@ -228,7 +251,7 @@ const MANAGING = [
 /** The commands of Redis Cluster. Each Raft group is a shard, and its leader is the master. */
 export const clusterCommands: readonly Command[] = [
   localContainer("cluster", [
-    ["count-failure-reports", 3, () => 0],
+    ["count-failure-reports", 3, failureReports],
     ["failover", -2, failover],
     ["info", 2, ifEnabled(info)],
     ["keyslot", 3, (_context, argv) => keySlot(argv[2])],
@@ -248,6 +271,7 @@ export const clusterCommands: readonly Command[] = [
   ], [
     ["countkeysinslot", onKeys("cluster|countkeysinslot", 3, countKeys)],
     ["getkeysinslot", onKeys("cluster|getkeysinslot", 4, keysInSlot)],
+    ["slot-stats", onKeys("cluster|slot-stats", -4, slotStats)],
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
   localCommand("readonly", 1, markReadOnly(true), { noHttp: true }),
@@ -255,7 +279,7 @@ export const clusterCommands: readonly Command[] = [
   localCommand("asking", 1, () => OK, { noHttp: true }),
 ];
 
-/** READONLY and READWRITE. They change only the flag that CLIENT LIST shows and filters by. */
+/** READONLY and READWRITE. They change only CLIENT LIST, and what PUBSUB counts. */
 function markReadOnly(isReadOnly: boolean): (context: LocalContext) => Reply {
   return ({ client }) => {
     client.isReadOnly = isReadOnly;

@@ -17,26 +17,43 @@ export interface ListedShard {
   /** At least one. The first is the master. */
   readonly endpoints: readonly Endpoint[];
   readonly epoch: number;
+  /** The log index that it is known to have applied. */
+  readonly applied: number;
   readonly isUp: boolean;
+}
+
+/**
+ * A shard's epoch is its term plus the epochs of all slots. So it grows with each election and each
+ * move: clients take an unchanged epoch as proof that a node still has the same slots.
+ */
+function slotEpochs({ runs }: ShardState): number {
+  return runs.reduce((sum, [first, last, , epoch]) => sum + (last - first + 1) * epoch, 0);
+}
+
+export function ownEpoch({ node }: LocalContext): number {
+  return node.cluster.status().term + slotEpochs(node.shards.table.state);
 }
 
 /** The shards with a known address, this node's first. */
 export function listShards(context: LocalContext): readonly ListedShard[] {
   const { table: { isSharded, state }, isAwaited } = context.node.shards;
-  const { clusterId, term } = context.node.cluster.status();
+  const { clusterId, term, applied } = context.node.cluster.status();
+  const ofSlots = slotEpochs(state);
   const endpoints = ownEndpoints(context);
   const own: ListedShard = {
     id: isSharded ? state.self : clusterId,
     slots: isAwaited ? [] : isSharded ? slotsOf(state.runs, state.self) : [[0, SLOTS - 1]],
     endpoints,
-    epoch: term,
+    epoch: term + ofSlots,
+    applied,
     isUp: !isAwaited && endpoints[0]?.member.isLeader,
   };
   const others = state.roster.shards.filter(({ id }) => id !== state.self).map(({ id }) => ({
     id,
     slots: slotsOf(state.runs, id),
     endpoints: endpointsOfShard(state, id, context.client),
-    epoch: state.nodes[id]?.term,
+    epoch: (state.nodes[id]?.term ?? 0) + ofSlots,
+    applied: state.nodes[id]?.applied ?? 0,
     isUp: !state.nodes[id]?.isDown,
   }));
   return [own, ...others].filter(({ endpoints }) => endpoints.length > 0);

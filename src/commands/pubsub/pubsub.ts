@@ -8,7 +8,7 @@ import { localCommand, localContainer, type LocalRun } from "../define_local.ts"
 import { globMatches } from "../glob.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import type { ChannelSpace, SubscriptionView } from "./view.ts";
+import type { ChannelSpace, SubscriberCounts, SubscriptionView } from "./view.ts";
 
 /**
  * SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE: replies with a message for each name once every node knows the
@@ -74,24 +74,41 @@ function publishTo(
   return node.pubsub.publish(space, channel, message);
 }
 
+const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], count: () => 0 };
+
+/**
+ * The subscribers that a node reports. Cluster clients add up the answers of all nodes, so with
+ * several shards each reports its own. Without shards a plain client needs all from any node. A
+ * cluster client then gets them from the master, and none from the replicas, to which it has sent
+ * READONLY.
+ */
+function reported({ client, node }: LocalContext): SubscriberCounts {
+  if (node.shards.table.isSharded) return node.pubsub.here;
+  if (!client.isReadOnly) return node.pubsub;
+  const { leader, nodeId } = node.cluster.status();
+  return (leader || node.sentinel.lastLeader || nodeId) === nodeId ? node.pubsub : NO_SUBSCRIBERS;
+}
+
 /** PUBSUB CHANNELS [pattern]; PUBSUB SHARDCHANNELS [pattern] */
 function channels(space: ChannelSpace): LocalRun {
-  return ({ node }, argv) => {
+  return (context, argv) => {
     if (argv.length > 3) return unknownSubcommandOrArity("pubsub", argv[1]);
-    const names = [...node.pubsub.names(space)];
+    const names = [...reported(context).names(space)];
     return argv.length === 2 ? names : names.filter((each) => globMatches(argv[2], each));
   };
 }
 
 /** PUBSUB NUMSUB [channel …]; PUBSUB SHARDNUMSUB [channel …] */
 function counts(space: ChannelSpace): LocalRun {
-  return ({ node }, argv) =>
-    argv.slice(2).flatMap((name) => [name, node.pubsub.count(space, name)]);
+  return (context, argv) => {
+    const subscribers = reported(context);
+    return argv.slice(2).flatMap((name) => [name, subscribers.count(space, name)]);
+  };
 }
 
 /** PUBSUB NUMPAT */
-function patterns({ node }: LocalContext): Reply {
-  return [...node.pubsub.names("pattern")].length;
+function patterns(context: LocalContext): Reply {
+  return [...reported(context).names("pattern")].length;
 }
 
 const HELP_LINES = [

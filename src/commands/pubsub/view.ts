@@ -20,13 +20,19 @@ export interface SubscriptionView {
   announced(): Promise<void> | undefined;
 }
 
-/** The channels of the whole cluster. */
-export interface PubSubView {
-  subscription(client: ClientView): SubscriptionView;
-  /** Sends a message and returns the number of its receivers. */
-  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
+/** Subscribers as PUBSUB reports them. */
+export interface SubscriberCounts {
   /** The names with subscribers, without duplicates. */
   names(space: ChannelSpace): Iterable<Bytes>;
   /** The number of subscribers of a name. */
   count(space: ChannelSpace, name: Bytes): number;
+}
+
+/** The channels of all nodes of this shard. */
+export interface PubSubView extends SubscriberCounts {
+  /** Those of this node alone. */
+  readonly here: SubscriberCounts;
+  subscription(client: ClientView): SubscriptionView;
+  /** Sends a message and returns the number of its receivers. */
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
 }

@@ -9,7 +9,7 @@ import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../re
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
-import { catalogNow } from "../acl/catalog.ts";
+import { catalogNow, isLaterSubcommand } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
 import { type Command, countsAsWrite, type RunnableCommand } from "../command.ts";
@@ -233,7 +233,8 @@ export class ScriptCalls implements ScriptHost {
   #find(argv: readonly Bytes[]): Command | undefined {
     const command = this.#known(this.#commands.find(argv[0]));
     if (command?.path !== "container" || argv.length === 1) return command;
-    return this.#known(command.subcommands.get(argv[1].toLowerCase()));
+    const subcommand = this.#known(command.subcommands.get(argv[1].toLowerCase()));
+    return subcommand && isLaterSubcommand(subcommand.name, this.version) ? undefined : subcommand;
   }
 
   /**

@@ -25,7 +25,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "memory| doctor malloc-stats purge stats",
     "sentinel| get-master-addr-by-name masters master replicas slaves sentinels ckquorum myid",
     "cluster| info keyslot myid myshardid nodes replicas shards slaves slots",
-    "cluster| countkeysinslot getkeysinslot",
+    "cluster| countkeysinslot getkeysinslot slot-stats",
     "pubsub| channels numsub numpat shardchannels shardnumsub",
     "himport| prepare discard discardall",
     "eval_ro evalsha_ro fcall_ro randomkey dbsize keys scan scannames xread json.debug",

@@ -3,6 +3,8 @@ import type { PushReply } from "../../resp/reply.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
 import { LineStream } from "./line_stream.ts";
 
+const MISSED = "event: dropped\ndata: messages of another node may have been lost\n\n";
+
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
  * `data: message,CHANNEL,PAYLOAD`.
@@ -16,6 +18,7 @@ export function channelStream(
   return new LineStream(wake, (stream) => {
     const subscription = pubsub.open({
       receive: (message) => stream.sendLine(messageLine(message)),
+      missed: () => stream.drop(MISSED),
     });
     for (const name of names) subscription.add(space, name);
     const word = space === "channel" ? "subscribe" : "psubscribe";

@@ -32,6 +32,13 @@ export class LineStream implements EventSource {
     this.#wake();
   }
 
+  /** Ends the stream with this event. */
+  drop(event: string): void {
+    this.farewell();
+    this.#text += event;
+    this.#wake();
+  }
+
   next(): string {
     const text = this.#text;
     this.#text = "";

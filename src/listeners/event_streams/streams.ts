@@ -28,6 +28,7 @@ export class EventStreams {
   readonly #byTenant = new Map<TenantId, number>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #isClosed = false;
+  #refusal: string | undefined;
   readonly #counts: HttpCounts;
 
   constructor(options: EventStreamsOptions, counts: HttpCounts) {
@@ -46,6 +47,7 @@ export class EventStreams {
     owner?: StreamOwner,
   ): BodyStream | HttpProblem {
     if (this.#isClosed) return STOPPING;
+    if (this.#refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${this.#refusal}`);
     const own = owner === undefined ? 0 : this.#byTenant.get(owner.tenant) ?? 0;
     if (this.#streams.size + own >= this.#options.streamsMax) return TOO_MANY;
     // The source may call `wake` before the stream exists. Its events are then read at the first
@@ -72,6 +74,15 @@ export class EventStreams {
   close(): void {
     this.#isClosed = true;
     for (const stream of [...this.#streams.keys()]) stream.finish(ENDING);
+  }
+
+  /** As `close`, with this reason, until it is called without one. */
+  refuse(reason: string | undefined): void {
+    this.#refusal = reason;
+    if (reason === undefined) return;
+    for (const stream of [...this.#streams.keys()]) {
+      stream.finish(`event: end\ndata: ${reason}\n\n`);
+    }
   }
 
   /** Ends the streams that their clients may no longer receive. */

@@ -127,6 +127,10 @@ export class HttpGateway {
     this.#app.usersChanged();
   }
 
+  refuseStreams(reason: string | undefined): void {
+    this.#app.refuseStreams(reason);
+  }
+
   /** The ports in use, in the order in which they were asked for. */
   get ports(): readonly number[] {
     return this.#servers.map(({ port }) => port);

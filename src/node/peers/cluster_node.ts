@@ -101,6 +101,7 @@ export class ClusterNode {
   #isPeerLost = false;
   /** A member has refused this node as removed, and none has accepted it since. */
   isRefusedAsRemoved = false;
+  #isOutside = false;
   #notJoinedLoggedMs = -Infinity;
   readonly #times: PeerTimes;
   readonly #feed: Feed;
@@ -551,6 +552,11 @@ export class ClusterNode {
     return { ok: true, members };
   }
 
+  /** Whether this node is no member any more. It may never get the entry that says so. */
+  get isRemoved(): boolean {
+    return this.#isOutside || (this.isRefusedAsRemoved && this.#group?.leadership.leader === 0);
+  }
+
   /** Connects to the current members, and makes a new address of this node known. */
   #followMembers(): void {
     const group = this.#group;
@@ -585,7 +591,7 @@ export class ClusterNode {
         others: [...new Set(members.values())].filter((address) => address !== ""),
       });
     }
-    const isRemoved = addresses[self] === undefined && !isAwaited(self);
+    const isRemoved = this.#isOutside = addresses[self] === undefined && !isAwaited(self);
     this.#config.onMembership?.(!isRemoved);
     if (isRemoved) {
       const what = "this node was removed from its cluster: stop it, or to rejoin, " +

@@ -22,10 +22,13 @@ import { DiskLimit } from "./disk_limit.ts";
 import { ReplicaLimit } from "./replica_limit.ts";
 import { WriteThrottle } from "./throttle.ts";
 import { Pacing } from "./pacing.ts";
+import type { PublishFlow } from "../clients/publish_flow.ts";
+import { type Removal, removalRefusal } from "./removal.ts";
 
 export interface AdmissionOptions {
   readonly answers: Answers;
   readonly access: AccessControl;
+  readonly publishFlow: Pick<PublishFlow, "holdsBack">;
   readonly group: Pick<
     RaftGroup,
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
@@ -56,6 +59,8 @@ export class Admission {
   readonly memoryLimit: MemoryLimit;
   readonly share: FairShare;
   readonly pacing: Pacing;
+  /** Set while this node or its shard is no part of the cluster. */
+  removal: Removal | undefined;
   readonly throttle: WriteThrottle;
   readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
@@ -153,6 +158,7 @@ export class Admission {
     }
 
     const refusal = notForSubscriber(session, command) ?? // RESP2 subscriber mode
+      (this.removal && removalRefusal(this.removal, command, argv)) ?? // it would wait for ever
       early ?? // not all nodes know the command
       replicaLimit.refusal(session, command, argv) ?? // min-replicas-to-write
       source.refusal(session, command, argv) ?? // the cluster is a replica
@@ -165,6 +171,7 @@ export class Admission {
       throttle.holdsBack(session, command, argv) || // state.db lags behind its writes
       diskLimit.holdsBack(session, command, argv, nowMs) || // disk space is being reclaimed
       memoryLimit.holdsBack(session, command, argv, nowMs) || // keys are being evicted
+      this.#options.publishFlow.holdsBack(session, command) || // other nodes lag behind its messages
       this.pacing.holdsBack(session, command, argv); // slow scripts come first
     if (mustWait) return false;
 

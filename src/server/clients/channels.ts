@@ -6,8 +6,11 @@ import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
-import { CHANNEL_SPACES, PubSub, type PubSubRelay } from "./pubsub.ts";
+import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pubsub.ts";
 import type { Deliveries } from "./deliveries.ts";
+import { ALL_SPACES } from "./missed_messages.ts";
+import type { PublishFlow } from "./publish_flow.ts";
+import { SentMessages } from "./sent_messages.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
 const ANNOUNCE_MS_MAX = 500;
@@ -24,6 +27,15 @@ interface Announcement {
   readonly timer: Timer;
 }
 
+export interface ChannelsOptions {
+  readonly peers: PeerMessages;
+  readonly clock: Clock;
+  readonly deliveries: Deliveries;
+  readonly flow: PublishFlow;
+  /** Counts subscribers that were closed, as they have missed messages. */
+  readonly onMissed: (subscribers: number) => void;
+}
+
 /**
  * The channels of all tenants. Messages go over the connections between nodes and not through the
  * log: they are neither durable nor in order with the writes of others.
@@ -31,11 +43,16 @@ interface Announcement {
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
  * message goes only to nodes with subscribers. Messages between nodes: `reset` (a new connection:
  * only the subscriptions that follow count), `counts ID space name count …` (answered by
- * `known ID`), `publish space channel payload`.
+ * `known ID`), `publish space channel payload`, `missed word …` (see MissedMessages). A `counts`
+ * without names asks a node to confirm the messages before it.
  */
 export class Channels {
   /** The tenants that have used pub/sub on this node. */
   readonly hubs: Map<TenantId, PubSub> = new Map();
+  readonly flow: PublishFlow;
+  readonly #onMissed: (subscribers: number) => void;
+  /** For each member that has been connected. */
+  readonly #sent = new Map<NodeId, SentMessages>();
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #deliveries: Deliveries;
@@ -43,8 +60,10 @@ export class Channels {
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
 
-  constructor(peers: PeerMessages, clock: Clock, deliveries: Deliveries) {
+  constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
     this.#deliveries = deliveries;
+    this.flow = flow;
+    this.#onMissed = onMissed;
     this.#peers = peers;
     this.#clock = clock;
     peers.on("publish", (_from, [, word, channel, payload]) => {
@@ -58,14 +77,50 @@ export class Channels {
       if (counts !== undefined) setCounts(counts, words);
       if (words[1] !== "") peers.send(from, ["known", words[1]]);
     });
-    peers.on("known", (from, [, id]) => this.#known(id, from));
+    peers.on("known", (from, [, id]) => {
+      this.#known(id, from);
+      this.#sent.get(from)?.confirmed(id);
+    });
+    peers.on("missed", (_from, words) => this.#closeMissing(words.slice(1)));
     peers.watch(this);
+  }
+
+  /** The number of connected members. */
+  get peerCount(): number {
+    return this.#nodes.size;
+  }
+
+  /** Another shard reports messages that this one has missed, in the words of MissedMessages. */
+  missedByAll(words: readonly Bytes[]): void {
+    this.#closeMissing(words);
+    this.#peers.broadcast(["missed"].concat(words));
+  }
+
+  /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
+  entriesSkipped(): void {
+    this.#closeMissing([...this.hubs.keys()].flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
+  }
+
+  #closeMissing(words: readonly Bytes[]): void {
+    const nowMs = this.#clock.monotonicMs();
+    const subscribers = new Set<Subscriber>();
+    for (let at = 0; at + 3 < words.length; at += 4) {
+      const [tenant, space, channel, ageMs] = words.slice(at, at + 4);
+      if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
+      const hub = this.hubs.get(Number(tenant));
+      for (const each of hub?.listenersAt(nowMs - Number(ageMs), space, channel) ?? []) {
+        subscribers.add(each);
+      }
+    }
+    for (const subscriber of subscribers) subscriber.missed?.();
+    if (subscribers.size > 0) this.#onMissed(subscribers.size);
   }
 
   /** The channels of a tenant. */
   of(tenant: TenantId): PubSub {
     let hub = this.hubs.get(tenant);
-    if (hub === undefined) this.hubs.set(tenant, hub = new PubSub(this.#relayOf(tenant)));
+    if (hub !== undefined) return hub;
+    this.hubs.set(tenant, hub = new PubSub(this.#relayOf(tenant), () => this.#clock.monotonicMs()));
     return hub;
   }
 
@@ -94,6 +149,7 @@ export class Channels {
   connected({ nodeId: node }: PeerRun): void {
     if (!this.#nodes.has(node)) this.#nodes.set(node, new Map());
     this.#peers.send(node, ["reset"]);
+    this.#reportMissed(node);
     for (const [tenant, hub] of this.hubs) {
       for (const space of CHANNEL_SPACES) {
         const names = [...hub.namesHere(space)];
@@ -104,7 +160,20 @@ export class Channels {
     }
   }
 
+  #reportMissed(node: NodeId): void {
+    const ask = () => {
+      this.#peers.send(node, ["counts", String(++this.#lastId)]);
+      return String(this.#lastId);
+    };
+    const before = this.#sent.get(node);
+    before?.disconnected();
+    this.#sent.set(node, new SentMessages({ clock: this.#clock, flow: this.flow, ask }));
+    if (before === undefined || before.missed.isEmpty) return;
+    this.#peers.send(node, ["missed"].concat(before.missed.words(this.#clock.monotonicMs())));
+  }
+
   disconnected(node: NodeId): void {
+    this.#sent.get(node)?.disconnected();
     this.#nodes.delete(node);
     for (const id of this.#announcements.keys()) this.#known(id, node);
   }
@@ -131,11 +200,15 @@ export class Channels {
     // Only a script sends such a message, as PUBLISH refuses it.
     if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
     let receivers = 0;
-    for (const [node, counts] of this.#nodes) {
-      const there = receiversOf(counts, tenant, space, channel);
+    for (const [node, sent] of this.#sent) {
+      const counts = this.#nodes.get(node);
+      const there = counts === undefined ? undefined : receiversOf(counts, tenant, space, channel);
       if (there === 0) continue;
       const words = ["publish", spaceWord(tenant, space), channel, payload];
-      if (this.#peers.send(node, words)) receivers += there;
+      if (there !== undefined && this.#peers.send(node, words)) {
+        receivers += there;
+        sent.sent(tenant, space, channel, payload);
+      } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
     }
     return receivers;
   }

@@ -1,6 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { globMatches } from "../../commands/glob.ts";
-import type { ChannelSpace, SubscriptionView } from "../../commands/pubsub/view.ts";
+import type {
+  ChannelSpace,
+  SubscriberCounts,
+  SubscriptionView,
+} from "../../commands/pubsub/view.ts";
 import { PushReply } from "../../resp/reply.ts";
 
 /** Receives messages: a connection, or a stream of server-sent events. */
@@ -14,6 +18,14 @@ export interface Subscriber {
    * `smessage channel payload`.
    */
   receive(message: PushReply): void;
+  /** It has missed a message, and must learn of that: its connection or stream ends. */
+  missed?(): void;
+}
+
+/** A subscriber as a hub has it. */
+interface Listener extends Subscriber {
+  /** When it subscribed first, on the monotonic clock. */
+  readonly sinceMs: number;
 }
 
 /** Passes this node's subscriptions and messages on to the other nodes. */
@@ -33,6 +45,9 @@ export interface PubSubRelay {
 
 export const CHANNEL_SPACES: readonly ChannelSpace[] = ["channel", "pattern", "shard"];
 
+/** The channels of Sentinel's events and of CLIENT TRACKING, to which only the node publishes. */
+const OF_THE_NODE = /^([+-][a-z-]+|__redis__:invalidate)$/;
+
 const NO_RELAY: PubSubRelay = {
   announce: () => undefined,
   publish: () => 0,
@@ -49,14 +64,39 @@ const NO_RELAY: PubSubRelay = {
 export class PubSub {
   /** The connection to other nodes. */
   readonly relay: PubSubRelay;
-  readonly #spaces: Readonly<Record<ChannelSpace, Map<Bytes, Set<Subscriber>>>> = {
+  readonly #spaces: Readonly<Record<ChannelSpace, Map<Bytes, Set<Listener>>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   };
 
-  constructor(relay: PubSubRelay = NO_RELAY) {
+  /** The subscribers of this node. */
+  readonly here: SubscriberCounts = {
+    names: (space) => this.namesHere(space),
+    count: (space, name) => this.countHere(space, name),
+  };
+  /** Reads the monotonic clock. */
+  readonly nowMs: () => number;
+
+  constructor(relay: PubSubRelay = NO_RELAY, nowMs: () => number = () => 0) {
     this.relay = relay;
+    this.nowMs = nowMs;
+  }
+
+  /**
+   * The subscribers on this node that would have got a message of this channel at `atMs`. With
+   * "all": of any that clients publish to.
+   */
+  listenersAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
+    const isMeant = (name: Bytes) => {
+      if (space === "all") return !OF_THE_NODE.test(name);
+      return space === "channel" && globMatches(name, channel);
+    };
+    const sets = [space === "all" ? undefined : this.#spaces[space].get(channel)];
+    for (const of of space === "all" ? CHANNEL_SPACES : ["pattern"] as const) {
+      for (const [name, set] of this.#spaces[of]) if (isMeant(name)) sets.push(set);
+    }
+    return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
   }
 
   /** Returns an empty subscription. `changed` is called with the number of its channels. */
@@ -126,14 +166,14 @@ export class PubSub {
   }
 
   /** Only for Subscription. */
-  enter(space: ChannelSpace, name: Bytes, subscriber: Subscriber): void {
+  enter(space: ChannelSpace, name: Bytes, subscriber: Listener): void {
     const subscribers = this.#spaces[space].get(name);
     if (subscribers === undefined) this.#spaces[space].set(name, new Set([subscriber]));
     else subscribers.add(subscriber);
   }
 
   /** Only for Subscription. */
-  leave(space: ChannelSpace, names: readonly Bytes[], subscriber: Subscriber): void {
+  leave(space: ChannelSpace, names: readonly Bytes[], subscriber: Listener): void {
     for (const name of names) {
       const subscribers = this.#spaces[space].get(name);
       subscribers?.delete(subscriber);
@@ -162,7 +202,7 @@ function send(
 /** The channels and patterns that one subscriber listens to. */
 export class Subscription implements SubscriptionView {
   readonly #hub: PubSub;
-  readonly #subscriber: Subscriber;
+  readonly #subscriber: Listener;
   readonly #changed: (total: number) => void;
   readonly #names: Readonly<Record<ChannelSpace, Set<Bytes>>> = {
     channel: new Set(),
@@ -180,6 +220,8 @@ export class Subscription implements SubscriptionView {
     this.#subscriber = {
       isSecure: subscriber.isSecure,
       localAddress: subscriber.localAddress,
+      sinceMs: hub.nowMs(),
+      missed: subscriber.missed,
       receive: (message) => {
         if (this.#isWaiting) this.#held.push(message);
         else subscriber.receive(message);

@@ -4,6 +4,9 @@ import { isReplica } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../group.ts";
 
+/** A member that has been silent this long is not listed as a replica. */
+const SILENT_SECONDS_MAX = 2;
+
 /**
  * This node's part in replication, in the words of ROLE and INFO. Every node accepts every command,
  * so "slave" only means that another node leads. Ports are those for RESP clients; for a node that
@@ -49,17 +52,23 @@ export function roleOf(
     const offsetAt = (index: number) => isStreaming ? offset - Math.max(0, applied - index) : index;
     const silentSeconds = (heardMs: number) =>
       Math.max(0, Math.floor((group.monotonicMs() - heardMs) / 1000));
-    const nodes = peers.map(({ id, match, heardMs }) => ({
+    // A client may send WAIT for as many replicas as are listed.
+    const following = peers.filter(({ state, heardMs, isFed }) =>
+      (state === "replicate" || isFed) && silentSeconds(heardMs) < SILENT_SECONDS_MAX
+    );
+    const nodes = following.map(({ id, match, heardMs }) => ({
       ...addressOf(id),
+      isAwaited: !isReplica(configuration, id),
       offset: offsetAt(match),
       silentSeconds: silentSeconds(heardMs),
     }));
     const others = online.map(({ session, port, offset }) => {
       const { host } = splitAddress(session.remoteAddress);
       const silent = silentSeconds(session.lastActiveMs);
-      return { host, port, offset: Math.max(0, offset), silentSeconds: silent };
+      return { host, port, offset: Math.max(0, offset), silentSeconds: silent, isAwaited: true };
     });
-    return { role: "master", offset: offsetAt(applied), replicas: [...nodes, ...others] };
+    const replicas = [...nodes, ...others].sort((a, b) => +b.isAwaited - +a.isAwaited);
+    return { role: "master", offset: offsetAt(applied), replicas };
   }
   const { nodeId } = group.identity;
   const { isAlwaysMaster } = group.clientPorts.get(nodeId)?.announcement ?? {};

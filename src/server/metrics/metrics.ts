@@ -45,6 +45,10 @@ export class Metrics {
   /** Clients that were disconnected for a request, or for output that they left unread. */
   largeRequests = 0;
   largeOutputs = 0;
+  /** How often a publisher had to wait for another node or shard. */
+  delayedPublishes = 0;
+  /** Subscribers that were disconnected, as messages for them may have been lost. */
+  missedSubscribers = 0;
   /** How often RESP clients' sockets had data, and got some. */
   socketReads = 0;
   socketWrites = 0;
@@ -198,6 +202,7 @@ export class Metrics {
     this.bytesIn = 0;
     this.bytesOut = 0;
     this.largeRequests = this.largeOutputs = 0;
+    this.delayedPublishes = this.missedSubscribers = 0;
     this.recentInputBytes.reset();
     this.recentOutputBytes.reset();
     this.socketReads = 0;

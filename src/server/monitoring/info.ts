@@ -15,6 +15,8 @@ import { keySizesSection } from "./key_sizes.ts";
 import { isVoter } from "../../raft/quorum.ts";
 import { roleOf } from "../cluster/role.ts";
 import type { SlowCounts } from "./slow_log.ts";
+import type { ChannelSpace } from "../../commands/pubsub/view.ts";
+import type { PubSub } from "../clients/pubsub.ts";
 
 type Lines = InfoLines;
 type Section = (sources: InfoSources) => Lines;
@@ -158,7 +160,7 @@ function clientsSection({ group, connections, admission, metrics, limits }: Info
   }
   return [
     ["connected_clients", connections.sessions.size],
-    ["cluster_connections", 0],
+    ["cluster_connections", connections.channels.peerCount],
     ["maxclients", limits.clientsMax],
     ["client_recent_max_input_buffer", metrics.recentInputBytes.value],
     ["client_recent_max_output_buffer", metrics.recentOutputBytes.value],
@@ -294,9 +296,9 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["total_forks", 0],
     ["total_error_replies", metrics.errorReplies],
     ["total_command_defects", keyMetrics.defects],
-    ["pubsub_channels", pubsub.names("channel").size],
-    ["pubsub_patterns", pubsub.names("pattern").size],
-    ["pubsubshard_channels", pubsub.names("shard").size],
+    ...channelLines(pubsub, group.ops.shards.isSharded),
+    ["pubsub_delayed_commands", metrics.delayedPublishes],
+    ["pubsub_missed_message_disconnections", metrics.missedSubscribers],
     ["eventloop_cycles", metrics.turns],
     ["eventloop_duration_sum", Math.round(metrics.turnsMs * 1000)],
     ["eventloop_duration_cmd_sum", Math.round(metrics.commandsMs * 1000)],
@@ -310,6 +312,16 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
     ["slowlog_commands_count", slowLog.counts.count],
     ["slowlog_commands_time_ms_max", slowLog.counts.maxMs.toFixed(2)],
     ["slowlog_commands_time_ms_sum", slowLog.counts.totalMs.toFixed(2)],
+  ];
+}
+
+/** With several shards each node reports its own subscriptions, as PUBSUB does. */
+export function channelLines(hub: PubSub, isSharded: boolean): Lines {
+  const count = (space: ChannelSpace) => [...(isSharded ? hub.here : hub).names(space)].length;
+  return [
+    ["pubsub_channels", count("channel")],
+    ["pubsub_patterns", count("pattern")],
+    ["pubsubshard_channels", count("shard")],
   ];
 }
 
@@ -349,7 +361,10 @@ function replicationSection({ group, admission, parameters, log }: InfoSources):
   const { isFollowing } = source.table;
   const votes = isVoter(group.raft.status().configuration, log.identity!.nodeId);
   const lines: [string, string | number][] = view.role === "master"
-    ? [["role", "master"], ["connected_slaves", view.replicas.length]]
+    ? [["role", "master"], [
+      "connected_slaves",
+      view.replicas.filter((each) => each.isAwaited).length,
+    ]]
     : [
       ["role", "slave"],
       ["master_host", view.leaderHost],

@@ -136,6 +136,18 @@ export class Replicas {
       .catch((error) => this.failed(error));
   }
 
+  /** The number of this node's replicas that have confirmed the stream up to an offset. */
+  holding(offset: number): number {
+    return this.online.filter((replica) => replica.offset >= offset).length;
+  }
+
+  /** Asks the replicas for their offsets, which they otherwise report once a second. */
+  askOffsets(): void {
+    if (this.online.length === 0 || this.#options.metadata.source.isFollowing) return;
+    this.#options.runStep(STREAM, [STREAM_NAME, "replconf", "GETACK", "*"])
+      .catch((error) => this.failed(error));
+  }
+
   /** PSYNC id offset, or SYNC without a position. The session gets the stream from now on. */
   begin(session: Session, position?: readonly [id: Bytes, offset: number]): void {
     session.type = "slave";

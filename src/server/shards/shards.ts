@@ -11,7 +11,7 @@ import type {
   ShardStatus,
   ShardsView,
 } from "../../commands/shards_view.ts";
-import { PROMPT_CHECK_MS, PUBLISH_BYTES_MAX } from "../../constants.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import {
@@ -47,6 +47,7 @@ import { ANSWER_MS, RETRY_MS, type ShardReport } from "./report.ts";
 import { legacySettings } from "./settings.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
+import { ShardPublisher } from "./publisher.ts";
 
 /** How long a chunk waits for state.db before its source is asked to send it again. */
 const LOAD_WAIT_MS = 2000;
@@ -67,13 +68,14 @@ export class Shards implements ShardsView {
   readonly #replacement: ShardReplacement;
   readonly #repairs: ShardRepairs;
   readonly #mover: Mover;
+  readonly #publisher: ShardPublisher;
   readonly #task: Task;
   /** The state to which this node has reacted. */
   #seen: ShardState;
   #isStopped = false;
 
   constructor(given: ShardsOptions) {
-    const { group, connections, deadlines } = given;
+    const { group, deadlines } = given;
     this.table = given.ops.shards;
     this.#seen = this.table.state;
     const calls = this.calls = new ShardCalls(
@@ -120,11 +122,7 @@ export class Shards implements ShardsView {
       await this.#catchUp();
       return this.#isStopped ? STOPPING : toJson([exchange.report(), this.#ownStatus()]);
     });
-    calls.on("publish", ([, tenant, channel, payload]) => {
-      const id = Number(tenant);
-      const exists = id === DEFAULT_TENANT || given.metadata.tenants.withId(id) !== undefined;
-      return exists ? connections.channels.of(id).publish("channel", channel, payload) : 0;
-    });
+    this.#publisher = new ShardPublisher(options);
   }
 
   stop(): void {
@@ -298,11 +296,6 @@ export class Shards implements ShardsView {
   }
 
   publish(tenant: TenantId, channel: Bytes, payload: Bytes): void {
-    if (!this.table.isSharded || channel.length + payload.length > PUBLISH_BYTES_MAX) return;
-    const { self, roster, nodes } = this.table.state;
-    for (const { id } of roster.shards) {
-      if (id === self || nodes[id]?.isDown) continue;
-      this.calls.call(id, ["publish", String(tenant), channel, payload]).catch(this.#options.fatal);
-    }
+    if (this.table.isSharded) this.#publisher.publish(tenant, channel, payload);
   }
 }

@@ -3,7 +3,7 @@ import type { NodeView } from "../../commands/local_context.ts";
 import { settingOf } from "../../commands/tenant_admin/parameters.ts";
 import type { Connections } from "../connections.ts";
 import type { RaftGroup } from "../group.ts";
-import { callsText, formatSections, keyspaceSection } from "../monitoring/info.ts";
+import { callsText, channelLines, formatSections, keyspaceSection } from "../monitoring/info.ts";
 import { human } from "../monitoring/info_memory.ts";
 import type { InfoLines } from "../monitoring/info_sources.ts";
 import { keySizesSection } from "../monitoring/key_sizes.ts";
@@ -112,9 +112,7 @@ function stats({ tenant, statistics }: TenantActivity, sources: TenantInfoSource
     ["keyspace_hits", events.hits],
     ["keyspace_misses", events.misses],
     ["total_error_replies", statistics.errorReplies],
-    ["pubsub_channels", pubsub.names("channel").size],
-    ["pubsub_patterns", pubsub.names("pattern").size],
-    ["pubsubshard_channels", pubsub.names("shard").size],
+    ...channelLines(pubsub, sources.group.ops.shards.isSharded),
   ];
 }
 

@@ -56,6 +56,7 @@ export function tenantView(
     search: node.search,
     sentinel: node.sentinel,
     tracking: node.tracking,
+    clientsElsewhere: (asker) => node.clientsElsewhere(asker),
     monitor: (client) => node.monitor(client),
 
     // Shared by all tenants.
@@ -123,6 +124,7 @@ function pubsubOf(
   return {
     subscription: node.pubsub.subscription,
     publish: (...message) => hub.publish(...message),
+    here: hub.here,
     names: (space) => hub.names(space),
     count: (...name) => hub.count(...name),
   };

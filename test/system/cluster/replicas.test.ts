@@ -181,7 +181,9 @@ test("status, CLUSTER NODES, SENTINEL and INFO show a replica, and remove ends i
   expect(described[described.indexOf("slave-priority") + 1]).toBe("0");
   expect(await replica.info("replication")).toMatchObject({ role: "slave", slave_priority: "0" });
   const leaderInfo = await (await cluster.leader()).info("replication");
-  expect(leaderInfo?.connected_slaves).toBe(`${cluster.nodes.length - 1}`);
+  // Read replicas are listed, but not counted: WAIT does not wait for them.
+  expect(leaderInfo?.connected_slaves).toBe("2");
+  expect(leaderInfo?.[`slave${cluster.nodes.length - 2}`]).toContain("state=online");
 
   expect((await balsa("remove", replica.address)).code).toBe(0);
   await expectReplicas(cluster.nodes.length - 4);

@@ -1,0 +1,97 @@
+// What clients assume of several nodes: counts that add up, and no silent loss of messages.
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { allConnected } from "../conversation.ts";
+import { freePort, until } from "../harness.ts";
+import { RespClient, textOf } from "../resp_client.ts";
+import { issue, login } from "../tenants/logins.ts";
+import { type ClusterNode, TestCluster } from "./cluster.ts";
+
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  cluster = await TestCluster.start({ args: ["--always-master"] });
+  await allConnected(cluster.nodes.map(({ port }) => port));
+});
+afterAll(() => cluster.kill());
+
+async function connect({ port }: ClusterNode, ...lines: string[]): Promise<RespClient> {
+  const client = await RespClient.open(port);
+  for (const line of lines) await client.command(...line.split(" "));
+  return client;
+}
+
+test("a plain client gets all subscribers from any node, and a cluster client's sum is right", async () => {
+  const [leader, followers] = [await cluster.leader(), await cluster.followers()];
+  const subscribers = await Promise.all(followers.map((node) => connect(node, "SUBSCRIBE sum")));
+  const counts = (...lines: string[]) =>
+    Promise.all([leader, ...followers].map(async (node) => {
+      const client = await connect(node, ...lines);
+      const reply = await client.command("PUBSUB", "NUMSUB", "sum");
+      client.close();
+      return (reply as number[])[1];
+    }));
+  expect(await counts()).toEqual([2, 2, 2]);
+  expect(await counts("READONLY")).toEqual([2, 0, 0]);
+  for (const subscriber of subscribers) subscriber.close();
+});
+
+test("CLIENT LIST has the named clients of all nodes, for a tenant only its own", async () => {
+  const [here, there] = cluster.nodes;
+  const password = await issue(await here.client(), "ADD shop");
+  const [worker, own] = [
+    await connect(there, "CLIENT SETNAME worker"),
+    await login(there.port, password),
+  ];
+  await own.command("CLIENT", "SETNAME", "shop-worker");
+  const all = String(await here.command("CLIENT", "LIST"));
+  expect(all.match(/name=\S+/g)).toEqual(["name=worker", "name=shop-worker"]);
+  expect(await here.command("CLIENT", "KILL", "ID", /id=(\d+).*name=worker/.exec(all)![1])).toBe(0);
+  const tenant = await login(here.port, password);
+  expect(String(await tenant.command("CLIENT", "LIST")).match(/name=\S+/g))
+    .toEqual(["name=shop-worker"]);
+  for (const client of [worker, own, tenant]) client.close();
+});
+
+test("a stalled node leaves connected_slaves, and its subscribers learn of lost messages", async () => {
+  const [leader, [stalled]] = [await cluster.leader(), await cluster.followers()];
+  const listed = async () => (await leader.info("replication"))?.connected_slaves;
+  await until(async () => await listed() === "2", "two replicas");
+  const exact = await connect(stalled, "SUBSCRIBE news");
+  const byPattern = await connect(stalled, "PSUBSCRIBE n*");
+  const other = await connect(stalled, "SUBSCRIBE other");
+  stalled.signal("SIGSTOP");
+  await until(async () => await listed() === "1", "one replica");
+  await leader.command("SET", "lock", "1");
+  expect(await leader.command("WAIT", "1", "0")).toBe(1);
+  // The publisher waits until the node counts as gone.
+  const publisher = await connect(leader);
+  const replies = await publisher.pipeline(Array(8).fill(["PUBLISH", "news", "x".repeat(2 ** 20)]));
+  expect([replies[0], replies[7]]).toEqual([expect.any(Number), 0]);
+  stalled.signal("SIGCONT");
+  await Promise.all([exact.whenClosed(), byPattern.whenClosed()]);
+  expect((await stalled.info("stats"))?.pubsub_missed_message_disconnections).toBe("2");
+  expect(await other.command("PING")).toEqual(["pong", ""]);
+  for (const client of [publisher, other]) client.close();
+});
+
+test("a removed node sends its waiting clients elsewhere", async () => {
+  const httpPort = await freePort();
+  const gone = await cluster.add(["--http-port", `${httpPort}`]);
+  await cluster.converged();
+  const leader = await cluster.leader();
+  const lines = ["SUBSCRIBE news", "MONITOR", "CLIENT TRACKING ON"];
+  const listeners = await Promise.all(lines.map((line) => connect(gone, line)));
+  const blocked = await connect(gone);
+  const popped = blocked.command("BLPOP", "jobs", "0").catch(() => "closed");
+  await until(async () => (await gone.info("clients"))?.blocked_clients === "1", "BLPOP");
+  const url = `http://127.0.0.1:${httpPort}/changes`;
+  const feed = await fetch(url);
+  expect(await leader.command("RAFT.NODE", "REMOVE", (await gone.info())!.raft_node_id)).toBe("OK");
+  await Promise.all(listeners.map((client) => client.whenClosed()));
+  expect(await popped).toBe("closed");
+  expect(await feed.text()).toContain("event: end\ndata: This node was removed");
+  expect((await fetch(url)).status).toBe(503);
+  for (const line of ["SUBSCRIBE news", "PUBLISH news x", "XREAD BLOCK 0 STREAMS s $"]) {
+    expect(textOf(await gone.command(...line.split(" ")))).toMatch(/^CLUSTERDOWN .* removed/);
+  }
+});
