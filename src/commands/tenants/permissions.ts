@@ -57,7 +57,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "latency| doctor graph histogram history latest reset",
     "raft.cluster| init join status verify",
     "raft.node| add list promote remove",
-    "raft.shard| add remove sizes status sync",
+    "raft.shard| add fix remove sizes status sync",
     "cluster| migrateslots getslotmigrations cancelslotmigrations",
     "sentinel| failover reset pending-scripts flushconfig monitor remove set",
     "cluster| count-failure-reports failover links saveconfig addslots addslotsrange bumpepoch",
