@@ -80,6 +80,13 @@ async function serveWith(
     return 0;
   }
   if (positionals.length > 0) throw new UsageError(`serve takes flags only: ${positionals[0]}`);
+  // Otherwise the first script in the log would end the node.
+  if (typeof WebAssembly === "undefined") {
+    throw new UsageError(
+      "WebAssembly is turned off in this runtime, and scripts and vector search need it: " +
+        "start without --jitless and BUN_JSC_useWasm=0",
+    );
+  }
   const file = line.file === "-" ? undefined : settings.config;
   const all: Readonly<Record<string, unknown>> = settings;
   if (isRedisServer && all.daemonize === "yes" && line.file !== "-") {

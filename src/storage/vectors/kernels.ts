@@ -1,6 +1,7 @@
 import { asBuffer, type Buffer } from "../../base/bytes.ts";
 import { compileModule } from "../../base/wasm_module.ts";
-import packed from "./wasm/kernels_wasm.json" with { type: "json" };
+import simd from "./wasm/kernels_wasm.json" with { type: "json" };
+import scalar from "./wasm/scalar_kernels_wasm.json" with { type: "json" };
 
 /** The most components of a vector. */
 export const DIMENSIONS_MAX = 32_768;
@@ -39,8 +40,18 @@ export function kernels(): Kernels {
   return loaded ??= load();
 }
 
+/** Bun has no SIMD on an x64 CPU without AVX. Both modules return the same bits. */
+function compileKernels(): WebAssembly.Module {
+  try {
+    return compileModule(simd);
+  } catch (error) {
+    if (!(error instanceof WebAssembly.CompileError)) throw error;
+    return compileModule(scalar);
+  }
+}
+
 function load(): Kernels {
-  const { exports } = new WebAssembly.Instance(compileModule(packed));
+  const { exports } = new WebAssembly.Instance(compileKernels());
   const memory = exports.memory as WebAssembly.Memory;
   const foundAt = memory.grow(1) * WASM_PAGE_BYTES;
   const queryAt = memory.grow(Math.ceil(2 * AREA_BYTES / WASM_PAGE_BYTES)) * WASM_PAGE_BYTES;

@@ -1,5 +1,9 @@
-// Distances between vectors, with WebAssembly SIMD. The arguments need no alignment.
+// Distances between vectors, with WebAssembly SIMD or without. The arguments need no alignment.
+#ifdef __wasm_simd128__
 #include <wasm_simd128.h>
+#else
+#include "scalar_lanes.h"
+#endif
 
 #define EXPORT(name) __attribute__((export_name(name)))
 
