@@ -35,7 +35,9 @@ export function startBalsa(
 ): BalsaProcess {
   const { PATH } = process.env;
   const [program, ...before] = withSwitches(balsaCommand(runtime)!, environment);
-  const child = spawn(program, [...before, ...args], { env: { PATH, ...environment } });
+  const child = spawn(program, [...before, ...args], {
+    env: { PATH, AWS_EC2_METADATA_DISABLED: "true", ...environment },
+  });
   let stdout = "";
   let stderr = "";
   const waiting: (() => void)[] = [];

@@ -289,7 +289,8 @@ export function launch(
   env: Readonly<Record<string, string>> | undefined,
   input?: string,
 ): Launched {
-  const all = { ...process.env, ...env };
+  // A node without credentials for S3 would ask the metadata service of the machine.
+  const all = { ...process.env, AWS_EC2_METADATA_DISABLED: "true", ...env };
   const [program, ...args] = withSwitches(words, all);
   const child = spawn(program, args, {
     cwd: ROOT,

@@ -43,10 +43,18 @@ export function configuredEndpoint(
     settings.get(`${service}.endpoint_url`) || settings.get("endpoint_url");
 }
 
-/** Whether a switch is on: by its variable, or else in the profile. */
-export function isOn(name: string, environment: Environment, { settings }: AwsProfile): boolean {
-  const value = environment[`AWS_${name.toUpperCase()}`] || settings.get(name);
-  return value?.toLowerCase() === "true";
+/** The value of a setting: that of its variable, or else of the profile. */
+export function settingOf(
+  name: string,
+  environment: Environment,
+  { settings }: AwsProfile,
+): string | undefined {
+  return environment[`AWS_${name.toUpperCase()}`] || settings.get(name);
+}
+
+/** Whether a switch is on. */
+export function isOn(name: string, environment: Environment, profile: AwsProfile): boolean {
+  return settingOf(name, environment, profile)?.toLowerCase() === "true";
 }
 
 function awsFile(given: string): AwsFile {

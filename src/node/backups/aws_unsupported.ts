@@ -10,7 +10,8 @@ const KNOWN = new RegExp(`^(${
     "(default_)?(region|profile|output)|config_file|shared_credentials_file",
     "(s3\\.|sts\\.)?endpoint_url(_\\w+)?|services|ignore_configured_endpoint_urls",
     "use_fips_endpoint|(s3\\.)?use_dualstack_endpoint|s3\\.addressing_style",
-    "cli_\\w+|pager|execution_env|ec2_metadata_disabled|sdk_load_config",
+    "ec2_metadata_((v1_)?disabled|service_endpoint(_mode)?)",
+    "cli_\\w+|pager|execution_env|sdk_load_config",
   ].join("|")
 })$`);
 

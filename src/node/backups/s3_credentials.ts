@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import type { Clock } from "../../base/clock.ts";
 import { readTextFile } from "../../runtime/text_file.ts";
+import { assertMetadataAllowed, instanceRole, needsMetadata } from "./aws_instance.ts";
 import { awsProfile, type Environment } from "./aws_profile.ts";
 import { errorReason } from "./xml.ts";
 
@@ -27,7 +28,7 @@ const PROFILE_SOURCE =
   /^(aws_access_key_id|role_arn|credential_process|sso_(session|start_url)|login_session)$/;
 
 const text = v.pipe(v.string(), v.nonEmpty());
-/** What a container's endpoint returns. */
+/** What the endpoint of a container or an instance returns. */
 const IssuedSchema = v.object({
   AccessKeyId: text,
   SecretAccessKey: text,
@@ -81,9 +82,8 @@ export class CredentialCache {
 }
 
 /**
- * Gets credentials from the first source that is configured, in the order of AWS's SDKs. It
- * contacts no address that the user has not configured: instance metadata only if a
- * profile says so.
+ * Gets credentials from the first source that is configured, in the order of AWS's SDKs. The last
+ * is the role of an EC2 instance.
  * Rejects with a message that holds no secret.
  */
 export async function loadCredentials(
@@ -94,14 +94,17 @@ export async function loadCredentials(
   if (id && secret) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
   const profile = awsProfile(environment);
   const options = { environment, profile, region, timeoutMs: TIMEOUT_MS };
+  const { name, credentials: { path }, settings } = profile;
+  if ([...settings.keys()].some((key) => PROFILE_SOURCE.test(key))) {
+    return await fromProvider(`the profile "${name}"`, (aws) => {
+      if (needsMetadata(environment, profile)) assertMetadataAllowed(environment);
+      return aws.ofProfile(options);
+    });
+  }
   const { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: role } = environment;
   if (tokenFile && role) {
     const token = readToken("web identity", tokenFile);
     return await fromProvider("web identity", (aws) => aws.ofWebIdentity(options, token));
-  }
-  const { name, credentials: { path }, settings } = profile;
-  if ([...settings.keys()].some((key) => PROFILE_SOURCE.test(key))) {
-    return await fromProvider(`the profile "${name}"`, (aws) => aws.ofProfile(options));
   }
   const relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
   const full = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
@@ -109,11 +112,15 @@ export async function loadCredentials(
     return await fromContainer(environment, relative, ECS_ORIGIN + environment[relative]);
   }
   if (environment[full]) return await fromContainer(environment, full, environment[full]);
-  throw new Error(
-    "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
-      "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, AWS_CONTAINER_CREDENTIALS_FULL_URI, or the " +
-      `profile "${name}" in ${path}`,
-  );
+  const json = await instanceRole(environment, profile).catch((error: Error) => {
+    throw new Error(
+      "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+        "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, AWS_CONTAINER_CREDENTIALS_FULL_URI, or the " +
+        `profile "${name}" in ${path}, or give the EC2 instance a role ` +
+        `(instance metadata: ${error.message})`,
+    );
+  });
+  return issued("instance metadata", () => JSON.parse(json));
 }
 
 function fixed(accessKeyId: string, secretAccessKey: string, token?: string): S3Credentials {

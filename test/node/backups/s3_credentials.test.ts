@@ -49,7 +49,38 @@ const issuer = Bun.serve({
     );
   },
 });
+/** The requests that `metadata` has received. */
+const asked: string[] = [];
+/** Plays EC2's instance metadata service. Below /v1 it has no tokens, and below /bare no role. */
+const metadata = Bun.serve({
+  hostname: "127.0.0.1",
+  port: 0,
+  fetch({ url, method, headers }) {
+    const [, kind, path] = /^\/(\w+)\/latest(.*)/.exec(new URL(url).pathname)!;
+    asked.push(path);
+    if (path === "/api/token") {
+      const isRight = method === "PUT" && headers.has("x-aws-ec2-metadata-token-ttl-seconds");
+      return new Response("token", { status: kind === "v1" ? 404 : isRight ? 200 : 400 });
+    }
+    if (kind !== "v1" && headers.get("x-aws-ec2-metadata-token") !== "token") {
+      return new Response("", { status: 401 });
+    }
+    if (kind === "bare") return new Response("", { status: 404 });
+    if (!path.endsWith("/security-credentials/role")) return new Response("role\n");
+    const answer = { AccessKeyId: "id", SecretAccessKey: "a+b/c", Token: "t&u" };
+    return Response.json({ ...answer, Expiration: EXPIRATION });
+  },
+});
+/** For AWS's packages, which read the process's variables. */
+process.env.AWS_EC2_METADATA_SERVICE_ENDPOINT = metadata.url.origin;
+
+function metadataAt(kind: string): Record<string, string> {
+  return { AWS_EC2_METADATA_SERVICE_ENDPOINT: `${metadata.url}${kind}/` };
+}
+
 afterAll(async () => {
+  delete process.env.AWS_EC2_METADATA_SERVICE_ENDPOINT;
+  await metadata.stop();
   await issuer.stop();
   rmSync(directory, { recursive: true });
 });
@@ -63,7 +94,7 @@ function load(environment: Record<string, string>) {
   const none = join(directory, "none");
   const files = { AWS_SHARED_CREDENTIALS_FILE: none, AWS_CONFIG_FILE: none };
   return loadCredentials(
-    { ...files, AWS_ENDPOINT_URL_STS: `${issuer.url}sts`, ...environment },
+    { ...files, ...metadataAt("bare"), AWS_ENDPOINT_URL_STS: `${issuer.url}sts`, ...environment },
     "r",
   );
 }
@@ -99,7 +130,44 @@ test("a web identity token is exchanged, and read anew each time", async () => {
   );
 });
 
+test("a profile comes before the web identity of the variables", async () => {
+  const pod = { AWS_WEB_IDENTITY_TOKEN_FILE: file("token", "right"), AWS_ROLE_ARN: "arn:role" };
+  const keys = "[profile p]\naws_access_key_id = own\naws_secret_access_key = s\n";
+  const environment = { ...pod, AWS_CONFIG_FILE: file("config", `${keys}[profile q]\nregion = r`) };
+  expect((await load({ ...environment, AWS_PROFILE: "p" })).accessKeyId).toBe("own");
+  expect(await load({ ...environment, AWS_PROFILE: "q" })).toEqual(ISSUED);
+});
+
+test("the role of an EC2 instance is the last source", async () => {
+  expect(await load(metadataAt("v2"))).toEqual(ISSUED);
+  expect(await load(metadataAt("v1"))).toEqual(ISSUED);
+  await expect(load({ ...metadataAt("v1"), AWS_EC2_METADATA_V1_DISABLED: "true" }))
+    .rejects.toThrow("instance metadata: status 404");
+  await expect(load({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*instance metadata: status 404/);
+  expect(unsupportedAwsSettings({ ...metadataAt("v2"), AWS_CONFIG_FILE: "" })).toEqual([]);
+});
+
+test("AWS_EC2_METADATA_DISABLED prevents each request for instance metadata", async () => {
+  asked.length = 0;
+  const disabled = { ...metadataAt("v2"), AWS_EC2_METADATA_DISABLED: "true" };
+  await expect(load(disabled)).rejects.toThrow("AWS_EC2_METADATA_DISABLED");
+  const config = "[default]\nrole_arn = arn:role\nsource_profile = ec2\n" +
+    "[profile ec2]\nrole_arn = arn:role\ncredential_source = Ec2InstanceMetadata\n";
+  await expect(load({ ...disabled, AWS_CONFIG_FILE: file("config", config) }))
+    .rejects.toThrow("AWS_EC2_METADATA_DISABLED");
+  expect(asked).toEqual([]);
+});
+
 for (const { script, isMissing, title } of SCRIPT_TURNS) {
+  test.skipIf(isMissing)(`instance metadata are not sent through a proxy: ${title}`, async () => {
+    const files = { AWS_CONFIG_FILE: "/none", AWS_SHARED_CREDENTIALS_FILE: "/none" };
+    const run = join(ROOT, "test/node/backups/s3_credentials_run.ts");
+    const proxy = ["env", "NO_PROXY=", "no_proxy=", `HTTP_PROXY=${issuer.url}`];
+    const environment = JSON.stringify({ ...files, ...metadataAt("v2") });
+    const { output } = await runToEnd([...proxy, ...script, run, environment]);
+    expect(JSON.parse(output)).toEqual(ISSUED);
+  });
+
   test.skipIf(isMissing)(
     `a role is assumed with the keys of source_profile: ${title}`,
     async () => {
