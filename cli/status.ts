@@ -4,7 +4,7 @@ import { hostPort } from "../src/runtime/listen_error.ts";
 import { STATUS_FLAGS } from "./admin/flags.ts";
 import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
-import { parseAddress } from "./peer_address.ts";
+import { clientHost, parseAddress } from "./peer_address.ts";
 import { ConnectionError } from "./client/resp_client.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
 import { UsageError } from "./usage_error.ts";
@@ -43,7 +43,7 @@ export async function status(args: readonly string[]): Promise<number> {
     const own = reportOf([asked, ...await askOthers(settings, asked, others, shards)]);
     const sharded = all && shardedReport(own, all);
     const report = sharded ?? own;
-    const askedAt = hostPort(settings.host, settings.port);
+    const askedAt = hostPort(clientHost(settings.host), settings.port);
     if (settings.json) console.log(JSON.stringify(report, null, 2));
     else console.log(sharded ? shardedText(sharded, askedAt) : reportText(own, askedAt));
     const lacksLeader = own.leader === 0 || shards.some(({ status }) => !status?.leader);

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { type Bytes, utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
+import { asUtf8 } from "../../src/base/decode_text.ts";
 import { loadCatalog } from "../../src/commands/acl/catalog.ts";
 import { vocabularyAt, withChannelDefault } from "../../src/commands/acl/change.ts";
 import { describeUser } from "../../src/commands/acl/describe.ts";
@@ -78,11 +79,11 @@ function aclFile(path: string, channels: Bytes): AclFile {
     read() {
       let text: Bytes;
       try {
-        text = readFileSync(path, "latin1");
+        text = Buffer.from(asUtf8(readFileSync(path))).toString("latin1");
       } catch (error) {
         throw new UsageError(`cannot read the ACL file: ${(error as Error).message}`);
       }
-      return parseUsers(text.replace(/^\xef\xbb\xbf/, ""), channels, path);
+      return parseUsers(text, channels, path);
     },
     write(users) {
       const lines = [...users].map(([name, user]) => `user ${name} ${describeUser(user)}\n`);

@@ -127,3 +127,14 @@ test("a changed file applies at once without a majority, and later on all nodes"
   await cluster.converged();
   await cluster.stop();
 }, 120_000);
+
+test("an ACL file may be in UTF-16", async () => {
+  const file = fileWith("");
+  const text = Buffer.from(`\ufeffuser app on >\u00e4 ${ALL}\r\n`, "utf16le");
+  for (const bytes of [text, Buffer.from(text).swap16()]) {
+    writeFileSync(file, bytes);
+    const { port, stop } = await harness.startBalsa({ args: ["--aclfile", file] });
+    expect(await run(port, "app:\xc3\xa4", "PING")).toBe('"PONG"');
+    await stop();
+  }
+});

@@ -95,3 +95,14 @@ for (const { runtime, isMissing, title } of TURNS) {
     LONG,
   );
 }
+
+test("commands print an address that clients can use when BALSA_HOST means all", async () => {
+  const { port, stop } = await harness.startBalsa();
+  const balsa = ["env", "BALSA_HOST=*", ...harness.balsaCommand(harness.DEFAULT_RUNTIME)!];
+  for (const command of [["status"], ["tenant", "add", "a"]]) {
+    const { output } = await harness.runToEnd([...balsa, ...command, "-p", `${port}`]);
+    expect(output).toContain(`127.0.0.1:${port}`);
+    expect(output).not.toContain("*:");
+  }
+  await stop();
+}, LONG);
