@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { get } from "node:http";
 import process from "node:process";
+import { setTimeout as delay } from "node:timers/promises";
 import { ErrorReply } from "../src/resp/reply.ts";
 import { readPemBlocks } from "../src/runtime/text_file.ts";
 import { RespClient } from "./client/resp_client.ts";
@@ -9,21 +10,42 @@ import { clientHost } from "./peer_address.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { recordedVolume } from "./serve/image_volume.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
-import { isLoading } from "./serve/loading.ts";
+import { isLoading, isRunning } from "./serve/loading.ts";
 import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
 import { wasRemoved } from "./serve/removal.ts";
 import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
+import * as kinds from "./value_kinds.ts";
 
-const FLAGS = { data: SERVE_FLAGS.data, config: SERVE_FLAGS.config };
+const FLAGS = {
+  data: SERVE_FLAGS.data,
+  config: SERVE_FLAGS.config,
+  wait: {
+    kind: kinds.duration(),
+    default: 0,
+    help: "wait up to this long until the node answers",
+    notInEnvironment: true,
+  },
+  pid: {
+    kind: kinds.integer("PID", 1, 2 ** 31 - 1),
+    help: "the node's process: fail as soon as it has ended",
+    notInEnvironment: true,
+  },
+};
 const TIMEOUT_MS = 10_000;
+const PAUSE_MS = 200;
+
+interface Health {
+  readonly state: "serving" | "loading" | "silent" | "ended";
+  readonly reason?: string;
+}
 
 /**
  * `balsa healthcheck`. Returns 0 if the node on this machine is a member that answers clients, or
  * makes progress in loading its data, and else 1.
  */
 export async function healthcheck(args: readonly string[]): Promise<number> {
-  const { help, positionals } = parseCommandLine(FLAGS, { args });
+  const { settings, help, positionals } = parseCommandLine(FLAGS, { args });
   if (help) {
     console.log(
       "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
@@ -36,23 +58,48 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) {
     throw new UsageError(`healthcheck takes flags only: ${positionals[0]}`);
   }
-  const volume = args.length === 0 ? recordedVolume() : undefined;
-  const { data, listeners } = findNode(volume === undefined ? args : [`--data=${volume}`]);
-  if ([dataDirectoryIn(data), importDirectoryIn(data)].some(isLoading)) {
-    console.log("alive, but not ready: loading data");
-    return 0;
+  const { wait, pid } = settings;
+  const place = (["data", "config"] as const)
+    .filter((name) => args.some((arg) => arg.split("=")[0] === `--${name}`))
+    .map((name) => `--${name}=${settings[name]}`);
+  const endMs = performance.now() + wait;
+  let health = await examine(place, pid);
+  if (isStarting(health) && wait > 0) console.log(`waiting for the node: ${health.reason}`);
+  while (isStarting(health) && performance.now() < endMs) {
+    await delay(PAUSE_MS);
+    health = await examine(place, pid);
   }
-  const late = new Promise<never>((_, reject) =>
-    setTimeout(() => reject(new Error("no answer")), TIMEOUT_MS)
-  );
-  try {
-    if (wasRemoved(dataDirectoryIn(data))) throw new Error("the node was removed from its cluster");
-    await Promise.race([probe(listeners), late]);
-    console.log("healthy");
-    return 0;
-  } catch (error) {
-    console.error(`unhealthy: ${(error as Error).message}`);
+  if (health.state === "silent" || health.state === "ended") {
+    console.error(`unhealthy: ${health.reason}`);
     return 1;
+  }
+  console.log(health.state === "loading" ? `alive, but not ready: ${health.reason}` : "healthy");
+  return 0;
+}
+
+function isStarting({ state }: Health): boolean {
+  return state === "loading" || state === "silent";
+}
+
+/** `place` has the flags that say where the node's files are. */
+async function examine(place: readonly string[], pid: number | undefined): Promise<Health> {
+  if (pid !== undefined && !isRunning(pid)) {
+    return { state: "ended", reason: `process ${pid} has ended` };
+  }
+  const volume = place.length === 0 ? recordedVolume() : undefined;
+  const { data, listeners } = findNode(volume === undefined ? place : [`--data=${volume}`]);
+  if ([dataDirectoryIn(data), importDirectoryIn(data)].some(isLoading)) {
+    return { state: "loading", reason: "loading data" };
+  }
+  if (wasRemoved(dataDirectoryIn(data))) {
+    return { state: "ended", reason: "the node was removed from its cluster" };
+  }
+  const late = delay(TIMEOUT_MS).then(() => Promise.reject(new Error("no answer")));
+  try {
+    await Promise.race([probe(listeners), late]);
+    return { state: "serving" };
+  } catch (error) {
+    return { state: "silent", reason: (error as Error).message };
   }
 }
 

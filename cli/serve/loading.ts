@@ -36,7 +36,8 @@ export function isLoading(directory: string): boolean {
   }
 }
 
-function isRunning(pid: number): boolean {
+/** Whether a process exists, of any user. */
+export function isRunning(pid: number): boolean {
   try {
     return pid > 0 && process.kill(pid, 0);
   } catch (error) {

@@ -1,6 +1,6 @@
 // `balsa healthcheck` before a node listens, and after its removal.
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestCluster } from "../cluster/cluster.ts";
 import * as harness from "../harness.ts";
@@ -10,7 +10,7 @@ afterAll(harness.cleanupAll);
 const BALSA = harness.balsaCommand(harness.DEFAULT_RUNTIME)!;
 const LONG = 60_000;
 
-async function check(data: string): Promise<string> {
+async function check(data: string, ...flags: string[]): Promise<string> {
   const env = ["env", `BALSA_PORT=${await harness.freePort()}`];
   const { code, output } = await harness.runToEnd([
     ...env,
@@ -18,6 +18,7 @@ async function check(data: string): Promise<string> {
     "healthcheck",
     "--data",
     data,
+    ...flags,
   ]);
   return `${code} ${output}`;
 }
@@ -67,3 +68,32 @@ test.each(["running", "stopped"])(
   },
   LONG,
 );
+
+test("the unit's start waits until the port is open, or the node has ended", async () => {
+  const unit = readFileSync(join(harness.ROOT, "deploy/systemd/balsa.service"), "utf8");
+  const line = /^ExecStartPost=-?(.*)/m.exec(unit)![1]
+    .replace("/usr/local/bin/balsa", BALSA.join(" "));
+  const data = harness.scratchDirectory();
+  const env = { BALSA_DATA: data, BALSA_PORT: `${await harness.freePort()}` };
+  const waitFor = (pid: number) =>
+    harness.launch(["sh", "-c", line], "", { ...env, MAINPID: `${pid}` });
+  writeFileSync(join(data, "loading.pid"), `${process.pid}`);
+  const waiting = waitFor(process.pid);
+  await waiting.waitFor(/waiting/);
+  rmSync(join(data, "loading.pid"));
+  const node = await harness.startBalsa({ data });
+  expect([(await waiting.server.exited).code, waiting.output()])
+    .toEqual([0, "waiting for the node: loading data\nhealthy\n"]);
+
+  await node.kill9();
+  const late = waitFor(node.pid);
+  expect([(await late.server.exited).code, late.output()])
+    .toEqual([1, `unhealthy: process ${node.pid} has ended\n`]);
+}, LONG);
+
+test("a wait ends in time, and passes if the node is still loading", async () => {
+  const data = harness.scratchDirectory();
+  expect(await check(data, "--wait", "300ms")).toMatch(/^1 waiting.*\nunhealthy/);
+  writeFileSync(join(data, "loading.pid"), `${process.pid}`);
+  expect(await check(data, "--wait", "300ms")).toMatch(/^0 waiting.*\nalive, but not ready/);
+}, LONG);
