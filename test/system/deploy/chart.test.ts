@@ -14,6 +14,7 @@ import {
   ROOT,
   runToEnd,
   scratchDirectory,
+  sleep,
   until,
 } from "../harness.ts";
 import { defineMonitoringKind, setReady, startApiServer, startControllers } from "./kubernetes.ts";
@@ -132,7 +133,7 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
     const labels = { "pod-security.kubernetes.io/warn": "restricted" };
     await api.request("/api/v1/namespaces", "POST", { metadata: { name: "strict", labels } });
     const rendered = manifestsOf(helm(["template", "c", CHART, ...SHARDED]).output);
-    const plain = ["balsa", "rollout-policy"].flatMap((name) =>
+    const plain = ["balsa", "rollout-policy", "permanent/watch"].flatMap((name) =>
       manifestsOf(readFileSync(join(ROOT, `deploy/kubernetes/${name}.yaml`), "utf8"))
     );
     for (const manifest of [...rendered, ...plain]) {
@@ -187,6 +188,41 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
     const claims = (await list("persistentvolumeclaims")).map(({ metadata }) => metadata);
     expect(claims.map((claim) => claim.ownerReferences ?? claim.deletionTimestamp ?? claim.name))
       .toEqual(["data-balsa-0", "data-balsa-1", "data-balsa-2"]);
+  },
+);
+
+testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
+  "the rollout policy sees the present StatefulSet after a second installation",
+  async () => {
+    const api = await startApiServer();
+    const pods = "/api/v1/namespaces/default/pods";
+    const run = (...args: string[]) =>
+      expect(helm([...args, "--no-hooks"], api.kubeconfig)).toMatchObject({ status: 0 });
+    const expectVerdict = async (readyReplicas: number, status: number) => {
+      await api.request("/apis/apps/v1/namespaces/default/statefulsets/balsa/status", "PATCH", {
+        status: { observedGeneration: 99, replicas: 3, readyReplicas, updateRevision: "new" },
+      });
+      const deletion = () => api.request(`${pods}/balsa-2?dryRun=All`, "DELETE");
+      await until(async () => (await deletion()).status === status, `status ${status}`, 60_000);
+    };
+    run("install", "balsa", CHART);
+    const labels = {
+      "app.kubernetes.io/name": "balsa",
+      "app.kubernetes.io/instance": "balsa",
+      "app.kubernetes.io/component": "voter",
+      "controller-revision-hash": "old",
+    };
+    const spec = { serviceAccountName: "balsa", containers: [{ name: "a", image: "a" }] };
+    await api.request(pods, "POST", { metadata: { name: "balsa-2", labels }, spec });
+    await setReady(api, "balsa-2");
+    await expectVerdict(2, 422);
+    run("uninstall", "balsa");
+    await expectVerdict(2, 200);
+    // The API server compiles its policies once a second, and nothing shows when it has.
+    await sleep(2000);
+    run("install", "balsa", CHART);
+    await expectVerdict(2, 422);
+    await expectVerdict(3, 200);
   },
 );
 

@@ -1,4 +1,35 @@
 {{- if and (dig "admissionPolicy" true (.Values.rollout | default dict)) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+{{- $watch := printf "%s-watch.%s" (include "balsa.name" .) .Release.Namespace }}
+{{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" }}
+# An API server stops watching StatefulSets when the last policy with that paramKind is deleted,
+# and judges by its old copy until it restarts (Kubernetes issue 130887). This policy matches no
+# object, and is never deleted, so the watch goes on.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $watch }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+  annotations: {{ toJson $keep }}
+spec:
+  paramKind: { apiVersion: apps/v1, kind: StatefulSet }
+  failurePolicy: Ignore
+  matchConstraints:
+    objectSelector:
+      matchLabels: { balsa-matches-nothing: "true" }
+    resourceRules:
+      - { apiGroups: [apps], apiVersions: [v1], resources: [statefulsets], operations: [DELETE] }
+  validations: [{ expression: "true" }]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $watch }}
+  labels: {{- include "balsa.labels" . | nindent 4 }}
+  annotations: {{ toJson $keep }}
+spec:
+  policyName: {{ $watch }}
+  paramRef: { name: none, parameterNotFoundAction: Allow }
+  validationActions: [Audit]
 {{- range $shard := include "balsa.shards" . | fromJsonArray }}
 {{- with $ }}
 {{- $name := $shard.name }}
